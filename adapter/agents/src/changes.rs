@@ -16,7 +16,7 @@ const FILES_MAX: usize = 500;
 /// Size limit of git's file list, large enough for the longest names.
 const LIST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Larger files are listed without a diff.
-const WHOLE_FILE_MAX: &str = "2m";
+const BIG_FILE_THRESHOLD: &str = "2m";
 
 /// A failure to read the changes.
 #[derive(Debug, thiserror::Error)]
@@ -69,14 +69,14 @@ pub fn changes_within(
     let git = git
         .skipping_blocked_filters()
         .set("core.quotePath", "false")
-        .set("core.bigFileThreshold", WHOLE_FILE_MAX)
+        .set("core.bigFileThreshold", BIG_FILE_THRESHOLD)
         .env("GIT_OBJECT_DIRECTORY", objects.path())
         .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&checkout.common.join("objects")));
     Ok(compare(&git, &checkout.root)?)
 }
 
 fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
-    let (mut truncated, nested) = add_new(git)?;
+    let (mut truncated, nested) = add_untracked(git)?;
     let commit = git.line(&["rev-parse", "-q", "--verify", "HEAD"])?;
     let before = match &commit {
         Some(commit) => commit.clone(),
@@ -85,27 +85,27 @@ fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
     let diff = |form: &[&str], paths: &[&str], bytes_max| {
         let diff = ["--literal-pathspecs", "diff", "--no-ext-diff", "--no-textconv"];
         let rest = ["--submodule=short", "--ignore-submodules=dirty", &before, "--"];
-        let said = git.ask(&[&diff, form, &rest, paths].concat(), &[], bytes_max)?;
-        if !said.is_cut && said.code != Some(0) {
-            return Err(GitError::Failed { command: "diff".to_owned(), stderr: said.errors });
+        let result = git.try_run(&[&diff, form, &rest, paths].concat(), &[], bytes_max)?;
+        if !result.is_truncated && result.code != Some(0) {
+            return Err(GitError::Failed { command: "diff".to_owned(), stderr: result.errors });
         }
-        Ok((said.output, said.is_cut))
+        Ok((result.output, result.is_truncated))
     };
-    let (list, is_cut) = diff(&["--raw", "--numstat", "-z"], &[], LIST_BYTES_MAX)?;
+    let (list, is_truncated) = diff(&["--raw", "--numstat", "-z"], &[], LIST_BYTES_MAX)?;
     let mut files = files(&list);
-    truncated |= is_cut || files.len() > FILES_MAX;
+    truncated |= is_truncated || files.len() > FILES_MAX;
     files.truncate(FILES_MAX);
-    let (patch, is_cut) = if git.blocked_filters().is_empty() {
+    let (patch, is_truncated) = if git.blocked_filters().is_empty() {
         diff(&["--patch"], &[], DIFF_BYTES_MAX)?
     } else {
         let (note, shown) = without_blocked(git, &files)?;
-        let (patch, is_cut) = match shown.is_empty() {
+        let (patch, is_truncated) = match shown.is_empty() {
             true => (Vec::new(), false),
             false => diff(&["--patch"], &shown, DIFF_BYTES_MAX)?,
         };
-        ([note.into_bytes(), patch].concat(), is_cut)
+        ([note.into_bytes(), patch].concat(), is_truncated)
     };
-    truncated |= is_cut;
+    truncated |= is_truncated;
     let mut diff = String::from_utf8_lossy(&patch).into_owned();
     if diff.len() as u64 >= DIFF_BYTES_MAX {
         // A truncated line would look like a real change.
@@ -144,9 +144,9 @@ fn without_blocked<'a>(
 
 /// Makes git compare new files as well. Returns whether there are too many, and the nested
 /// repositories, which it skips.
-fn add_new(git: &Git) -> Result<(bool, Vec<PathBuf>), GitError> {
+fn add_untracked(git: &Git) -> Result<(bool, Vec<PathBuf>), GitError> {
     let list = ["ls-files", "-z", "--others", "--exclude-standard"];
-    let list = git.ask(&list, &[], LIST_BYTES_MAX)?;
+    let list = git.try_run(&list, &[], LIST_BYTES_MAX)?;
     // git lists a folder only if it is another repository.
     let (nested, mut names): (Vec<_>, Vec<_>) =
         records(&list.output).partition(|name| name.ends_with(b"/"));
@@ -155,7 +155,7 @@ fn add_new(git: &Git) -> Result<(bool, Vec<PathBuf>), GitError> {
         let add = ["--literal-pathspecs", "add", "--intent-to-add", "--ignore-errors"];
         let from = ["--pathspec-from-file=-", "--pathspec-file-nul"];
         // git reports the files that it cannot read, and adds the others.
-        git.ask(&[&add[..], &from].concat(), &names.join(&0), u64::MAX)?;
+        git.try_run(&[&add[..], &from].concat(), &names.join(&0), u64::MAX)?;
     }
     let nested = nested.into_iter().map(|name| OsStr::from_bytes(name).into());
     Ok((names.len() > FILES_MAX, nested.collect()))

@@ -88,7 +88,7 @@ impl Endpoint {
             endpoint.view.api = api;
             let first = async { Call::begin(&client, &endpoint, &hello).await?.next().await };
             let first = tokio::time::timeout(PROBE_TIMEOUT, first).await;
-            let error = match first.unwrap_or(Err(CallError::Silent(PROBE_TIMEOUT))) {
+            let error = match first.unwrap_or(Err(CallError::IdleTimeout(PROBE_TIMEOUT))) {
                 Ok(Some(_)) => return Ok(endpoint),
                 Ok(None) => CallError::Truncated,
                 Err(error) => error,
@@ -96,7 +96,7 @@ impl Endpoint {
             causes.push(format!("{} {}", endpoint.address(), endpoint.cause(&error)));
             if matches!(
                 error,
-                CallError::Silent(_) | CallError::Unreachable(_) | CallError::Setup(_)
+                CallError::IdleTimeout(_) | CallError::Unreachable(_) | CallError::Setup(_)
             ) {
                 break;
             }
@@ -105,7 +105,7 @@ impl Endpoint {
     }
 
     /// Returns the timeout of a whole response.
-    pub(crate) fn answer_limit(&self) -> Duration {
+    pub(crate) fn response_timeout(&self) -> Duration {
         self.idle_timeout() * RESPONSE_TIMEOUT_FACTOR
     }
 

@@ -22,12 +22,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use capture::{Said, capture};
+use capture::{GitOutput, capture};
 pub(crate) use checkout::{Checkout, top_folder};
 use tempfile::TempDir;
 
 /// Timeout for one git command. Packing a long history takes minutes.
-const LIMIT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// The oldest supported git. Older ones ignore `GIT_CONFIG_GLOBAL`.
 const VERSION_MIN: (u32, u32) = (2, 32);
 /// The number of file names that a message lists; the others are counted.
@@ -62,7 +62,7 @@ const SETTINGS: [&str; 14] = [
 static SCRATCH_FOLDER: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Variables that would point git to another repository, or make it run other programs.
-const NOT_PASSED_ON: [&str; 19] = [
+const REMOVED_VARIABLES: [&str; 19] = [
     "GIT_ALTERNATE_OBJECT_DIRECTORIES",
     "GIT_ASKPASS",
     "GIT_ATTR_SOURCE",
@@ -253,7 +253,8 @@ impl Git {
         &self,
         paths: impl IntoIterator<Item = &'a PathBuf>,
     ) -> Result<Vec<(PathBuf, String)>, GitError> {
-        let list = self.feed(&["check-attr", "-z", "--stdin", "filter"], &joined(paths))?;
+        let list =
+            self.run_with_input(&["check-attr", "-z", "--stdin", "filter"], &joined(paths))?;
         let fields: Vec<_> = list.split(|byte| *byte == 0).collect();
         let filter = |fields: &[&[u8]]| match fields {
             [path, _, name] if !matches!(*name, b"unspecified" | b"unset" | b"set") => {
@@ -302,13 +303,15 @@ impl Git {
             pathspecs.extend([b":(exclude,literal)", link.as_os_str().as_bytes(), b"\0"].concat());
         }
         let add = [&["add"], options, &["--pathspec-from-file=-", "--pathspec-file-nul"]].concat();
-        let said = self.ask(&add, &pathspecs, u64::MAX)?;
+        let result = self.try_run(&add, &pathspecs, u64::MAX)?;
         // With this option, 1 means that unreadable files were skipped.
-        if said.code != Some(0) && !(said.code == Some(1) && options.contains(&"--ignore-errors")) {
-            return Err(self.failure("add", said.errors));
+        if result.code != Some(0)
+            && !(result.code == Some(1) && options.contains(&"--ignore-errors"))
+        {
+            return Err(self.failure("add", result.errors));
         }
         if !links.is_empty() {
-            self.feed(&["update-index", "-z", "--remove", "--stdin"], &joined(links))?;
+            self.run_with_input(&["update-index", "-z", "--remove", "--stdin"], &joined(links))?;
         }
         Ok(())
     }
@@ -320,16 +323,20 @@ impl Git {
 
     /// Returns the output of a command that has to succeed.
     pub(crate) fn run(&self, arguments: &[&str]) -> Result<Vec<u8>, GitError> {
-        self.feed(arguments, &[])
+        self.run_with_input(arguments, &[])
     }
 
     /// Like [`Self::run`], with this standard input.
-    pub(crate) fn feed(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
-        let said = self.ask(arguments, input, u64::MAX)?;
-        if said.code == Some(0) {
-            return Ok(said.output);
+    pub(crate) fn run_with_input(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<Vec<u8>, GitError> {
+        let result = self.try_run(arguments, input, u64::MAX)?;
+        if result.code == Some(0) {
+            return Ok(result.output);
         }
-        Err(self.failure(arguments.first().copied().unwrap_or_default(), said.errors))
+        Err(self.failure(arguments.first().copied().unwrap_or_default(), result.errors))
     }
 
     fn failure(&self, command: &str, stderr: String) -> GitError {
@@ -346,18 +353,18 @@ impl Git {
     /// Returns the output without its final newline; `None` if git exits with an error, which for a
     /// query means "no".
     pub(crate) fn line(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
-        let said = self.ask(arguments, &[], u64::MAX)?;
-        let line = String::from_utf8(said.output).ok().filter(|_| said.code == Some(0));
+        let result = self.try_run(arguments, &[], u64::MAX)?;
+        let line = String::from_utf8(result.output).ok().filter(|_| result.code == Some(0));
         Ok(line.map(|line| line.strip_suffix('\n').unwrap_or(&line).to_owned()))
     }
 
     /// Returns up to `bytes_max` bytes of output, and the exit code, which may be nonzero.
-    pub(crate) fn ask(
+    pub(crate) fn try_run(
         &self,
         arguments: &[&str],
         input: &[u8],
         bytes_max: u64,
-    ) -> Result<Said, GitError> {
+    ) -> Result<GitOutput, GitError> {
         static IS_SUPPORTED: AtomicBool = AtomicBool::new(false);
         if !IS_SUPPORTED.load(Ordering::Relaxed) {
             let version = Self::unconfined(Path::new("/")).start(&["version"], &[], u64::MAX)?;
@@ -367,16 +374,21 @@ impl Git {
         self.start(arguments, input, bytes_max)
     }
 
-    fn start(&self, arguments: &[&str], input: &[u8], bytes_max: u64) -> Result<Said, GitError> {
+    fn start(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+        bytes_max: u64,
+    ) -> Result<GitOutput, GitError> {
         let child = self.command(arguments).spawn().map_err(|error| {
             // A missing working directory causes the same error.
             let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
             if is_missing { GitError::Missing } else { GitError::Run(error) }
         })?;
-        let said = capture(child, input, bytes_max, LIMIT).map_err(GitError::Run)?;
-        said.ok_or_else(|| GitError::TimedOut {
+        let result = capture(child, input, bytes_max, TIMEOUT).map_err(GitError::Run)?;
+        result.ok_or_else(|| GitError::TimedOut {
             command: arguments.first().copied().unwrap_or_default().to_owned(),
-            limit: LIMIT,
+            limit: TIMEOUT,
         })
     }
 
@@ -386,7 +398,7 @@ impl Git {
         for setting in SETTINGS {
             command.args(["-c", setting]);
         }
-        for name in NOT_PASSED_ON {
+        for name in REMOVED_VARIABLES {
             command.env_remove(name);
         }
         // Unlike `-c`, these variables allow any character in a name.

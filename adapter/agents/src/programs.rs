@@ -24,14 +24,14 @@ use find::Search;
 use identity::Identities;
 
 /// Cache lifetime of the list of installed agents.
-const INSTALLED_FOR: Duration = Duration::from_secs(60);
+const INSTALLED_TTL: Duration = Duration::from_secs(60);
 /// Cache lifetime of the process counts.
-const COUNTED_FOR: Duration = Duration::from_secs(2);
+const RUNNING_TTL: Duration = Duration::from_secs(2);
 /// Timeout for `--version`.
-const VERSION_LIMIT: Duration = Duration::from_secs(8);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time to wait for the exit code of a binary that only wrote to standard error. Unless it fails,
 /// that text is its version.
-const FAILURE_LIMIT: Duration = Duration::from_secs(1);
+const EXIT_CODE_TIMEOUT: Duration = Duration::from_secs(1);
 const VERSION_CHARACTERS_MAX: usize = 60;
 /// Number of output bytes that are searched for the version.
 const VERSION_BYTES_MAX: u64 = 4_096;
@@ -42,12 +42,12 @@ pub struct Programs {
     homes: Homes,
     search: Search,
     identities: Identities,
-    seen: Mutex<Seen>,
+    cache: Mutex<Cache>,
 }
 
 /// Cached results, each with its time.
 #[derive(Debug, Default)]
-struct Seen {
+struct Cache {
     installed: Option<(Instant, Vec<Agent>)>,
     running: Option<(Instant, Vec<u32>)>,
 }
@@ -58,25 +58,25 @@ impl Programs {
     #[must_use]
     pub fn new(homes: Homes, path: Option<OsString>, home: &Path) -> Self {
         let search = Search { path: path.unwrap_or_default(), home: home.to_owned() };
-        Self { homes, search, identities: Identities::default(), seen: Mutex::default() }
+        Self { homes, search, identities: Identities::default(), cache: Mutex::default() }
     }
 
     /// Describes each agent on this machine; `fresh` bypasses the cache.
     pub async fn agents(&self, fresh: bool) -> Vec<Agent> {
         // Held during the search, so that concurrent callers share one.
-        let mut seen = self.seen.lock().await;
+        let mut cache = self.cache.lock().await;
         if fresh {
             let shared = |vendor: VendorRef| vendor.info().shared_name.as_ref();
             let names: Vec<_> = self.homes.vendors().filter_map(shared).collect();
             self.identities.forget_unmatched(&names);
         }
-        let young = |at: &Instant, limit| !fresh && at.elapsed() < limit;
-        let known = seen.installed.take().filter(|(at, _)| young(at, INSTALLED_FOR));
+        let is_fresh = |at: &Instant, limit| !fresh && at.elapsed() < limit;
+        let known = cache.installed.take().filter(|(at, _)| is_fresh(at, INSTALLED_TTL));
         let (at, mut agents) = match known {
             Some(known) => known,
-            None => (Instant::now(), self.look().await),
+            None => (Instant::now(), self.find_all().await),
         };
-        let counted = seen.running.take().filter(|(at, _)| young(at, COUNTED_FOR));
+        let counted = cache.running.take().filter(|(at, _)| is_fresh(at, RUNNING_TTL));
         let (counted_at, running) = match counted {
             Some(counted) => counted,
             None => (Instant::now(), processes::count(&self.homes, &processes::own().await)),
@@ -84,8 +84,8 @@ impl Programs {
         for (agent, running) in agents.iter_mut().zip(&running) {
             agent.running = if agent.installed { *running } else { 0 };
         }
-        seen.running = Some((counted_at, running));
-        seen.installed = Some((at, agents.clone()));
+        cache.running = Some((counted_at, running));
+        cache.installed = Some((at, agents.clone()));
         agents
     }
 
@@ -102,11 +102,11 @@ impl Programs {
         if let Some(program) = self.cli(kind) {
             return Some(program);
         }
-        let ask = |program: PathBuf| async move {
-            self.identities.ask(&program, &self.path_for(&program), self.user_home()).await;
+        let probe = |program: PathBuf| async move {
+            self.identities.probe(&program, &self.path_for(&program), self.user_home()).await;
         };
         let ambiguous = self.search.ambiguous(self.info(kind));
-        futures::future::join_all(ambiguous.into_iter().map(ask)).await;
+        futures::future::join_all(ambiguous.into_iter().map(probe)).await;
         self.cli(kind)
     }
 
@@ -145,7 +145,7 @@ impl Programs {
         std::env::join_paths(folders).unwrap_or_else(|_| self.search.path.clone())
     }
 
-    async fn look(&self) -> Vec<Agent> {
+    async fn find_all(&self) -> Vec<Agent> {
         let agents = self.homes.vendors().map(|vendor| self.agent(vendor.kind()));
         futures::future::join_all(agents.collect::<Vec<_>>()).await
     }
@@ -182,15 +182,15 @@ async fn version(program: &Path, path: &OsString) -> String {
     };
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let line = async {
-        let said = first_line(output).await;
-        if !said.is_empty() {
-            return said;
+        let text = first_line(output).await;
+        if !text.is_empty() {
+            return text;
         }
-        let said = first_line(&mut errors).await;
-        let ended = timeout(FAILURE_LIMIT, child.wait()).await;
-        if matches!(ended, Ok(Ok(status)) if !status.success()) { String::new() } else { said }
+        let text = first_line(&mut errors).await;
+        let ended = timeout(EXIT_CODE_TIMEOUT, child.wait()).await;
+        if matches!(ended, Ok(Ok(status)) if !status.success()) { String::new() } else { text }
     };
-    let line = timeout(VERSION_LIMIT, line).await.unwrap_or_default();
+    let line = timeout(VERSION_TIMEOUT, line).await.unwrap_or_default();
     // The binary may hang, or be a script whose child hangs.
     if let Some(group) = group {
         kill_process_group(group, Signal::KILL).ok();
@@ -230,7 +230,7 @@ mod tests {
         {
             let at = Instant::now() - Duration::from_secs(age);
             let (installed, running) = (Some((at, agents.clone())), Some((at, vec![u32::MAX; 3])));
-            *programs.seen.lock().await = Seen { installed, running };
+            *programs.cache.lock().await = Cache { installed, running };
             let claude = programs.agents(false).await.remove(0);
             assert_eq!((claude.installed, claude.running == u32::MAX), believed, "{age}");
         }

@@ -51,7 +51,7 @@ pub use request::{PriorSession, RunError, RunRequest};
 use table::{RunTable, Task};
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.
-const KILL_LIMIT: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Capacity of a run's queue of inputs.
 const INPUTS_MAX: usize = 16;
 
@@ -151,7 +151,7 @@ impl Runs {
         };
         let runs = Self(Arc::new(shared));
         for run in earlier {
-            runs.take_over(run);
+            runs.recover(run);
         }
         runs
     }
@@ -194,12 +194,7 @@ impl Runs {
             freedom: request.freedom,
             usage: None,
         };
-        tracing::info!(
-            run = id,
-            agent = request.agent.id(),
-            by = request.by,
-            "a message for an agent"
-        );
+        tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();
         let task = Task { run: id, request, folder, stop, inputs: mpsc::channel(INPUTS_MAX) };
         // The run may continue in a shared server, which reports approval requests separately.
@@ -213,7 +208,7 @@ impl Runs {
                 self.save_soon();
             }
         }
-        shared.tell_change();
+        shared.notify_change();
         Ok(begun)
     }
 
@@ -312,7 +307,7 @@ impl Runs {
     pub fn stop(&self, run: &str) -> bool {
         let is_stopped = lock(&self.0.table).stop(run, self.0.now());
         if is_stopped {
-            self.0.tell_change();
+            self.0.notify_change();
             self.save_soon();
         }
         is_stopped
@@ -361,15 +356,15 @@ impl Runs {
         let mut changes = self.changes();
         lock(&self.0.table).close(self.0.now());
         let quiet =
-            async { while !lock(&self.0.table).is_quiet() && changes.changed().await.is_ok() {} };
-        if timeout(self.0.limits.kill_grace + KILL_LIMIT, quiet).await.is_err() {
-            tracing::warn!("some processes of agents do not end");
+            async { while !lock(&self.0.table).is_idle() && changes.changed().await.is_ok() {} };
+        if timeout(self.0.limits.kill_grace + KILL_TIMEOUT, quiet).await.is_err() {
+            tracing::warn!("some agent processes did not exit");
         }
         self.0.save().await;
     }
 
     /// Recovers a run of an earlier node process.
-    fn take_over(&self, mut run: Run) {
+    fn recover(&self, mut run: Run) {
         let shared = &self.0;
         // A record with an end time and an active status would otherwise look active forever.
         let was_live =
@@ -436,11 +431,11 @@ impl Shared {
 
     fn finish(&self, run: &str, outcome: Option<record::Outcome>) -> Option<Task> {
         let next = lock(&self.table).finish(run, outcome, self.now());
-        self.tell_change();
+        self.notify_change();
         next
     }
 
-    fn tell_change(&self) {
+    fn notify_change(&self) {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
@@ -455,6 +450,6 @@ impl Shared {
             Ok(Err(error)) => nexus_rt::error_chain(&error),
             Err(error) => nexus_rt::error_chain(&error),
         };
-        tracing::warn!("agent runs cannot be written down: {error}");
+        tracing::warn!("cannot save agent runs: {error}");
     }
 }

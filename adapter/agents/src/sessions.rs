@@ -40,13 +40,13 @@ pub use usage::RemotePeriods;
 /// Maximum number of messages in a page.
 const PAGE_MESSAGES_MAX: usize = 400;
 /// Batch size for reading sessions when a filter may drop most of them.
-const TOGETHER: usize = 32;
+const BATCH_SIZE: usize = 32;
 
 /// The sessions of all agents on this machine.
 #[derive(Debug)]
 pub struct Sessions {
     homes: Homes,
-    known: Cache,
+    cache: Cache,
     ledgers: Ledgers,
     folders: Mutex<BTreeMap<String, FolderOverride>>,
 }
@@ -109,7 +109,7 @@ impl Sessions {
     #[must_use]
     pub fn new(homes: Homes) -> Self {
         Self {
-            known: Cache::new(homes.clone()),
+            cache: Cache::new(homes.clone()),
             homes,
             ledgers: Ledgers::default(),
             folders: Mutex::default(),
@@ -119,7 +119,7 @@ impl Sessions {
     /// Overrides the working directory that a session's file records. Save the result, and pass it
     /// to [`Self::restore_folders`] after a restart.
     pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<FolderOverride> {
-        let stated = self.known(agent, id, Depth::Summary)?.scan.metadata.folder.clone();
+        let stated = self.scanned(agent, id, Depth::Summary)?.scan.metadata.folder.clone();
         let new = FolderOverride { stated, folder: folder.display().to_string() };
         nexus_rt::lock(&self.folders).insert(id.to_owned(), new.clone());
         Some(new)
@@ -190,8 +190,8 @@ impl Sessions {
 
     /// Lists sessions, most recently written first.
     #[must_use]
-    pub fn list(&self, wanted: &ListFilter, now: SystemTime) -> Vec<Session> {
-        self.list_by_prefix("", wanted, None, now).found
+    pub fn list(&self, filter: &ListFilter, now: SystemTime) -> Vec<Session> {
+        self.list_by_prefix("", filter, None, now).found
     }
 
     /// Lists the sessions whose ids start with `prefix`. Only the first lines of an invisible
@@ -199,40 +199,41 @@ impl Sessions {
     #[must_use]
     pub fn list_by_prefix(
         &self,
-        begin: &str,
-        wanted: &ListFilter,
+        prefix: &str,
+        filter: &ListFilter,
         visible: Option<Visible<'_>>,
         now: SystemTime,
     ) -> Listing<Session> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let workspace = wanted.workspace.as_deref().map(real);
+        let workspace = filter.workspace.as_deref().map(real);
         let is_visible = |agent, folder: &str| visible.is_none_or(|visible| visible(agent, folder));
         let fits = |agent, folder: &str| {
             workspace.as_ref().is_none_or(|only| real(Path::new(folder)) == *only)
                 && is_visible(agent, folder)
         };
-        let is_picky = workspace.is_some() || visible.is_some();
+        let is_filtered = workspace.is_some() || visible.is_some();
         let describer = Describer::new(&self.homes, &self.folders);
-        let mut files = self.files(wanted.agent);
-        files.retain(|file| file.id.starts_with(begin));
+        let mut files = self.files(filter.agent);
+        files.retain(|file| file.id.starts_with(prefix));
         let mut files = files.as_slice();
         let (mut sessions, mut unreadable) = (Vec::new(), Vec::new());
-        while sessions.len() < wanted.limit && !files.is_empty() {
-            let missing = wanted.limit - sessions.len();
-            let together = if is_picky { missing.max(TOGETHER) } else { missing };
-            let (some, later) = files.split_at(together.min(files.len()));
+        while sessions.len() < filter.limit && !files.is_empty() {
+            let missing = filter.limit - sessions.len();
+            let batch_size = if is_filtered { missing.max(BATCH_SIZE) } else { missing };
+            let (batch, later) = files.split_at(batch_size.min(files.len()));
             files = later;
-            let some = if is_picky { &self.about(&fits, some, &describer) } else { some };
-            let known = self.known.read_all(some, Depth::Summary);
-            let failed = some.iter().zip(&known).filter(|(_, known)| known.is_none());
+            let batch = if is_filtered { &self.in_folder(&fits, batch, &describer) } else { batch };
+            let scanned = self.cache.read_all(batch, Depth::Summary);
+            let failed = batch.iter().zip(&scanned).filter(|(_, scanned)| scanned.is_none());
             unreadable
                 .extend(failed.filter_map(|(it, _)| self.unreadable(it, &describer, &is_visible)));
-            let known = known.iter().flatten().filter(|known| !known.scan.metadata.is_hidden);
-            let read = known.map(|known| describer.session(&known.file, &known.scan, now));
+            let scanned =
+                scanned.iter().flatten().filter(|scanned| !scanned.scan.metadata.is_hidden);
+            let read = scanned.map(|scanned| describer.session(&scanned.file, &scanned.scan, now));
             // Its last lines may name another folder.
             sessions.extend(read.filter(|session| is_visible(session.agent, &session.workspace)));
         }
-        sessions.truncate(wanted.limit);
+        sessions.truncate(filter.limit);
         Listing { found: sessions, unreadable }
     }
 
@@ -245,24 +246,24 @@ impl Sessions {
         page: Page,
         now: SystemTime,
     ) -> Option<Transcript> {
-        let known = self.known(agent, id, Depth::Whole)?;
+        let scanned = self.scanned(agent, id, Depth::Whole)?;
         let mut session =
-            Describer::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
-        let (first, transcript) = messages(&known, page)?;
+            Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now);
+        let (first, transcript) = messages(&scanned, page)?;
         session.truncated |= first > 0;
-        let last_turn = self.last_turn(&known.file);
+        let last_turn = self.last_turn(&scanned.file);
         Some(Transcript { session, transcript, first, runs: Vec::new(), last_turn })
     }
 
     /// Returns the facts needed to resume a session.
     #[must_use]
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
-        let known = self.known(agent, id, Depth::Summary)?;
-        let file = &known.file;
+        let scanned = self.scanned(agent, id, Depth::Summary)?;
+        let file = &scanned.file;
         let session =
-            Describer::new(&self.homes, &self.folders).session(file, &known.scan, file.modified);
+            Describer::new(&self.homes, &self.folders).session(file, &scanned.scan, file.modified);
         let folder = Some(PathBuf::from(&session.workspace)).filter(|folder| folder.is_absolute());
-        let (_, last) = messages(&known, Page { before: None, limit: 2 })?;
+        let (_, last) = messages(&scanned, Page { before: None, limit: 2 })?;
         Some(Origin { file: file.path.clone(), folder, session, last })
     }
 
@@ -272,8 +273,8 @@ impl Sessions {
         let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(None));
         let title = |(agent, id): &(AgentKind, String)| {
             let file = files.iter().find(|file| file.agent() == *agent && file.id == *id)?;
-            let known = self.known.read(file, Depth::Summary)?;
-            Some(describer.session(file, &known.scan, file.modified).title)
+            let scanned = self.cache.read(file, Depth::Summary)?;
+            Some(describer.session(file, &scanned.scan, file.modified).title)
         };
         sessions.iter().map(|session| title(session).unwrap_or_default()).collect()
     }
@@ -302,8 +303,8 @@ impl Sessions {
             // A rewind continues the session in a new file, so the cached one may be outdated.
             return files.into_iter().next();
         }
-        let known = self.known.get(agent, id).and_then(|known| known.file.refreshed());
-        known.or_else(|| {
+        let scanned = self.cache.get(agent, id).and_then(|scanned| scanned.file.refreshed());
+        scanned.or_else(|| {
             segments::current(&self.homes, agent).into_iter().find(|file| file.id == id)
         })
     }
@@ -315,8 +316,8 @@ impl Sessions {
         describer: &Describer<'_>,
         visible: Visible<'_>,
     ) -> Option<String> {
-        let known = self.known.read(file, Depth::Head);
-        let metadata = known.as_ref().map(|known| &known.scan.metadata);
+        let scanned = self.cache.read(file, Depth::Head);
+        let metadata = scanned.as_ref().map(|scanned| &scanned.scan.metadata);
         let folder = describer.folder(file, metadata.map_or("", |metadata| &metadata.folder));
         let is_shown =
             !metadata.is_some_and(|metadata| metadata.is_hidden) && visible(file.agent(), &folder);
@@ -324,25 +325,26 @@ impl Sessions {
         (is_shown && file.path.exists()).then(|| format!("{}:{}", file.agent().id(), file.id))
     }
 
-    fn known(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Scanned>> {
-        let known = self.known.read(&self.file(agent, id)?, depth)?;
-        Some(known).filter(|known| !known.scan.metadata.is_hidden)
+    fn scanned(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Scanned>> {
+        let scanned = self.cache.read(&self.file(agent, id)?, depth)?;
+        Some(scanned).filter(|scanned| !scanned.scan.metadata.is_hidden)
     }
 
     /// Filters files by their working directory, reading only their first lines.
-    fn about(
+    fn in_folder(
         &self,
         fits: Visible<'_>,
         files: &[SessionFile],
         describer: &Describer<'_>,
     ) -> Vec<SessionFile> {
-        let about = |file: &SessionFile| {
+        let in_folder = |file: &SessionFile| {
             let is_named = file.reader().records_folder();
-            let known = is_named.then(|| self.known.read(file, Depth::Head)).flatten();
-            let noted = known.map(|known| known.scan.metadata.folder.clone()).unwrap_or_default();
-            fits(file.agent(), &describer.folder(file, &noted))
+            let scanned = is_named.then(|| self.cache.read(file, Depth::Head)).flatten();
+            let recorded =
+                scanned.map(|scanned| scanned.scan.metadata.folder.clone()).unwrap_or_default();
+            fits(file.agent(), &describer.folder(file, &recorded))
         };
-        files.iter().filter(|file| about(file)).cloned().collect()
+        files.iter().filter(|file| in_folder(file)).cloned().collect()
     }
 }
 
@@ -362,14 +364,14 @@ fn length(message: &SessionMessage) -> usize {
 }
 
 /// Returns the index of a page's first message, and its messages.
-fn messages(known: &Scanned, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
-    let all = known.scan.outline.messages();
+fn messages(scanned: &Scanned, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
+    let all = scanned.scan.outline.messages();
     let end = page.before.map_or(all, |before| before.min(all));
     let limit = u32::try_from(page.limit.min(PAGE_MESSAGES_MAX)).unwrap_or(u32::MAX);
     let mut first = end.saturating_sub(limit);
     let mut messages = VecDeque::new();
     let mut bytes = 0;
-    let read = known.scan.messages(&known.file, first..end, |_, message| {
+    let read = scanned.scan.messages(&scanned.file, first..end, |_, message| {
         bytes += length(&message);
         messages.push_back(message);
         while bytes > TEXT_BYTES_MAX && messages.len() > 1 {

@@ -21,8 +21,9 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
     let of_session = processes::own().await.into_iter().filter(|process| {
         // The start time is rounded down twice.
         let is_of_turn = |began: &u64| process.started + 1 >= *began;
-        let is_command =
-            process.says(shell) && !process.says(&monitor) && process.group == process.id;
+        let is_command = process.has_argument(shell)
+            && !process.has_argument(&monitor)
+            && process.group == process.id;
         is_command && programs.get(&process.parent).is_some_and(is_of_turn)
     });
     let groups: Vec<_> = of_session.filter_map(|process| Pid::from_raw(process.group)).collect();
@@ -54,7 +55,7 @@ pub async fn close_process(sessions: &Sessions, agent: AgentKind, id: u32) -> bo
     let mut all = processes::own().await.into_iter();
     let found = all.find(|process| u32::try_from(process.id) == Ok(id));
     let found = found.filter(|process| {
-        process.is(homes, agent) && !server.is_some_and(|argument| process.says(argument))
+        process.is(homes, agent) && !server.is_some_and(|argument| process.has_argument(argument))
     });
     let program = found.and_then(|process| Pid::from_raw(process.id));
     program.is_some_and(|program| kill_process(program, Signal::TERM).is_ok())

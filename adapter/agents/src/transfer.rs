@@ -44,7 +44,7 @@ pub const FORMAT: u32 = 2;
 /// The format of all other archives, which every version can read.
 const FIRST_FORMAT: u32 = 1;
 /// Prefix of temporary folders.
-const SCRATCH: &str = ".nexus-parcel-";
+const SCRATCH_PREFIX: &str = ".nexus-parcel-";
 
 /// A description of a folder, for the machine that may receive it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -338,7 +338,7 @@ fn damaged(what: impl ToString) -> MoveError {
 /// Creates a temporary folder.
 fn scratch(parent: &Path) -> Result<tempfile::TempDir, MoveError> {
     let parent = std::path::absolute(parent).map_err(at(parent))?;
-    tempfile::Builder::new().prefix(SCRATCH).tempdir_in(&parent).map_err(at(&parent))
+    tempfile::Builder::new().prefix(SCRATCH_PREFIX).tempdir_in(&parent).map_err(at(&parent))
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> MoveError {

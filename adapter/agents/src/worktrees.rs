@@ -10,7 +10,7 @@ use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use crate::preserve::{self, SetAside};
 
 /// The replacement for invalid UTF-8.
-const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
+const INVALID_UTF8: char = char::REPLACEMENT_CHARACTER;
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
@@ -75,14 +75,14 @@ impl Worktree {
         let main = Checkout::find(repository)?
             .ok_or_else(|| refused(repository, "it is no repository any more: offer another"))?;
         let has_base = has(&main.git, &self.base())?;
-        if self.is_there() && has_base && self.open()?.index_file().exists() {
+        if self.exists() && has_base && self.open()?.index_file().exists() {
             return Ok(Vec::new());
         }
         let was_made = has_base && has(&main.git, &self.branch)?;
         if !has(&main.git, &self.branch)? {
             main.git.run(&["branch", &self.branch])?;
         }
-        if !self.is_there() {
+        if !self.exists() {
             main.add_worktree(&self.folder, &self.branch)?;
         }
         let checkout = self.open()?;
@@ -90,7 +90,7 @@ impl Worktree {
         let mut missing = Vec::new();
         if !was_made {
             for result in earlier {
-                if !self.build_on(&checkout, result)? {
+                if !self.apply_dependency(&checkout, result)? {
                     // No agent has worked here since the reset: this discards only the conflict.
                     checkout.git.run(&["reset", "-q", "--hard"])?;
                     missing.push(result.name.clone());
@@ -149,21 +149,23 @@ impl Worktree {
         let names = git.run(&["diff-tree", "-r", "--name-only", "-z", &base, "HEAD"])?;
         let files =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
-        let most = u64::try_from(diff_bytes_max).unwrap_or(u64::MAX).saturating_add(1);
+        let bytes_max = u64::try_from(diff_bytes_max).unwrap_or(u64::MAX).saturating_add(1);
         let diff_of = |git: Git| {
-            let diff = git.ask(&["diff-tree", "-p", "--binary", &base, "HEAD"], &[], most)?.output;
+            let diff = git
+                .try_run(&["diff-tree", "-p", "--binary", &base, "HEAD"], &[], bytes_max)?
+                .output;
             let is_whole = diff.len() <= diff_bytes_max;
             Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
         };
         let diff = match diff_of(git.clone())? {
             // With this setting, git treats files as binary.
-            Some(text) if text.contains(UNREADABLE) => {
+            Some(text) if text.contains(INVALID_UTF8) => {
                 diff_of(git.clone().set("diff.default.binary", "true"))?
                     .map(|binary| readable(&text, &binary))
             }
             whole => whole,
         };
-        let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(UNREADABLE);
+        let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(INVALID_UTF8);
         Ok(WorktreeChanges { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
     }
 
@@ -237,7 +239,7 @@ impl Worktree {
         checkout.git.run(&["reset", "-q", "--hard"]).map(drop)
     }
 
-    fn is_there(&self) -> bool {
+    fn exists(&self) -> bool {
         self.folder.join(".git").exists()
     }
 
@@ -258,7 +260,11 @@ impl Worktree {
     }
 
     /// Applies the result of an earlier task; returns false if that fails.
-    fn build_on(&self, checkout: &Checkout, result: &DependencyResult) -> Result<bool, GitError> {
+    fn apply_dependency(
+        &self,
+        checkout: &Checkout,
+        result: &DependencyResult,
+    ) -> Result<bool, GitError> {
         let git = &checkout.git;
         if let Some(branch) = &result.branch
             && has(git, branch)?
@@ -268,10 +274,10 @@ impl Worktree {
         let end = if result.diff.ends_with('\n') { "" } else { "\n" };
         let diff = format!("{}{end}", result.diff);
         // The changes may have been merged already.
-        if git.feed(&["apply", "--reverse", "--check"], diff.as_bytes()).is_ok() {
+        if git.run_with_input(&["apply", "--reverse", "--check"], diff.as_bytes()).is_ok() {
             return Ok(true);
         }
-        if git.feed(&["apply", "--3way"], diff.as_bytes()).is_err() {
+        if git.run_with_input(&["apply", "--3way"], diff.as_bytes()).is_err() {
             return Ok(false);
         }
         self.commit(checkout, &result.name).map(|_| true)
@@ -281,8 +287,8 @@ impl Worktree {
     /// sentence on staged content that the commit does not have.
     fn commit(&self, checkout: &Checkout, message: &str) -> Result<Option<String>, GitError> {
         let (git, own) = (&checkout.git, format!("refs/heads/{}", self.branch));
-        let has_strayed = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.as_ref() != Some(&own);
-        if has_strayed {
+        let left_branch = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.as_ref() != Some(&own);
+        if left_branch {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
         let (head, before) = (git.tree("HEAD")?, git.index()?);
@@ -301,11 +307,11 @@ impl Worktree {
             note = Some(format!("Staged versions that were edited again are kept as {kept}."));
         }
         git.run(&["read-tree", "--reset", &private.text(&["write-tree"])?])?;
-        git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
+        git.try_run(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
         if private.line(&["diff-index", "--cached", "--quiet", "HEAD", "--"])?.is_none() {
-            private.feed(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
+            private.run_with_input(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
         }
-        if has_strayed {
+        if left_branch {
             if has(git, &own)? {
                 // Keeps the commits that only the task's branch has in its history.
                 git.run(&["merge", "--strategy=ours", "--no-ff", "--no-edit", &own])?;
@@ -321,7 +327,8 @@ impl Worktree {
 fn readable(text: &str, binary: &str) -> String {
     const NEXT: &str = "\ndiff --git ";
     let files = text.split(NEXT).zip(binary.split(NEXT));
-    let chosen = files.map(|(text, binary)| if text.contains(UNREADABLE) { binary } else { text });
+    let chosen =
+        files.map(|(text, binary)| if text.contains(INVALID_UTF8) { binary } else { text });
     chosen.collect::<Vec<_>>().join(NEXT)
 }
 

@@ -143,11 +143,11 @@ impl Plan {
             };
             self.steps.push(change.step(done, format!("take out {what} of nexus")));
         }
-        if let Some(copy) = out.kept_copy {
-            let (path, copy) = (path.display(), copy.display());
+        if let Some(backup) = out.kept_backup {
+            let (path, backup) = (path.display(), backup.display());
             self.notes.push(format!(
                 "{path} has changed since nexus came; what nexus had taken out of it is still in \
-                 {copy}"
+                 {backup}"
             ));
         }
         Ok(())

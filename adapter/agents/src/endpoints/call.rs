@@ -36,9 +36,9 @@ pub(super) enum CallError {
     #[error("has broken off its answer")]
     Truncated,
     #[error("has said nothing for {} s", .0.as_secs())]
-    Silent(Duration),
+    IdleTimeout(Duration),
     #[error("is too slow: its answer was not whole after {} s", .0.as_secs())]
-    Slow(Duration),
+    ResponseTimeout(Duration),
 }
 
 impl CallError {
@@ -62,8 +62,8 @@ impl CallError {
             | Self::InvalidResponse(_)
             | Self::Truncated => true,
             Self::Setup(_)
-            | Self::Silent(_)
-            | Self::Slow(_)
+            | Self::IdleTimeout(_)
+            | Self::ResponseTimeout(_)
             | Self::TokenLimit
             | Self::Filtered => false,
         }
@@ -95,7 +95,7 @@ impl<'a> Call<'a> {
         if let Some(Key(key)) = &endpoint.key {
             post = post.bearer_auth(key);
         }
-        let deadline = Instant::now() + endpoint.answer_limit();
+        let deadline = Instant::now() + endpoint.response_timeout();
         let (until, timed_out) = next_timeout(endpoint, deadline);
         let sent = timeout_at(until, post.body(body).send()).await.map_err(|_elapsed| timed_out)?;
         let response = sent
@@ -127,17 +127,18 @@ impl<'a> Call<'a> {
             }
         }
         let whole = serde_json::from_str::<Value>(&other).ok();
-        let said = whole.map_or(other, |whole| error(&whole).unwrap_or_else(|| whole.to_string()));
+        let message =
+            whole.map_or(other, |whole| error(&whole).unwrap_or_else(|| whole.to_string()));
         match status {
-            200 if said.is_empty() => Ok(None),
-            200 => Err(CallError::InvalidResponse(said)),
-            status => Err(CallError::Status(status, said)),
+            200 if message.is_empty() => Ok(None),
+            200 => Err(CallError::InvalidResponse(message)),
+            status => Err(CallError::Status(status, message)),
         }
     }
 
     fn is_event(&self, event: &Value) -> Result<bool, CallError> {
-        if let Some(said) = error(event) {
-            return Err(CallError::Reported(said));
+        if let Some(message) = error(event) {
+            return Err(CallError::Reported(message));
         }
         Ok(match self.endpoint.view.api {
             Api::Chat => event.get("choices").or(event.get("usage")).is_some(),
@@ -170,16 +171,16 @@ impl<'a> Call<'a> {
 fn next_timeout(endpoint: &Endpoint, deadline: Instant) -> (Instant, CallError) {
     let idle_timeout = endpoint.idle_timeout();
     match Instant::now() + idle_timeout {
-        idle if idle < deadline => (idle, CallError::Silent(idle_timeout)),
-        _ => (deadline, CallError::Slow(endpoint.answer_limit())),
+        idle if idle < deadline => (idle, CallError::IdleTimeout(idle_timeout)),
+        _ => (deadline, CallError::ResponseTimeout(endpoint.response_timeout())),
     }
 }
 
 /// Returns the error message in an event or a body, if there is one.
-fn error(said: &Value) -> Option<String> {
+fn error(message: &Value) -> Option<String> {
     let places = ["/error", "/response/error"].into_iter();
-    let named = places.filter_map(|place| said.pointer(place)).find(|error| !error.is_null());
-    let error = named.or((chat::text(said, "/type") == "error").then_some(said))?;
+    let named = places.filter_map(|place| message.pointer(place)).find(|error| !error.is_null());
+    let error = named.or((chat::text(message, "/type") == "error").then_some(message))?;
     let text = error.get("message").unwrap_or(error);
     Some(text.as_str().map_or_else(|| text.to_string(), str::to_owned))
 }

@@ -7,7 +7,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::relay::Relay;
 use super::*;
 
-fn given(url: &str) -> EndpointRequest {
+fn endpoint_request(url: &str) -> EndpointRequest {
     let (name, url, model) = ("Own".to_owned(), url.to_owned(), "m".to_owned());
     let key = Some(Key("sesame".to_owned()));
     EndpointRequest { name, url, model, key, patience_seconds: Some(2), ..Default::default() }
@@ -18,7 +18,7 @@ fn given(url: &str) -> EndpointRequest {
 async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1", listener.local_addr().unwrap());
-    let endpoint = Endpoint::checked(given(&url)).unwrap();
+    let endpoint = Endpoint::checked(endpoint_request(&url)).unwrap();
     let relay = Relay::open(&endpoint).await.unwrap();
     let model = async {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -74,7 +74,7 @@ async fn relay_ends_every_failed_response_with_the_cause() {
 async fn relay_closes_the_model_connection_when_codex_disconnects() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1", listener.local_addr().unwrap());
-    let request = EndpointRequest { patience_seconds: None, ..given(&url) };
+    let request = EndpointRequest { patience_seconds: None, ..endpoint_request(&url) };
     let relay = Relay::open(&Endpoint::checked(request).unwrap()).await.unwrap();
     let interrupt = async {
         let mut codex = TcpStream::connect(("127.0.0.1", relay.port)).await.unwrap();
@@ -95,13 +95,14 @@ async fn relay_closes_the_model_connection_when_codex_disconnects() {
 
 #[test]
 fn invalid_endpoints_are_refused() {
-    let good = || given("https://example.org/v1/chat/completions/");
+    let good = || endpoint_request("https://example.org/v1/chat/completions/");
     let endpoint = Endpoint::checked(good()).unwrap();
     assert_eq!(endpoint.view.url, "https://example.org/v1");
     assert!(!format!("{endpoint:?}").contains("sesame"));
     let names =
         ["", "Codex", "a.b", "-a"].map(|name| EndpointRequest { name: name.into(), ..good() });
-    let urls = ["file:///a", "http://", "http://a b", "http://a:b@c", "http://a?key=b"].map(given);
+    let urls = ["file:///a", "http://", "http://a b", "http://a:b@c", "http://a?key=b"]
+        .map(endpoint_request);
     let keys = ["", "a\nb"].map(|key| EndpointRequest { key: Some(Key(key.into())), ..good() });
     for wrong in names.into_iter().chain(urls).chain(keys) {
         assert!(Endpoint::checked(wrong.clone()).is_err(), "{wrong:?}");

@@ -13,10 +13,10 @@ const ERRORS_BYTES_MAX: u64 = 4_000;
 
 /// The output and the exit code of a command.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct GitOutput {
     pub(crate) output: Vec<u8>,
     /// True if the output exceeded the size limit.
-    pub(crate) is_cut: bool,
+    pub(crate) is_truncated: bool,
     pub(crate) errors: String,
     /// The exit code; `None` if git was killed, for example because of the size limit.
     pub(crate) code: Option<i32>,
@@ -28,19 +28,19 @@ pub(super) fn capture(
     input: &[u8],
     bytes_max: u64,
     limit: Duration,
-) -> io::Result<Option<Said>> {
+) -> io::Result<Option<GitOutput>> {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let id = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
     // The child has its own process group, so this kills its descendants too.
-    let end = || id.map(|id| kill_process_group(id, Signal::KILL));
-    let (over, is_over) = mpsc::channel::<()>();
-    let said = thread::scope(|scope| {
-        let watch = scope.spawn(move || {
-            let is_late = is_over.recv_timeout(limit) == Err(RecvTimeoutError::Timeout);
-            if is_late {
-                end();
+    let kill = || id.map(|id| kill_process_group(id, Signal::KILL));
+    let (done, done_signal) = mpsc::channel::<()>();
+    let result = thread::scope(|scope| {
+        let watchdog = scope.spawn(move || {
+            let timed_out = done_signal.recv_timeout(limit) == Err(RecvTimeoutError::Timeout);
+            if timed_out {
+                kill();
             }
-            is_late
+            timed_out
         });
         // git may exit before it has read all input. The write then fails, and the exit code
         // decides.
@@ -51,7 +51,7 @@ pub(super) fn capture(
             let read = stdout.take(bytes_max.saturating_add(1)).read_to_end(&mut output);
             // Stops the child instead of waiting for output beyond the limit.
             if read.is_err() || output.len() as u64 > bytes_max {
-                end();
+                kill();
             }
             read
         });
@@ -60,15 +60,15 @@ pub(super) fn capture(
         if let Some(id) = id {
             waitid(WaitId::Pid(id), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok();
         }
-        drop(over);
-        let is_late = watch.join().unwrap_or_default();
-        read.transpose().map(|_| (!is_late).then_some((output, errors)))
+        drop(done);
+        let timed_out = watchdog.join().unwrap_or_default();
+        read.transpose().map(|_| (!timed_out).then_some((output, errors)))
     });
     let code = child.wait()?.code();
-    Ok(said?.map(|(mut output, errors)| {
-        let is_cut = output.len() as u64 > bytes_max;
+    Ok(result?.map(|(mut output, errors)| {
+        let is_truncated = output.len() as u64 > bytes_max;
         output.truncate(usize::try_from(bytes_max).unwrap_or(usize::MAX));
-        Said { output, is_cut, errors, code }
+        GitOutput { output, is_truncated, errors, code }
     }))
 }
 
@@ -88,7 +88,7 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn sh(script: &str) -> Child {
         let mut command = Command::new("sh");
@@ -100,16 +100,17 @@ mod tests {
     #[test]
     fn a_program_that_takes_too_long_is_ended_with_all_that_it_started() {
         let limit = Duration::from_millis(200);
-        let said = capture(sh("sleep 1000 & sleep 1000"), &[], u64::MAX, limit).unwrap();
-        assert!(said.is_none(), "{said:?}");
+        let result = capture(sh("sleep 1000 & sleep 1000"), &[], u64::MAX, limit).unwrap();
+        assert!(result.is_none(), "{result:?}");
     }
 
     #[test]
     fn only_as_much_is_read_as_is_wanted() {
-        let said = capture(sh("yes; echo never"), &[], 10, LIMIT).unwrap().unwrap();
-        assert_eq!((said.output.len(), said.is_cut, said.code), (10, true, None));
-        let said = capture(sh("cat; echo oh >&2; exit 3"), b"words", 5, LIMIT).unwrap().unwrap();
-        assert_eq!((&said.output[..], said.is_cut), (&b"words"[..], false));
-        assert_eq!((said.errors.as_str(), said.code), ("oh", Some(3)));
+        let result = capture(sh("yes; echo never"), &[], 10, TIMEOUT).unwrap().unwrap();
+        assert_eq!((result.output.len(), result.is_truncated, result.code), (10, true, None));
+        let result =
+            capture(sh("cat; echo oh >&2; exit 3"), b"words", 5, TIMEOUT).unwrap().unwrap();
+        assert_eq!((&result.output[..], result.is_truncated), (&b"words"[..], false));
+        assert_eq!((result.errors.as_str(), result.code), ("oh", Some(3)));
     }
 }

@@ -35,7 +35,7 @@ impl Checkout {
     pub(crate) fn find(folder: &Path) -> Result<Option<Self>, GitError> {
         let git = Git::unconfined(folder);
         let refuse = |why: String| Err(GitError::Refused { folder: folder.to_owned(), why });
-        let top = git.ask(&["rev-parse", "--show-toplevel"], &[], u64::MAX)?;
+        let top = git.try_run(&["rev-parse", "--show-toplevel"], &[], u64::MAX)?;
         match top.code {
             Some(0) => {}
             _ if top.errors.contains("not a git repository") => return Ok(None),
@@ -44,9 +44,9 @@ impl Checkout {
             _ => return Err(git.failure("rev-parse", top.errors)),
         }
         let real = |path: &Path| path.canonicalize().map_err(at(path));
-        let ask = |option| real(&folder.join(path(git.run(&["rev-parse", option])?)));
-        let (root, own) = (real(&path(top.output))?, ask("--absolute-git-dir")?);
-        let (common, start) = (ask("--git-common-dir")?, real(folder)?);
+        let rev_parse = |option| real(&folder.join(path(git.run(&["rev-parse", option])?)));
+        let (root, own) = (real(&path(top.output))?, rev_parse("--absolute-git-dir")?);
+        let (common, start) = (rev_parse("--git-common-dir")?, real(folder)?);
         if start.starts_with(&own) || !start.starts_with(&root) || !root.join(".git").exists() {
             let why = "it is a bare repository, or its core.worktree is another folder: use a \
                        normal checkout";

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{VERSION_BYTES_MAX, VERSION_LIMIT};
+use super::{VERSION_BYTES_MAX, VERSION_TIMEOUT};
 
 /// The size and modification time of a binary.
 type Stamp = (u64, SystemTime);
@@ -28,15 +28,15 @@ pub(super) struct Identities(Mutex<BTreeMap<PathBuf, (Stamp, Vec<String>)>>);
 impl Identities {
     /// Returns whether a binary identified itself as the agent; `None` if it has not been run.
     pub(super) fn matches(&self, shared: &SharedName, program: &Path) -> Option<bool> {
-        let (asked, texts) = lock(&self.0).get(program)?.clone();
+        let (probed, texts) = lock(&self.0).get(program)?.clone();
         let is_match = || texts.iter().any(|text| (shared.matches_output)(text));
-        (stamp(program) == Some(asked)).then(is_match)
+        (stamp(program) == Some(probed)).then(is_match)
     }
 
     /// Runs a binary with `--version` and `--help`, unless its output is known.
-    pub(super) async fn ask(&self, program: &Path, path: &OsStr, home: &Path) {
+    pub(super) async fn probe(&self, program: &Path, path: &OsStr, home: &Path) {
         let Some(stamp) = stamp(program) else { return };
-        if lock(&self.0).get(program).is_some_and(|(asked, _)| *asked == stamp) {
+        if lock(&self.0).get(program).is_some_and(|(probed, _)| *probed == stamp) {
             return;
         }
         let printed = |option| printed(program, option, path, home);
@@ -68,7 +68,7 @@ async fn printed(program: &Path, option: &str, path: &OsStr, home: &Path) -> [St
     let reading = async {
         tokio::join!(read(child.stdout.take(), &mut output), read(child.stderr.take(), &mut errors))
     };
-    timeout(VERSION_LIMIT, reading).await.ok();
+    timeout(VERSION_TIMEOUT, reading).await.ok();
     // A binary that knows neither option may have started its normal work.
     if let Some(group) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
         kill_process_group(group, Signal::KILL).ok();

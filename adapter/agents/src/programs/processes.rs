@@ -7,7 +7,7 @@ use nexus_rt::process_table;
 use nexus_vendors::{Homes, VendorRef};
 
 /// The number of arguments that are searched. Later ones are input, such as a prompt.
-const WORDS: usize = 4;
+const ARGUMENTS_MAX: usize = 4;
 /// The limit for following parents. The table is not an atomic snapshot, so it could have a cycle.
 const GENERATIONS_MAX: usize = 32;
 const INTERPRETERS: [&str; 3] = ["node", "bun", "deno"];
@@ -32,7 +32,7 @@ impl From<process_table::Process> for Process {
         let process_table::Process { id, parent, group, started, .. } = process;
         let executable = process.executable.to_string_lossy().into_owned();
         let names = [base_name(&executable), process.name.to_lowercase()];
-        let words = process.arguments.into_iter().take(WORDS).collect();
+        let words = process.arguments.into_iter().take(ARGUMENTS_MAX).collect();
         Self { id, parent, group, started, executable, names, words }
     }
 }
@@ -44,7 +44,7 @@ impl Process {
     }
 
     /// Returns whether one of the first arguments contains the text.
-    pub(crate) fn says(&self, text: &str) -> bool {
+    pub(crate) fn has_argument(&self, text: &str) -> bool {
         self.words.iter().any(|word| word.contains(text))
     }
 }
@@ -85,7 +85,8 @@ fn agent(homes: &Homes, process: &Process) -> Option<AgentKind> {
         let is_script = process.names.iter().any(|name| INTERPRETERS.contains(&name.as_str()));
         let mut arguments = process.words.iter().skip(1);
         let script = arguments.find(|word| !word.starts_with('-')).filter(|_| is_script)?;
-        let packaged = patterns().find(|(_, it)| it.package.is_some_and(|path| process.says(path)));
+        let packaged =
+            patterns().find(|(_, it)| it.package.is_some_and(|path| process.has_argument(path)));
         packaged.or_else(|| by_name(&base_name(script)))
     })?;
     let is_helper = process.words.iter().any(|word| pattern.helper_argument == Some(word));

@@ -15,8 +15,8 @@ use super::Shared;
 use super::background::BackgroundSession;
 use super::exchange::{Exchange, Input};
 use super::fallback::with_prior;
-use super::listening::{Controls, EndReason, Listener, Turn};
-use super::process::{Ended, Launch, live};
+use super::listening::{Controls, EndReason, Listener, TurnState};
+use super::process::{Ended, Launch, run_process};
 use super::record::Outcome;
 use super::shared;
 use super::table::Task;
@@ -38,7 +38,7 @@ const NO_SANDBOX: &str = "no sandbox is available for this agent here: its comma
 /// Runs a task. Falls back to a new session if the agent does not have the requested one.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let (_, unused) = mpsc::channel(1);
-    let mut work = Work {
+    let mut work = Runner {
         shared,
         inputs: mem::replace(&mut task.inputs.1, unused),
         task: &task,
@@ -49,7 +49,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         shared.change(&task.run, |record| record.note(remark.to_owned()));
     }
     let continued = || with_prior(request.prior.as_ref(), &request.text);
-    let again = |remark: &str| shared.change(&task.run, |record| record.begin_again(remark));
+    let restart = |remark: &str| shared.change(&task.run, |record| record.restart(remark));
     let Some(session) = request.session_id.as_deref() else {
         return work.attempt(None, &request.text).await.outcome();
     };
@@ -63,26 +63,26 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     }
     let is_known = work.vendor().driver().rejects_unknown_sessions();
     if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
-        again("the chat cannot be continued from here: this is a new one");
+        restart("the chat cannot be continued from here: this is a new one");
         return work.attempt(None, &continued()).await.outcome();
     }
     let first = work.attempt(Some(session), &request.text).await;
-    if !first.knew_no_session() {
+    if !first.is_unknown_session() {
         return first.outcome();
     }
-    again("the program does not know the chat: this is a new one");
+    restart("the program does not know the chat: this is a new one");
     work.attempt(None, &continued()).await.outcome()
 }
 
 /// A running task.
-struct Work<'a> {
+struct Runner<'a> {
     shared: &'a Shared,
     task: &'a Task,
     inputs: mpsc::Receiver<Input>,
     until: Instant,
 }
 
-impl Work<'_> {
+impl Runner<'_> {
     fn vendor(&self) -> VendorRef {
         self.shared.programs.homes().vendor(self.task.request.agent)
     }
@@ -92,7 +92,8 @@ impl Work<'_> {
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
         let (agent, driver) = (self.task.request.agent, self.vendor().driver());
         if let Some(session) = session
-            && let Some(server) = shared::holding(&self.shared.programs, agent, session).await
+            && let Some(server) =
+                shared::connect_if_open(&self.shared.programs, agent, session).await
         {
             if let Some(reason) = self.task.request.refuses_open() {
                 return Attempt::refused(driver, reason);
@@ -100,7 +101,7 @@ impl Work<'_> {
             if let Err(reason) = self.task.request.confine_open(&self.task.folder) {
                 return Attempt::refused(driver, reason);
             }
-            return self.share(server, driver, session, text).await;
+            return self.run_shared(server, driver, session, text).await;
         }
         if session.and(self.task.request.prior.as_ref()).is_some_and(|prior| prior.is_in_turn) {
             self.shared.change(&self.task.run, |record| record.note(IN_TURN.to_owned()));
@@ -109,14 +110,14 @@ impl Work<'_> {
         // Such an old version may ignore the endpoint, and use its own model.
         match driver
             .fallback()
-            .filter(|_| !first.understood() && self.task.request.endpoint.is_none())
+            .filter(|_| !first.supports_protocol() && self.task.request.endpoint.is_none())
         {
             Some(other) => self.start(other, session, text).await,
             None => first,
         }
     }
 
-    async fn share(
+    async fn run_shared(
         &mut self,
         server: shared::Server,
         driver: &'static dyn Driver,
@@ -129,7 +130,7 @@ impl Work<'_> {
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let ended = server
-            .live(
+            .run(
                 input.unwrap_or_else(|| mpsc::unbounded_channel().1),
                 controls,
                 limits,
@@ -167,16 +168,16 @@ impl Work<'_> {
         let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
-        let life = async {
+        let process = async {
             let Some(endpoint) = &task.request.endpoint else {
-                return live(launch, controls, limits, &mut listener).await;
+                return run_process(launch, controls, limits, &mut listener).await;
             };
             let relay = Relay::open(endpoint).await?;
             launch.arguments.splice(..0, relay_arguments(vendor, endpoint, relay.port)?);
             launch.environment.extend(relay.environment());
-            relay.during(Box::pin(live(launch, controls, limits, &mut listener))).await
+            relay.during(Box::pin(run_process(launch, controls, limits, &mut listener))).await
         };
-        let ended = life.await;
+        let ended = process.await;
         let ended = ended.map_err(|error| format!("{agent} cannot be started: {error}"));
         Attempt { driver, progress: listener.progress, ended }
     }
@@ -267,28 +268,28 @@ impl<'a> RunListener<'a> {
 }
 
 impl Listener for RunListener<'_> {
-    fn line(&mut self, line: &str) -> Turn {
+    fn line(&mut self, line: &str) -> TurnState {
         let mut waits = false;
         match driver::parse_line(line) {
             Some(object) => {
                 self.progress.is_json = true;
-                for event in self.exchange.hear(&object, self.shared, &self.task.stop) {
+                for event in self.exchange.on_line(&object, self.shared, &self.task.stop) {
                     self.progress.note(&event);
                     waits |= matches!(event, Event::ApprovalRequested(_));
-                    self.shared.change(&self.task.run, |record| record.hear(event));
+                    self.shared.change(&self.task.run, |record| record.apply(event));
                 }
             }
             None => self.progress.print(line),
         }
-        match (self.progress.over.is_some(), waits) {
-            (true, _) => Turn::Over,
-            (false, true) => Turn::Waiting,
-            (false, false) => Turn::Running,
+        match (self.progress.result.is_some(), waits) {
+            (true, _) => TurnState::Over,
+            (false, true) => TurnState::Waiting,
+            (false, false) => TurnState::Running,
         }
     }
 
     fn input(&mut self, input: Input) {
-        if let Some(text) = self.exchange.say(input) {
+        if let Some(text) = self.exchange.on_input(input) {
             self.shared.change(&self.task.run, |record| record.note(format!("told: {text}")));
         }
     }
@@ -310,10 +311,10 @@ struct Attempt {
 #[derive(Debug, Default)]
 struct Progress {
     is_json: bool,
-    has_begun: bool,
-    has_spoken: bool,
+    has_started: bool,
+    has_output: bool,
     /// The result of the turn. A success is final, even if an error follows.
-    over: Option<Result<(), String>>,
+    result: Option<Result<(), String>>,
     warning: String,
     printed: String,
 }
@@ -322,14 +323,14 @@ impl Progress {
     fn note(&mut self, event: &Event) {
         match event {
             Event::Session { .. } | Event::Tool { .. } | Event::ApprovalRequested(_) => {
-                self.has_begun = true;
+                self.has_started = true;
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) => {}
-            Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_spoken = true,
+            Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_output = true,
             Event::Warning(text) => self.warning.clone_from(text),
-            Event::Finished(_) if self.over == Some(Ok(())) => {}
+            Event::Finished(_) if self.result == Some(Ok(())) => {}
             Event::Finished(result) => {
-                self.over = Some(result.as_ref().map(|_| ()).map_err(Clone::clone));
+                self.result = Some(result.as_ref().map(|_| ()).map_err(Clone::clone));
             }
         }
     }
@@ -350,9 +351,9 @@ impl Attempt {
 
     /// Returns true if the agent did nothing because it lacks the session. Only then is a retry in
     /// a new session safe.
-    fn knew_no_session(&self) -> bool {
+    fn is_unknown_session(&self) -> bool {
         let Ok(ended) = &self.ended else { return false };
-        let event = match &self.progress.over {
+        let event = match &self.progress.result {
             Some(Err(error)) => error.as_str(),
             Some(Ok(())) => return false,
             None if ended.code == Some(0) => return false,
@@ -362,8 +363,8 @@ impl Attempt {
     }
 
     /// Returns true if the agent supports the driver's protocol.
-    fn understood(&self) -> bool {
-        let is_foreign = match &self.progress.over {
+    fn supports_protocol(&self) -> bool {
+        let is_foreign = match &self.progress.result {
             Some(Err(error)) => self.driver.is_unsupported(error),
             Some(Ok(())) => false,
             None => self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Exited),
@@ -373,7 +374,7 @@ impl Attempt {
 
     fn did_nothing(&self) -> bool {
         let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Stopped);
-        !was_stopped && !self.progress.has_begun && !self.progress.has_spoken
+        !was_stopped && !self.progress.has_started && !self.progress.has_output
     }
 
     fn outcome(self) -> Outcome {
@@ -381,7 +382,7 @@ impl Attempt {
             Ok(ended) => (self.progress, ended),
             Err(error) => return Outcome::Failed(error),
         };
-        match (ended.why, progress.over) {
+        match (ended.why, progress.result) {
             (EndReason::Stopped, _) => Outcome::Stopped,
             (_, Some(Ok(()))) => Outcome::Done,
             (_, Some(Err(error))) => Outcome::Failed(error),
@@ -394,18 +395,18 @@ impl Attempt {
             (EndReason::Silent, None) => {
                 Outcome::Failed("nothing came from the agent any longer".to_owned())
             }
-            (EndReason::Exited, None) if ended.code == Some(0) && progress.has_spoken => {
+            (EndReason::Exited, None) if ended.code == Some(0) && progress.has_output => {
                 Outcome::Done
             }
             (EndReason::Exited, None) => {
                 let last_error = ended.errors.trim().lines().last().unwrap_or_default().to_owned();
                 let code = ended.code.map_or("a signal".to_owned(), |code| format!("exit {code}"));
                 // An agent that needs setup first prints a notice, and exits with code 0.
-                let told = if progress.is_json { String::new() } else { progress.printed };
+                let printed = if progress.is_json { String::new() } else { progress.printed };
                 let reasons = if ended.code == Some(0) {
-                    [progress.warning, told, last_error, code]
+                    [progress.warning, printed, last_error, code]
                 } else {
-                    [progress.warning, last_error, told, code]
+                    [progress.warning, last_error, printed, code]
                 };
                 let reason = reasons.into_iter().find(|reason| !reason.trim().is_empty());
                 Outcome::Failed(reason.unwrap_or_default())

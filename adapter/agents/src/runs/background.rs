@@ -18,11 +18,11 @@ use crate::sessions::{Page, Sessions};
 /// Interval for checking the session.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for the agent to accept a message, or to end a turn.
-const KEY_LIMIT: Duration = Duration::from_secs(20);
+const INPUT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time after a turn in which the answer may still be written.
-const WRITE_LIMIT: Duration = Duration::from_secs(3);
+const ANSWER_WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of messages read per poll; more never arrive between two polls.
-const MESSAGES: usize = 20;
+const POLL_MESSAGES: usize = 20;
 
 /// A background session.
 pub(super) struct BackgroundSession<'a> {
@@ -36,7 +36,7 @@ pub(super) struct BackgroundSession<'a> {
 /// The part of a session that the run's record has.
 struct Position {
     /// The index of the last message, which may still grow.
-    place: u32,
+    index: u32,
     words: String,
     steps: usize,
 }
@@ -63,15 +63,15 @@ impl<'a> BackgroundSession<'a> {
                 "{agent} would take this for a command: begin with neither {prefixes}"
             ));
         }
-        self.tell(task, Event::Session { id: self.id.to_owned(), model: None });
+        self.emit(task, Event::Session { id: self.id.to_owned(), model: None });
         let work = async {
-            if task.stop.run_until_cancelled(self.rest()).await.is_none() {
+            if task.stop.run_until_cancelled(self.wait_until_idle()).await.is_none() {
                 return Ok(Outcome::Stopped);
             }
             if let Err(reason) = task.request.confine_open(&task.folder) {
                 return Ok(Outcome::Failed(reason));
             }
-            let first = self.say(&task.request.text).await?;
+            let first = self.send_prompt(&task.request.text).await?;
             if let Some(outcome) = task.stop.run_until_cancelled(self.follow(task, first)).await {
                 return outcome;
             }
@@ -93,7 +93,7 @@ impl<'a> BackgroundSession<'a> {
         let pressed = async {
             let mut attached = self.background.attach().await?;
             attached.interrupt().await?;
-            io::Result::Ok(timeout(KEY_LIMIT, self.rest()).await?)
+            io::Result::Ok(timeout(INPUT_TIMEOUT, self.wait_until_idle()).await?)
         };
         self.is_busy() && pressed.await.is_ok()
     }
@@ -104,7 +104,7 @@ impl<'a> BackgroundSession<'a> {
     }
 
     /// Types a message, and returns its index in the session.
-    async fn say(&self, text: &str) -> io::Result<u32> {
+    async fn send_prompt(&self, text: &str) -> io::Result<u32> {
         let mut attached = self.background.attach().await?;
         // A new background session gets its file, with all earlier history, only with this message.
         let before = self.read().await.ok().map(|found| found.session.messages);
@@ -116,24 +116,24 @@ impl<'a> BackgroundSession<'a> {
             ));
         }
         attached.send().await?;
-        let until = Instant::now() + KEY_LIMIT;
-        let is_it = |message: &SessionMessage| {
+        let until = Instant::now() + INPUT_TIMEOUT;
+        let is_prompt = |message: &SessionMessage| {
             message.role == Role::User
                 && message.text.split_whitespace().eq(text.split_whitespace())
         };
         while Instant::now() < until {
-            let place = self.read().await.ok().and_then(|found| match before {
+            let index = self.read().await.ok().and_then(|found| match before {
                 Some(before) => {
                     (self.is_busy() || found.session.messages > before).then_some(before)
                 }
                 None => (found.first..)
                     .zip(&found.transcript)
-                    .filter(|(_, it)| is_it(it))
+                    .filter(|(_, it)| is_prompt(it))
                     .map(|(at, _)| at)
                     .max(),
             });
-            if let Some(place) = place {
-                return Ok(place);
+            if let Some(index) = index {
+                return Ok(index);
             }
             attached.pause().await;
         }
@@ -141,29 +141,29 @@ impl<'a> BackgroundSession<'a> {
     }
 
     async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {
-        let mut position = Position { place: first, words: String::new(), steps: 0 };
+        let mut position = Position { index: first, words: String::new(), steps: 0 };
         let mut worked = Instant::now();
         loop {
             let is_busy = self.is_busy();
             let found = self.read().await?;
-            for (message, place) in found.transcript.iter().zip(found.first..) {
-                position.add(place, message).into_iter().for_each(|event| self.tell(task, event));
+            for (message, index) in found.transcript.iter().zip(found.first..) {
+                position.add(index, message).into_iter().for_each(|event| self.emit(task, event));
             }
-            if position.place > first && found.last_turn.is_some() {
+            if position.index > first && found.last_turn.is_some() {
                 self.shared.change(&task.run, |record| record.run.usage = found.last_turn);
             }
             if is_busy {
                 worked = Instant::now();
-            } else if position.place > first && found.session.status != SessionStatus::Running {
+            } else if position.index > first && found.session.status != SessionStatus::Running {
                 return Ok(Outcome::Done);
-            } else if worked.elapsed() >= WRITE_LIMIT {
+            } else if worked.elapsed() >= ANSWER_WRITE_TIMEOUT {
                 return Err(io::Error::other("the turn ended without an answer"));
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn rest(&self) {
+    async fn wait_until_idle(&self) {
         while self.is_busy() {
             sleep(POLL_INTERVAL).await;
         }
@@ -176,24 +176,25 @@ impl<'a> BackgroundSession<'a> {
     async fn read(&self) -> io::Result<Transcript> {
         let (sessions, agent, id) = (Arc::clone(&self.sessions), self.agent, self.id.to_owned());
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.shared.clock.wall_millis());
-        let read = move || sessions.read(agent, &id, Page { before: None, limit: MESSAGES }, now);
+        let read =
+            move || sessions.read(agent, &id, Page { before: None, limit: POLL_MESSAGES }, now);
         let found = self.shared.jobs.blocking("read sessions", read).await;
         found.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("its file is gone"))
     }
 
-    fn tell(&self, task: &Task, event: Event) {
-        self.shared.change(&task.run, |record| record.hear(event));
+    fn emit(&self, task: &Task, event: Event) {
+        self.shared.change(&task.run, |record| record.apply(event));
     }
 }
 
 impl Position {
     /// Returns what is new in a message.
-    fn add(&mut self, place: u32, message: &SessionMessage) -> Vec<Event> {
-        if place < self.place || message.role == Role::User {
+    fn add(&mut self, index: u32, message: &SessionMessage) -> Vec<Event> {
+        if index < self.index || message.role == Role::User {
             return Vec::new();
         }
-        if place > self.place {
-            *self = Self { place, words: String::new(), steps: 0 };
+        if index > self.index {
+            *self = Self { index, words: String::new(), steps: 0 };
         }
         let words = message.plain_text();
         let new = words.strip_prefix(&self.words).unwrap_or(&words).trim();

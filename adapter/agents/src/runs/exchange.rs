@@ -85,7 +85,7 @@ impl Exchange {
     }
 
     /// Handles a line of the agent's output, and returns its events.
-    pub(super) fn hear(
+    pub(super) fn on_line(
         &mut self,
         line: &Value,
         shared: &Shared,
@@ -95,8 +95,10 @@ impl Exchange {
         for events in &events {
             match events {
                 Event::Session { id, .. } => id.clone_into(&mut self.session_id),
-                Event::Send(line) => self.tell(Some(line.clone())),
-                Event::ApprovalRequested(request) => self.ask(shared, request.clone(), stop),
+                Event::Send(line) => self.send_line(Some(line.clone())),
+                Event::ApprovalRequested(request) => {
+                    self.request_approval(shared, request.clone(), stop)
+                }
                 Event::ApprovalWithdrawn(id) => self.withdraw(id),
                 Event::Finished(_) => self.end(),
                 Event::Delta(_)
@@ -111,17 +113,17 @@ impl Exchange {
     }
 
     /// Passes an input to the agent. Returns the message that was added to the turn, if any.
-    pub(super) fn say(&mut self, input: Input) -> Option<String> {
+    pub(super) fn on_input(&mut self, input: Input) -> Option<String> {
         match input {
             Input::Decided { id, decision } => {
                 self.withdraw(&id);
                 let line = self.protocol.answer(&id, &decision);
-                self.tell(line);
+                self.send_line(line);
                 None
             }
             Input::Add { text, taken } => {
                 let line = self.lines.as_ref().and_then(|_| self.protocol.steer(&text))?;
-                self.tell(Some(line));
+                self.send_line(Some(line));
                 // The sender may have given up.
                 taken.send(()).ok();
                 Some(text)
@@ -133,11 +135,11 @@ impl Exchange {
     pub(super) fn interrupt(&mut self) -> bool {
         let line = self.lines.as_ref().and_then(|_| self.protocol.interrupt());
         let can = line.is_some();
-        self.tell(line);
+        self.send_line(line);
         can
     }
 
-    fn tell(&self, line: Option<String>) {
+    fn send_line(&self, line: Option<String>) {
         if let (Some(lines), Some(line)) = (&self.lines, line) {
             // The agent may have exited.
             lines.send(line).ok();
@@ -145,9 +147,14 @@ impl Exchange {
     }
 
     /// Forwards an approval request to the handler.
-    fn ask(&mut self, shared: &Shared, request: ApprovalRequest, stop: &CancellationToken) {
-        let gone = stop.child_token();
-        self.open.insert(request.id.clone(), gone.clone());
+    fn request_approval(
+        &mut self,
+        shared: &Shared,
+        request: ApprovalRequest,
+        stop: &CancellationToken,
+    ) {
+        let cancelled = stop.child_token();
+        self.open.insert(request.id.clone(), cancelled.clone());
         let own = || (self.session_id.clone(), self.folder.clone());
         let (session_id, folder) = request.origin.unwrap_or_else(own);
         let folder = self.protocol.tool_folder(&request.input).unwrap_or(folder);
@@ -168,7 +175,7 @@ impl Exchange {
                     None => Decision::Deny("Nobody can be asked on this machine.".to_owned()),
                 }
             };
-            let Some(decision) = gone.run_until_cancelled(decided).await else { return };
+            let Some(decision) = cancelled.run_until_cancelled(decided).await else { return };
             // An agent that has exited needs no answer.
             inputs.send(Input::Decided { id: request.id, decision }).await.ok();
         });
@@ -176,8 +183,8 @@ impl Exchange {
 
     /// Cancels a request that needs no answer any more.
     fn withdraw(&mut self, id: &str) {
-        if let Some(gone) = self.open.remove(id) {
-            gone.cancel();
+        if let Some(cancelled) = self.open.remove(id) {
+            cancelled.cancel();
         }
     }
 

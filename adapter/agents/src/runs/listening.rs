@@ -22,7 +22,7 @@ const OUTPUT_BUFFER_BYTES: usize = 64 * 1024;
 /// The consumer of an agent's output.
 pub(super) trait Listener {
     /// Handles a line of output, and returns the state of the turn.
-    fn line(&mut self, line: &str) -> Turn;
+    fn line(&mut self, line: &str) -> TurnState;
     /// Handles an input for the agent.
     fn input(&mut self, input: Input);
     /// Asks the agent to end its turn; returns false if that is not possible.
@@ -31,7 +31,7 @@ pub(super) trait Listener {
 
 /// The state of a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum TurnState {
     /// In progress.
     Running,
     /// Waiting for an approval.
@@ -79,40 +79,42 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
     (limits, until): (&Limits, Instant),
     listener: &mut impl Listener,
 ) -> (EndReason, String) {
-    let mut watch = Watch::new(limits, until);
+    let mut state = ListenState::new(limits, until);
     let mut lines = Lines::new(BufReader::with_capacity(OUTPUT_BUFFER_BYTES, from.output));
     let mut exited = pin!(from.exited);
     let (mut errors, mut chunk, mut has_errors) = (Vec::new(), [0; 4_096], true);
     let why = loop {
-        let has_exited = watch.exited.is_some();
-        if has_exited && (watch.stopped.is_some() || !(watch.has_output || has_errors)) {
-            break if watch.stopped.is_some() { EndReason::Stopped } else { EndReason::Exited };
+        let has_exited = state.exited.is_some();
+        if has_exited && (state.stopped.is_some() || !(state.has_output || has_errors)) {
+            break if state.stopped.is_some() { EndReason::Stopped } else { EndReason::Exited };
         }
-        let (deadline, why) = watch.next();
+        let (deadline, why) = state.next();
         tokio::select! {
             biased;
-            () = controls.stop.cancelled(), if watch.stopped.is_none() => {
-                if watch.turn == Turn::Over || has_exited || !listener.stop() {
+            () = controls.stop.cancelled(), if state.stopped.is_none() => {
+                if state.turn == TurnState::Over || has_exited || !listener.stop() {
                     break EndReason::Stopped;
                 }
-                watch.stopped = Some(Instant::now());
+                state.stopped = Some(Instant::now());
             }
             () = sleep_until(deadline) => break why,
-            _ended = &mut exited, if !has_exited => watch.exited = Some(Instant::now()),
+            _ended = &mut exited, if !has_exited => state.exited = Some(Instant::now()),
             Some(input) = controls.inputs.recv() => {
-                watch.heard = Instant::now();
+                state.last_activity = Instant::now();
                 listener.input(input);
             }
-            line = lines.next(), if watch.has_output => {
+            line = lines.next(), if state.has_output => {
                 // Output after the turn does not extend the deadline.
-                if watch.turn != Turn::Over {
-                    watch.heard = Instant::now();
+                if state.turn != TurnState::Over {
+                    state.last_activity = Instant::now();
                 }
                 match line {
-                    Some(Ok(line)) if watch.turn != Turn::Over => watch.turn = listener.line(&line),
+                    Some(Ok(line)) if state.turn != TurnState::Over => {
+                        state.turn = listener.line(&line);
+                    }
                     Some(Ok(line)) => drop(listener.line(&line)),
                     Some(Err(Oversized)) => break EndReason::Oversized,
-                    None => watch.has_output = false,
+                    None => state.has_output = false,
                 }
             }
             read = from.errors.read(&mut chunk), if has_errors => {
@@ -130,23 +132,23 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
 
 /// The state that determines the next deadline.
 #[derive(Debug)]
-struct Watch<'a> {
+struct ListenState<'a> {
     limits: &'a Limits,
     until: Instant,
     /// The time of the last activity.
-    heard: Instant,
-    turn: Turn,
+    last_activity: Instant,
+    turn: TurnState,
     has_output: bool,
     exited: Option<Instant>,
     /// The time of the interrupt.
     stopped: Option<Instant>,
 }
 
-impl<'a> Watch<'a> {
+impl<'a> ListenState<'a> {
     fn new(limits: &'a Limits, until: Instant) -> Self {
-        let heard = Instant::now();
-        let turn = Turn::Running;
-        Self { limits, until, heard, turn, has_output: true, exited: None, stopped: None }
+        let last_activity = Instant::now();
+        let turn = TurnState::Running;
+        Self { limits, until, last_activity, turn, has_output: true, exited: None, stopped: None }
     }
 
     /// Returns the next deadline, and the reason to report if it passes.
@@ -157,16 +159,16 @@ impl<'a> Watch<'a> {
         }
         if let Some(exited) = self.exited {
             // A child that it left behind may hold its output open, and even write to it.
-            let quiet = self.heard.max(exited) + limits.drain_idle;
+            let quiet = self.last_activity.max(exited) + limits.drain_idle;
             return (quiet.min(exited + limits.drain_total), EndReason::Exited);
         }
         let quiet = match (self.turn, self.has_output) {
-            (Turn::Over, _) => limits.exit,
+            (TurnState::Over, _) => limits.exit,
             (_, false) => limits.closed,
-            (Turn::Waiting, true) => limits.total,
-            (Turn::Running, true) => limits.idle,
+            (TurnState::Waiting, true) => limits.total,
+            (TurnState::Running, true) => limits.idle,
         };
-        let silent = self.heard + quiet;
+        let silent = self.last_activity + quiet;
         if silent < self.until {
             (silent, EndReason::Silent)
         } else {
@@ -184,20 +186,33 @@ mod tests {
     #[test]
     fn each_state_of_a_program_has_its_deadline() {
         let (limits, now) = (Limits::default(), Instant::now());
-        let new = || Watch { heard: now, ..Watch::new(&limits, now + limits.total) };
+        let new =
+            || ListenState { last_activity: now, ..ListenState::new(&limits, now + limits.total) };
         let later = |seconds| now + Duration::from_secs(seconds);
-        for (watch, seconds, why) in [
+        for (state, seconds, why) in [
             (new(), 3_600.0, EndReason::Silent),
-            (Watch { turn: Turn::Waiting, ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
-            (Watch { heard: later(12 * 3_600 - 1), ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
-            (Watch { turn: Turn::Over, ..new() }, 15.0, EndReason::Silent),
-            (Watch { has_output: false, ..new() }, 60.0, EndReason::Silent),
-            (Watch { exited: Some(now), ..new() }, 0.5, EndReason::Exited),
-            (Watch { exited: Some(now), heard: later(2), ..new() }, 2.5, EndReason::Exited),
-            (Watch { exited: Some(now), heard: later(5), ..new() }, 5.0, EndReason::Exited),
-            (Watch { stopped: Some(now), ..new() }, 3.0, EndReason::Stopped),
+            (ListenState { turn: TurnState::Waiting, ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
+            (
+                ListenState { last_activity: later(12 * 3_600 - 1), ..new() },
+                12.0 * 3_600.0,
+                EndReason::TooLong,
+            ),
+            (ListenState { turn: TurnState::Over, ..new() }, 15.0, EndReason::Silent),
+            (ListenState { has_output: false, ..new() }, 60.0, EndReason::Silent),
+            (ListenState { exited: Some(now), ..new() }, 0.5, EndReason::Exited),
+            (
+                ListenState { exited: Some(now), last_activity: later(2), ..new() },
+                2.5,
+                EndReason::Exited,
+            ),
+            (
+                ListenState { exited: Some(now), last_activity: later(5), ..new() },
+                5.0,
+                EndReason::Exited,
+            ),
+            (ListenState { stopped: Some(now), ..new() }, 3.0, EndReason::Stopped),
         ] {
-            assert_eq!(watch.next(), (now + Duration::from_secs_f64(seconds), why), "{watch:?}");
+            assert_eq!(state.next(), (now + Duration::from_secs_f64(seconds), why), "{state:?}");
         }
         assert_eq!(limits.kill_grace, Duration::from_secs(5));
     }

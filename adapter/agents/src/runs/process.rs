@@ -45,7 +45,7 @@ pub(super) struct Ended {
 ///
 /// # Errors
 /// If the agent cannot be started.
-pub(super) async fn live(
+pub(super) async fn run_process(
     mut launch: Launch<'_>,
     controls: Controls<'_>,
     (limits, until): (&Limits, Instant),
@@ -66,7 +66,7 @@ pub(super) async fn live(
         let listening = listen(sources, controls, (limits, until), listener);
         tokio::pin!(feeding, listening);
         tokio::select! {
-            heard = &mut listening => heard,
+            result = &mut listening => result,
             () = &mut feeding => listening.await,
         }
     };

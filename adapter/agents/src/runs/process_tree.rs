@@ -16,7 +16,7 @@ use super::environment::ENV_RUN;
 /// Interval for checking that the processes are gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time to wait after `SIGKILL`. A process that is blocked on a broken disk never exits.
-const KILLED_LIMIT: Duration = Duration::from_secs(3);
+const SIGKILL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The processes of a run.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl ProcessTree<'_> {
     /// Sends `SIGTERM`, then `SIGKILL` after `kill_grace`, and returns when no process is left.
     pub(super) async fn end(&self, kill_grace: Duration) {
         let begun = Instant::now();
-        let mut asked = BTreeSet::new();
+        let mut signalled = BTreeSet::new();
         let mut members = BTreeSet::new();
         loop {
             members = self.members(&members).await;
@@ -39,13 +39,13 @@ impl ProcessTree<'_> {
             if members.is_empty() {
                 return;
             }
-            if waited > kill_grace + KILLED_LIMIT {
-                tracing::warn!(run = self.run, left = members.len(), "processes do not end");
+            if waited > kill_grace + SIGKILL_TIMEOUT {
+                tracing::warn!(run = self.run, left = members.len(), "processes did not exit");
                 return;
             }
             for &id in &members {
                 let signal = if waited >= kill_grace { Signal::KILL } else { Signal::TERM };
-                if (asked.insert(id) || signal == Signal::KILL)
+                if (signalled.insert(id) || signal == Signal::KILL)
                     && let Some(process) = Pid::from_raw(id)
                 {
                     // It may have ended since.

@@ -48,7 +48,7 @@ impl Record {
     }
 
     /// Applies an event of the agent.
-    pub(super) fn hear(&mut self, event: Event) {
+    pub(super) fn apply(&mut self, event: Event) {
         match event {
             Event::Session { id, model } => {
                 self.run.resumed = !id.is_empty() && id == self.run.asked_session_id;
@@ -85,7 +85,7 @@ impl Record {
             Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),
             Event::Warning(text) => self.tool(Phase::Note, text),
             Event::Finished(Ok(text)) => {
-                if !squeezed(&self.run.output).contains(&squeezed(&text)) {
+                if !without_whitespace(&self.run.output).contains(&without_whitespace(&text)) {
                     self.message(text);
                 }
             }
@@ -101,7 +101,7 @@ impl Record {
     }
 
     /// Restarts the record, with a remark that gives the reason.
-    pub(super) fn begin_again(&mut self, remark: &str) {
+    pub(super) fn restart(&mut self, remark: &str) {
         self.run.output.clear();
         self.run.steps.clear();
         self.run.tools = 0;
@@ -221,7 +221,7 @@ fn rest_after<'a>(text: &'a str, before: &str) -> Option<&'a str> {
     Some(letters.as_str().trim_start())
 }
 
-fn squeezed(text: &str) -> String {
+fn without_whitespace(text: &str) -> String {
     text.split_whitespace().collect()
 }
 

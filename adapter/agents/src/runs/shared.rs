@@ -18,17 +18,17 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::exchange::{Exchange, Input};
-use super::listening::{Controls, EndReason, Listener, Sources, Turn, listen};
+use super::listening::{Controls, EndReason, Listener, Sources, TurnState, listen};
 use super::process::Ended;
 use super::{INPUTS_MAX, Limits, Shared};
 use crate::programs::Programs;
 
 /// Timeout for connecting, and for listing sessions.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for other requests.
-const ORDER_LIMIT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for a terminal to reopen its session, and the interval for checking that.
-const REOPEN_LIMIT: Duration = Duration::from_secs(5);
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -43,9 +43,9 @@ pub(super) async fn send_request(
     session: &str,
     what: ServerRequest<'_>,
 ) -> bool {
-    let found = holding(programs, agent, session).await.zip(locate(programs, agent));
+    let found = connect_if_open(programs, agent, session).await.zip(locate(programs, agent));
     let Some((server, (kind, _))) = found else { return false };
-    server.ask(kind.request(what), ORDER_LIMIT).await;
+    server.call(kind.request(what), REQUEST_TIMEOUT).await;
     true
 }
 
@@ -54,14 +54,14 @@ pub(super) async fn send_request(
 pub(super) async fn reopen(programs: &Programs, agent: AgentKind, session: &str) -> Option<()> {
     let (kind, socket) = locate(programs, agent)?;
     let server = Server::connect(&socket).await?;
-    server.ask(kind.request(ServerRequest::Unarchive(session)), ORDER_LIMIT).await;
+    server.call(kind.request(ServerRequest::Unarchive(session)), REQUEST_TIMEOUT).await;
     let opened = async {
         while !sessions(programs, agent).await?.contains(session) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Some(())
     };
-    timeout(REOPEN_LIMIT, opened).await.ok()?
+    timeout(REOPEN_TIMEOUT, opened).await.ok()?
 }
 
 /// Forwards the approval requests of all terminals, for as long as the server runs.
@@ -78,9 +78,9 @@ pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
         let mut listener = Terminals { shared, exchange, stop: stop.clone() };
         let controls = Controls { stop: &stop, inputs: &mut inputs };
         let until = Instant::now() + shared.limits.total;
-        server.live(input, controls, (&shared.limits, until), &mut listener).await;
+        server.run(input, controls, (&shared.limits, until), &mut listener).await;
         // Avoids a busy loop if the server closes every connection at once.
-        stop.run_until_cancelled(tokio::time::sleep(ANSWER_LIMIT)).await;
+        stop.run_until_cancelled(tokio::time::sleep(CONNECT_TIMEOUT)).await;
     }
 }
 
@@ -92,16 +92,16 @@ struct Terminals<'a> {
 }
 
 impl Listener for Terminals<'_> {
-    fn line(&mut self, line: &str) -> Turn {
+    fn line(&mut self, line: &str) -> TurnState {
         if let Some(line) = parse_line(line) {
-            self.exchange.hear(&line, self.shared, &self.stop);
+            self.exchange.on_line(&line, self.shared, &self.stop);
         }
         // The next request can come at any time.
-        Turn::Waiting
+        TurnState::Waiting
     }
 
     fn input(&mut self, input: Input) {
-        self.exchange.say(input);
+        self.exchange.on_input(input);
     }
 
     fn stop(&mut self) -> bool {
@@ -117,7 +117,7 @@ fn locate(programs: &Programs, agent: AgentKind) -> Option<(&'static dyn SharedS
 }
 
 /// Connects to the server that has a session open, if there is one.
-pub(super) async fn holding(
+pub(super) async fn connect_if_open(
     programs: &Programs,
     agent: AgentKind,
     session: &str,
@@ -130,8 +130,8 @@ pub(super) async fn holding(
 pub(super) async fn sessions(programs: &Programs, agent: AgentKind) -> Option<BTreeSet<String>> {
     let (kind, socket) = locate(programs, agent)?;
     let server = Server::connect(&socket).await?;
-    let open = server.ask(kind.request(ServerRequest::ListOpen), ANSWER_LIMIT).await;
-    let id = |said| if let Event::Session { id, .. } = said { Some(id) } else { None };
+    let open = server.call(kind.request(ServerRequest::ListOpen), CONNECT_TIMEOUT).await;
+    let id = |event| if let Event::Session { id, .. } = event { Some(id) } else { None };
     Some(open.into_iter().filter_map(id).collect())
 }
 
@@ -144,43 +144,43 @@ impl Server {
             let opened = tokio_tungstenite::client_async("ws://localhost/", stream).await;
             opened.ok().map(|(socket, _)| Self(socket))
         };
-        timeout(ANSWER_LIMIT, connecting).await.ok().flatten()
+        timeout(CONNECT_TIMEOUT, connecting).await.ok().flatten()
     }
 
     /// Runs a short request to its end, and returns its events.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         mut self,
         mut protocol: Box<dyn Protocol>,
         limit: Duration,
     ) -> Vec<Event> {
-        let mut heard = Vec::new();
-        let talking = async {
-            self.tell(protocol.start()).await?;
+        let mut events = Vec::new();
+        let round_trip = async {
+            self.send_line(protocol.start()).await?;
             while let Some(Ok(message)) = self.0.next().await {
                 let Some(line) = message.to_text().ok().and_then(parse_line) else { continue };
-                for said in protocol.on_line(&line) {
-                    if let Event::Send(line) = said {
-                        self.tell(Some(line)).await?;
-                    } else if matches!(said, Event::Finished(_)) {
+                for event in protocol.on_line(&line) {
+                    if let Event::Send(line) = event {
+                        self.send_line(Some(line)).await?;
+                    } else if matches!(event, Event::Finished(_)) {
                         return Some(());
                     } else {
-                        heard.push(said);
+                        events.push(event);
                     }
                 }
             }
             None
         };
         // A timeout counts as an empty answer.
-        timeout(limit, talking).await.ok();
-        heard
+        timeout(limit, round_trip).await.ok();
+        events
     }
 
-    async fn tell(&mut self, line: Option<String>) -> Option<()> {
+    async fn send_line(&mut self, line: Option<String>) -> Option<()> {
         self.0.send(Message::text(line?)).await.ok()
     }
 
     /// Listens to the server until the exchange ends. The server and its sessions keep running.
-    pub(super) async fn live(
+    pub(super) async fn run(
         self,
         input: mpsc::UnboundedReceiver<String>,
         controls: Controls<'_>,
@@ -189,13 +189,13 @@ impl Server {
     ) -> Ended {
         let (output, writer) = tokio::io::duplex(BUFFER_BYTES);
         let sources =
-            Sources { output, errors: tokio::io::empty(), exited: self.pass(input, writer) };
+            Sources { output, errors: tokio::io::empty(), exited: self.relay_lines(input, writer) };
         let (why, errors) = listen(sources, controls, limits, listener).await;
         Ended { why, code: (why == EndReason::Exited).then_some(0), errors }
     }
 
     /// Relays lines in both directions until either side closes.
-    async fn pass(
+    async fn relay_lines(
         mut self,
         mut input: mpsc::UnboundedReceiver<String>,
         mut output: DuplexStream,

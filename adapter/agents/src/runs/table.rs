@@ -12,8 +12,8 @@ use super::{PriorSession, RunError, RunRequest};
 
 /// Number of ended runs that are kept.
 const RUNS_MAX: usize = 50;
-const LIVE_MAX: usize = 4;
-const WAITING_MAX: usize = 20;
+const ACTIVE_MAX: usize = 4;
+const QUEUED_MAX: usize = 20;
 
 /// The work of a run.
 #[derive(Debug)]
@@ -36,27 +36,27 @@ pub(super) struct RunTable {
 #[derive(Debug)]
 struct Entry {
     record: Record,
-    place: Place,
+    state: State,
 }
 
 #[derive(Debug)]
-enum Place {
+enum State {
     /// Queued behind another run in the same session.
     Queued(String, Box<Task>),
     /// Active: its processes may still write to the session, even after a stop.
-    Live(Live),
-    Over,
+    Active(Active),
+    Ended,
 }
 
 /// The handles of an active run.
 #[derive(Debug, Clone)]
-struct Live {
+struct Active {
     stop: CancellationToken,
     /// `None` for a run that an earlier node process left behind.
     inputs: Option<mpsc::Sender<Input>>,
 }
 
-impl Live {
+impl Active {
     fn of(task: &Task) -> Self {
         Self { stop: task.stop.clone(), inputs: Some(task.inputs.0.clone()) }
     }
@@ -68,20 +68,20 @@ impl RunTable {
         if self.is_closed {
             return Err(RunError::Stopping);
         }
-        let (place, task) = match self.first_in_session(&run) {
+        let (state, task) = match self.first_in_session(&run) {
             Some(first) => {
                 let waits =
-                    |entry: &&Entry| matches!(&entry.place, Place::Queued(run, _) if *run == first);
-                if self.entries.iter().filter(waits).count() >= WAITING_MAX {
+                    |entry: &&Entry| matches!(&entry.state, State::Queued(run, _) if *run == first);
+                if self.entries.iter().filter(waits).count() >= QUEUED_MAX {
                     return Err(RunError::TooManyWaiting);
                 }
                 run.status = RunStatus::Queued;
-                (Place::Queued(first, Box::new(task)), None)
+                (State::Queued(first, Box::new(task)), None)
             }
-            None if self.live().count() >= LIVE_MAX => return Err(RunError::TooManyLive),
-            None => (Place::Live(Live::of(&task)), Some(task)),
+            None if self.active().count() >= ACTIVE_MAX => return Err(RunError::TooManyLive),
+            None => (State::Active(Active::of(&task)), Some(task)),
         };
-        self.entries.push(Entry { record: Record::new(run), place });
+        self.entries.push(Entry { record: Record::new(run), state });
         self.forget_oldest();
         Ok(task)
     }
@@ -89,9 +89,9 @@ impl RunTable {
     /// Adds a run of an earlier node process. If its processes may still exist, it counts as active
     /// until it is finished.
     pub(super) fn add_earlier(&mut self, run: Run, left: Option<CancellationToken>) {
-        let live = |stop| Place::Live(Live { stop, inputs: None });
-        let place = left.map_or(Place::Over, live);
-        self.entries.push(Entry { record: Record::new(run), place });
+        let active = |stop| State::Active(Active { stop, inputs: None });
+        let state = left.map_or(State::Ended, active);
+        self.entries.push(Entry { record: Record::new(run), state });
         self.forget_oldest();
     }
 
@@ -100,18 +100,18 @@ impl RunTable {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.record.run.id == run) else {
             return false;
         };
-        match &entry.place {
-            Place::Queued(..) => {
-                entry.place = Place::Over;
+        match &entry.state {
+            State::Queued(..) => {
+                entry.state = State::Ended;
                 entry.record.end(Outcome::Stopped, now);
                 true
             }
-            Place::Live(live) if entry.record.run.status == RunStatus::Running => {
-                live.stop.cancel();
+            State::Active(active) if entry.record.run.status == RunStatus::Running => {
+                active.stop.cancel();
                 entry.record.run.status = RunStatus::Stopped;
                 true
             }
-            Place::Live(_) | Place::Over => false,
+            State::Active(_) | State::Ended => false,
         }
     }
 
@@ -123,14 +123,14 @@ impl RunTable {
     ) -> Option<(&Run, mpsc::Sender<Input>)> {
         self.entries.iter().find_map(|entry| {
             let run = &entry.record.run;
-            let is_there = run.agent == agent && run.session_id == session;
-            match &entry.place {
-                Place::Live(Live { inputs: Some(inputs), .. })
-                    if is_there && run.status == RunStatus::Running =>
+            let is_same_session = run.agent == agent && run.session_id == session;
+            match &entry.state {
+                State::Active(Active { inputs: Some(inputs), .. })
+                    if is_same_session && run.status == RunStatus::Running =>
                 {
                     Some((run, inputs.clone()))
                 }
-                Place::Queued(..) | Place::Live(_) | Place::Over => None,
+                State::Queued(..) | State::Active(_) | State::Ended => None,
             }
         })
     }
@@ -149,7 +149,7 @@ impl RunTable {
     /// If the run continued in a new session, the queued runs follow it there.
     pub(super) fn finish(&mut self, run: &str, outcome: Option<Outcome>, now: f64) -> Option<Task> {
         let entry = self.entries.iter_mut().find(|entry| entry.record.run.id == run)?;
-        entry.place = Place::Over;
+        entry.state = State::Ended;
         if let Some(outcome) = outcome {
             // The caller of `stop` was told that the run is stopped.
             let is_stopped = entry.record.run.status == RunStatus::Stopped;
@@ -161,7 +161,7 @@ impl RunTable {
         let ended = entry.record.run.clone();
         let mut next: Option<Task> = None;
         for entry in &mut self.entries {
-            let Place::Queued(first, task) = &mut entry.place else { continue };
+            let State::Queued(first, task) = &mut entry.state else { continue };
             if first.as_str() != run {
                 continue;
             }
@@ -169,8 +169,8 @@ impl RunTable {
                 first.clone_from(&next.run);
                 continue;
             }
-            let live = Place::Live(Live::of(task));
-            if let Place::Queued(_, task) = std::mem::replace(&mut entry.place, live) {
+            let active = State::Active(Active::of(task));
+            if let State::Queued(_, task) = std::mem::replace(&mut entry.state, active) {
                 let task = follow(*task, &ended);
                 let run = &mut entry.record.run;
                 run.status = RunStatus::Running;
@@ -198,12 +198,12 @@ impl RunTable {
     }
 
     /// Returns true if no run is active.
-    pub(super) fn is_quiet(&self) -> bool {
-        self.live().next().is_none()
+    pub(super) fn is_idle(&self) -> bool {
+        self.active().next().is_none()
     }
 
-    fn live(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.iter().filter(|entry| matches!(entry.place, Place::Live(_)))
+    fn active(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| matches!(entry.state, State::Active(_)))
     }
 
     /// Returns the active run that a new one has to wait for.
@@ -213,21 +213,21 @@ impl RunTable {
             let run = &entry.record.run;
             let is_same = run.agent == new.agent
                 && (run.session_id == *session || run.asked_session_id == *session);
-            match &entry.place {
-                Place::Queued(first, _) if is_same => Some(first.clone()),
-                Place::Live(_) if is_same => Some(run.id.clone()),
-                Place::Queued(..) | Place::Live(_) | Place::Over => None,
+            match &entry.state {
+                State::Queued(first, _) if is_same => Some(first.clone()),
+                State::Active(_) if is_same => Some(run.id.clone()),
+                State::Queued(..) | State::Active(_) | State::Ended => None,
             }
         })
     }
 
     fn forget_oldest(&mut self) {
-        let is_over = |entry: &Entry| matches!(entry.place, Place::Over);
+        let is_ended = |entry: &Entry| matches!(entry.state, State::Ended);
         let mut excess = self.entries.len().saturating_sub(RUNS_MAX);
         self.entries.retain(|entry| {
-            let goes = excess > 0 && is_over(entry);
-            excess -= usize::from(goes);
-            !goes
+            let is_dropped = excess > 0 && is_ended(entry);
+            excess -= usize::from(is_dropped);
+            !is_dropped
         });
     }
 }

@@ -15,9 +15,9 @@ use tokio::time::timeout;
 
 const ENTER: &str = "\r";
 /// Timeout for showing the session, and for accepting keys.
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay after keys. Some keys change their meaning if another one follows at once.
-const PAUSE: Duration = Duration::from_millis(300);
+const KEY_DELAY: Duration = Duration::from_millis(300);
 
 /// The command that attaches to a background session.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Background {
     /// Opens a terminal, and waits until it shows the session.
     pub(super) async fn attach(&self) -> io::Result<Attached> {
         let mut attached = self.start(self.ui.attach)?;
-        timeout(LIMIT, attached.prompt()).await??;
+        timeout(TIMEOUT, attached.prompt()).await??;
         attached.pause().await;
         Ok(attached)
     }
@@ -48,7 +48,7 @@ impl Background {
     /// Stops the job, so that the agent's daemon does not restart it.
     pub(super) async fn close(&self) -> io::Result<()> {
         let mut stopping = self.start(self.ui.stop)?;
-        timeout(LIMIT, stopping.program.wait()).await?.map(drop)
+        timeout(TIMEOUT, stopping.program.wait()).await?.map(drop)
     }
 
     fn start(&self, verb: &str) -> io::Result<Attached> {
@@ -86,13 +86,13 @@ impl Attached {
 
     /// Waits briefly. Drains the screen meanwhile, or the agent would block on its output.
     pub(super) async fn pause(&mut self) {
-        timeout(PAUSE, discard(&mut self.terminal)).await.ok();
+        timeout(KEY_DELAY, discard(&mut self.terminal)).await.ok();
     }
 
     async fn press(&mut self, keys: &str) -> io::Result<()> {
         let (screen, mut keyboard) = self.terminal.split();
         tokio::select! {
-            written = timeout(LIMIT, keyboard.write_all(keys.as_bytes())) => written??,
+            written = timeout(TIMEOUT, keyboard.write_all(keys.as_bytes())) => written??,
             () = discard(screen) => {}
         }
         self.pause().await;

@@ -9,10 +9,10 @@ use nexus_vendors::sessions::files::SessionFile;
 
 use super::scan::{Depth, Scan};
 use super::segments::SegmentIndex;
-use super::threads::on_threads;
+use super::threads::parallel_map;
 
 /// Number of cached sessions. Beyond that the cache is cleared.
-const KNOWN_MAX: usize = 20_000;
+const CACHED_MAX: usize = 20_000;
 
 type Entries = BTreeMap<(AgentKind, String), Arc<Scanned>>;
 
@@ -52,30 +52,32 @@ impl Cache {
         files: &[SessionFile],
         depth: Depth,
     ) -> Vec<Option<Arc<Scanned>>> {
-        on_threads(files, |file| self.read(file, depth))
+        parallel_map(files, |file| self.read(file, depth))
     }
 
     /// Reads what has changed in a file; `None` if it cannot be read.
     pub(super) fn read(&self, file: &SessionFile, depth: Depth) -> Option<Arc<Scanned>> {
-        let before = self.get(file.agent(), &file.id).filter(|known| {
-            known.file.segment == file.segment
-                && known.scan.lineage.is_current()
-                && !(depth == Depth::Whole && known.scan.is_partial)
-                && (known.file == *file || known.scan.goes_on_in(file))
+        let before = self.get(file.agent(), &file.id).filter(|scanned| {
+            scanned.file.segment == file.segment
+                && scanned.scan.lineage.is_current()
+                && !(depth == Depth::Whole && scanned.scan.is_partial)
+                && (scanned.file == *file || scanned.scan.continues_in(file))
         });
         let mut scan = match before {
-            Some(known) if known.file == *file && known.depth >= depth => return Some(known),
-            Some(known) => known.scan.clone(),
+            Some(scanned) if scanned.file == *file && scanned.depth >= depth => {
+                return Some(scanned);
+            }
+            Some(scanned) => scanned.scan.clone(),
             None => Scan::default(),
         };
-        scan.read_on(file, depth, &self.index).ok()?;
+        scan.read_more(file, depth, &self.index).ok()?;
         let depth = if depth == Depth::Summary && !scan.is_partial { Depth::Whole } else { depth };
-        let known = Arc::new(Scanned { file: file.clone(), scan, depth });
+        let scanned = Arc::new(Scanned { file: file.clone(), scan, depth });
         let mut entries = self.entries();
-        if entries.len() >= KNOWN_MAX {
+        if entries.len() >= CACHED_MAX {
             entries.clear();
         }
-        entries.insert((file.agent(), file.id.clone()), known.clone());
-        Some(known)
+        entries.insert((file.agent(), file.id.clone()), scanned.clone());
+        Some(scanned)
     }
 }

@@ -60,7 +60,7 @@ impl<'a> Describer<'a> {
             resumable: label.resumable,
             run: None,
             parent_id: metadata.parent.clone(),
-            truncated: scan.is_cut(),
+            truncated: scan.is_truncated(),
             moved_to: None,
             also_on: Vec::new(),
             device: None,
@@ -69,12 +69,12 @@ impl<'a> Describer<'a> {
     }
 
     /// Returns the working directory of a session, given the one that its lines record.
-    pub(super) fn folder(&self, file: &SessionFile, noted: &str) -> String {
+    pub(super) fn folder(&self, file: &SessionFile, recorded: &str) -> String {
         let new = nexus_rt::lock(self.folders).get(&file.id).cloned();
-        if let Some(new) = new.filter(|new| new.stated == noted) {
+        if let Some(new) = new.filter(|new| new.stated == recorded) {
             return new.folder;
         }
-        file.reader().folder(self.lookup(file), file, noted)
+        file.reader().folder(self.lookup(file), file, recorded)
     }
 }
 

@@ -16,9 +16,9 @@ pub(super) struct Walked {
     /// The position after the last complete line.
     pub(super) end: u64,
     /// True if a line was skipped because it is too long.
-    pub(super) is_cut: bool,
+    pub(super) is_truncated: bool,
     /// True if the last line is incomplete.
-    pub(super) is_half: bool,
+    pub(super) is_incomplete: bool,
 }
 
 /// Parses lines that start at position `from`, and updates the metadata.
@@ -31,14 +31,14 @@ pub(super) fn walk(
     metadata: &mut Metadata,
     mut each: impl FnMut(u64, Record) -> bool,
 ) -> Walked {
-    let mut walked = Walked { end: from, is_cut: false, is_half: false };
+    let mut walked = Walked { end: from, is_truncated: false, is_incomplete: false };
     let mut line = Vec::new();
     // A read error counts as the end of the file. The next scan tries again.
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
         let record = take_line(reader, metadata, &line);
         if record.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
             // The agent is still writing this line.
-            walked.is_half = true;
+            walked.is_incomplete = true;
             break;
         }
         for (at, record) in record.into_iter().flatten() {
@@ -47,7 +47,7 @@ pub(super) fn walk(
             }
         }
         walked.end += bytes;
-        walked.is_cut |= line.is_empty();
+        walked.is_truncated |= line.is_empty();
         if metadata.is_hidden {
             break;
         }
@@ -229,7 +229,10 @@ mod tests {
             true
         });
         assert_eq!(texts, ["a", "b"]);
-        assert_eq!(walked, Walked { end: file.len() as u64, is_cut: true, is_half: false });
+        assert_eq!(
+            walked,
+            Walked { end: file.len() as u64, is_truncated: true, is_incomplete: false }
+        );
     }
 
     proptest! {

@@ -74,7 +74,7 @@ impl Outline {
         spans
     }
 
-    pub(super) fn hear(&mut self, at: u64, record: Record) {
+    pub(super) fn push(&mut self, at: u64, record: Record) {
         self.go_to(record.position);
         let is_answering = self.roles().next_back() == Some(Role::Assistant);
         if record.text.is_empty() {
@@ -181,7 +181,7 @@ pub(super) struct Messages {
 
 impl Messages {
     /// Adds a record. Returns the previous message if the record starts a new one.
-    pub(super) fn hear(&mut self, record: Record) -> Option<SessionMessage> {
+    pub(super) fn push(&mut self, record: Record) -> Option<SessionMessage> {
         let is_step = record.text.is_empty();
         let is_continuation = |last: &&mut SessionMessage| {
             record.is_continuation || (is_step && last.role == Role::Assistant)

@@ -55,12 +55,12 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Returns true if part of the session was not read.
-    pub(super) fn is_cut(&self) -> bool {
+    pub(super) fn is_truncated(&self) -> bool {
         self.is_partial || self.is_damaged
     }
 
     /// Returns true if the file continues this scan, with at most one read's worth of new bytes.
-    pub(super) fn goes_on_in(&self, file: &SessionFile) -> bool {
+    pub(super) fn continues_in(&self, file: &SessionFile) -> bool {
         let Some(end) = self.end.checked_sub(self.lineage.bytes()) else { return false };
         let same = || mark(file, end).is_ok_and(|mark| mark == self.mark);
         let added = file.size.checked_sub(end);
@@ -68,7 +68,7 @@ impl Scan {
     }
 
     /// Reads what was not read yet.
-    pub(super) fn read_on(
+    pub(super) fn read_more(
         &mut self,
         file: &SessionFile,
         depth: Depth,
@@ -78,14 +78,14 @@ impl Scan {
             *self = Self::start(file, index.lineage(file)?)?;
         }
         let size = self.lineage.bytes().saturating_add(file.size);
-        let is_packed = is_compressed(&file.path);
+        let compressed = is_compressed(&file.path);
         if depth == Depth::Head {
             self.part(file, self.end, HEAD_BYTES)?;
             if self.metadata.folder.is_empty() {
                 // The line with the folder may be long, because of an image or instructions.
-                return self.read_on(file, Depth::Summary, index);
+                return self.read_more(file, Depth::Summary, index);
             }
-        } else if is_packed {
+        } else if compressed {
             let bytes = if depth == Depth::Whole { UNPACKED_BYTES_MAX } else { WHOLE_BYTES_MAX };
             let to = self.lineage.bytes().saturating_add(bytes);
             // A compressed file does not grow, so a partial line means that the limit was reached.
@@ -117,24 +117,24 @@ impl Scan {
 
     /// Reads a range; returns whether it ends in the middle of a line.
     fn part(&mut self, file: &SessionFile, from: u64, to: u64) -> io::Result<bool> {
-        let mut is_half = false;
+        let mut is_incomplete = false;
         for piece in self.lineage.pieces(file, from, to) {
             let folder = (piece.file.id != file.id).then(|| self.metadata.folder.clone());
             let outline = &mut self.outline;
             let walked =
                 walk(file.reader(), piece.open()?, piece.from, &mut self.metadata, |at, record| {
-                    outline.hear(at, record);
+                    outline.push(at, record);
                     true
                 });
             if let Some(folder) = folder {
                 // A fork is not in the folder of its parent, nor in the middle of its turn.
                 (self.metadata.folder, self.metadata.is_in_turn) = (folder, false);
             }
-            (self.end, is_half) = (walked.end, walked.is_half);
-            self.is_damaged |= walked.is_cut;
+            (self.end, is_incomplete) = (walked.end, walked.is_incomplete);
+            self.is_damaged |= walked.is_truncated;
         }
         self.outline.shorten();
-        Ok(is_half)
+        Ok(is_incomplete)
     }
 
     /// Reads the beginning up to the first message of the user, and the end from a message on.
@@ -196,7 +196,7 @@ impl Scan {
                 messages.skip();
                 for piece in self.lineage.pieces(file, from, to) {
                     walk(file.reader(), piece.open()?, piece.from, &mut metadata, |_, record| {
-                        emit(messages.hear(record));
+                        emit(messages.push(record));
                         true
                     });
                 }

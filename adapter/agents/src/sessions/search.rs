@@ -22,8 +22,8 @@ use super::cache::Scanned;
 use super::describe::Describer;
 use super::lines::walk;
 use super::scan::Depth;
-use super::threads::on_threads;
-use super::{Listing, Sessions, TOGETHER, Visible};
+use super::threads::parallel_map;
+use super::{BATCH_SIZE, Listing, Sessions, Visible};
 use filter::Filter;
 use fold::{fold, fold_char};
 
@@ -81,16 +81,16 @@ impl Sessions {
         let mut listing = Listing { found: Vec::new(), unreadable: Vec::new() };
         let Some(words) = Words::new(words) else { return listing };
         let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(agent));
-        let (mut files, mut batch) = (files.as_slice(), TOGETHER);
+        let (mut files, mut batch) = (files.as_slice(), BATCH_SIZE);
         while !files.is_empty() && listing.found.len() < limit {
             let (some, later) = files.split_at(batch.min(files.len()));
-            let results = on_threads(some, |file| self.search_one(&words, file));
+            let results = parallel_map(some, |file| self.search_one(&words, file));
             let before = listing.found.len();
             for (file, result) in some.iter().zip(results) {
                 match result {
                     Ok(None) => {}
-                    Ok(Some((known, place, SessionMessage { role, text, .. }))) => {
-                        let session = describer.session(&known.file, &known.scan, now);
+                    Ok(Some((scanned, place, SessionMessage { role, text, .. }))) => {
+                        let session = describer.session(&scanned.file, &scanned.scan, now);
                         if visible(session.agent, &session.workspace) {
                             listing.found.push(Hit { session, role, text, place });
                         }
@@ -113,14 +113,14 @@ impl Sessions {
         words: &Words,
         file: &SessionFile,
     ) -> io::Result<Option<(Arc<Scanned>, u32, SessionMessage)>> {
-        let candidates = words.candidates(file, &self.known.index.lineage(file)?)?;
+        let candidates = words.candidates(file, &self.cache.index.lineage(file)?)?;
         if !candidates.lines.is_empty() {
-            let known = self.known.read(file, Depth::Whole).ok_or(io::ErrorKind::InvalidData)?;
-            if known.scan.metadata.is_hidden {
+            let scanned = self.cache.read(file, Depth::Whole).ok_or(io::ErrorKind::InvalidData)?;
+            if scanned.scan.metadata.is_hidden {
                 return Ok(None);
             }
-            if let Some((place, message)) = words.last_match(&known, &candidates.lines)? {
-                return Ok(Some((known, place, message)));
+            if let Some((place, message)) = words.last_match(&scanned, &candidates.lines)? {
+                return Ok(Some((scanned, place, message)));
             }
         }
         if candidates.is_incomplete { Err(io::ErrorKind::InvalidData.into()) } else { Ok(None) }
@@ -187,16 +187,16 @@ impl Words {
     /// Returns the last message with all words among those that these lines belong to.
     fn last_match(
         &self,
-        known: &Scanned,
+        scanned: &Scanned,
         lines: &[u64],
     ) -> io::Result<Option<(u32, SessionMessage)>> {
         let mut places: Vec<_> =
-            lines.iter().filter_map(|at| known.scan.outline.place_of(*at)).collect();
+            lines.iter().filter_map(|at| scanned.scan.outline.place_of(*at)).collect();
         places.dedup();
         for place in places.into_iter().rev() {
             let mut found = None;
-            known.scan.messages(&known.file, place..place + 1, |_, message| {
-                found = self.part_of(&message.text).map(|text| SessionMessage { text, ..message });
+            scanned.scan.messages(&scanned.file, place..place + 1, |_, message| {
+                found = self.excerpt(&message.text).map(|text| SessionMessage { text, ..message });
             })?;
             if let Some(message) = found {
                 return Ok(Some((place, message)));
@@ -206,7 +206,7 @@ impl Words {
     }
 
     /// Returns the part of a text around the first of the words, if it has all of them.
-    fn part_of(&self, text: &str) -> Option<String> {
+    fn excerpt(&self, text: &str) -> Option<String> {
         let compared = fold(text);
         let places = self.folded.iter().map(|word| compared.find(word.as_str()));
         let first = places.collect::<Option<Vec<_>>>()?.into_iter().min()?;
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn all_words_must_be_there_however_they_are_written() {
-        let part = |words: &str, text: &str| Words::new(words)?.part_of(text);
+        let part = |words: &str, text: &str| Words::new(words)?.excerpt(text);
         assert_eq!(
             part("KÄSE lab", "The ka\u{308}se is\nin the Lab").unwrap(),
             "The käse is in the Lab".replace('ä', "a\u{308}")
@@ -262,7 +262,7 @@ mod tests {
             after in ".{0,99}",
         ) {
             let text = format!("{before}{word}{after}");
-            let part = Words::new(&word).unwrap().part_of(&text).unwrap();
+            let part = Words::new(&word).unwrap().excerpt(&text).unwrap();
             prop_assert!(fold(&part).contains(&fold(&word)), "{part}");
         }
     }

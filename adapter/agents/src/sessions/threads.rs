@@ -8,7 +8,7 @@ use std::thread;
 const THREADS_MAX: usize = 8;
 
 /// Maps the items in parallel, and returns the results in the same order.
-pub(super) fn on_threads<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+pub(super) fn parallel_map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let processors = thread::available_parallelism().map_or(1, usize::from);
     let threads = processors.min(THREADS_MAX).min(items.len());
     // Files differ in size, so each thread takes the next item when it is free.
@@ -40,7 +40,7 @@ mod tests {
     fn results_stand_in_the_order_of_the_items() {
         for count in [0, 1, 2, 3, 100] {
             let items: Vec<usize> = (0..count).collect();
-            assert_eq!(on_threads(&items, |item| item + 1), (1..=count).collect::<Vec<_>>());
+            assert_eq!(parallel_map(&items, |item| item + 1), (1..=count).collect::<Vec<_>>());
         }
     }
 }

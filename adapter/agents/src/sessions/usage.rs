@@ -10,13 +10,13 @@ use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::source::WHOLE_BYTES_MAX;
 use nexus_vendors::sessions::{Answer, Ledger};
 
-use super::threads::on_threads;
+use super::threads::parallel_map;
 use super::{Sessions, segments};
 
 /// Maximum nesting depth of subagents.
-const STARTERS_MAX: usize = 8;
+const SUBAGENT_DEPTH_MAX: usize = 8;
 /// Tolerance for modification times: some file systems store whole seconds.
-const COARSE_MILLIS: u64 = 2_000;
+const MTIME_TOLERANCE_MILLIS: u64 = 2_000;
 
 /// The periods in which sessions ran on other machines, by session id.
 pub type RemotePeriods = BTreeMap<String, Vec<(u64, u64)>>;
@@ -26,7 +26,7 @@ struct Counted {
     file: SessionFile,
     ledger: Arc<Ledger>,
     /// True for a subagent, whose time is part of its parent session's.
-    is_part: bool,
+    is_subagent: bool,
 }
 
 impl Sessions {
@@ -39,7 +39,7 @@ impl Sessions {
         remote_periods: &RemotePeriods,
     ) -> BTreeMap<(AgentKind, String), Vec<Answer>> {
         let counted = self.count_since(from_millis);
-        let starters: BTreeMap<_, _> = counted
+        let parent_of: BTreeMap<_, _> = counted
             .iter()
             .filter_map(|it| Some((&it.file.id, it.ledger.part_of.as_ref()?)))
             .collect();
@@ -51,13 +51,13 @@ impl Sessions {
             }
         }
         let mut spent = BTreeMap::<_, Vec<_>>::new();
-        for Counted { file, ledger, is_part } in &counted {
-            let payers = std::iter::successors(Some(&file.id), |id| starters.get(id).copied());
-            let payer = payers.take(STARTERS_MAX).last().unwrap_or(&file.id);
+        for Counted { file, ledger, is_subagent } in &counted {
+            let payers = std::iter::successors(Some(&file.id), |id| parent_of.get(id).copied());
+            let payer = payers.take(SUBAGENT_DEPTH_MAX).last().unwrap_or(&file.id);
             let new =
                 ledger.answers.iter().filter(|it| seen.insert(it.key) && it.at >= from_millis);
             spent.entry((file.agent(), payer.clone())).or_default().extend(new.map(|answer| {
-                let duration_ms = answer.cost.duration_ms.filter(|_| !is_part);
+                let duration_ms = answer.cost.duration_ms.filter(|_| !is_subagent);
                 Answer { cost: Cost { duration_ms, ..answer.cost }, ..*answer }
             }));
         }
@@ -103,18 +103,22 @@ impl Sessions {
             );
         }
         let (new, mut old): (Vec<_>, Vec<_>) = files.into_iter().partition(|(file, _)| {
-            file.modified_millis() >= from_millis.saturating_sub(COARSE_MILLIS)
+            file.modified_millis() >= from_millis.saturating_sub(MTIME_TOLERANCE_MILLIS)
         });
-        let count = |(file, is_part): &(SessionFile, bool)| {
+        let count = |(file, is_subagent): &(SessionFile, bool)| {
             let ledger = self.ledgers.read(file);
-            Counted { is_part: *is_part || ledger.part_of.is_some(), file: file.clone(), ledger }
+            Counted {
+                is_subagent: *is_subagent || ledger.part_of.is_some(),
+                file: file.clone(),
+                ledger,
+            }
         };
-        let mut counted = on_threads(&new, count);
+        let mut counted = parallel_map(&new, count);
         // A fork may give the repeated answers the time of forking.
         let parents: BTreeSet<_> =
             counted.iter().filter_map(|it| it.ledger.parent.clone()).collect();
         old.retain(|(file, _)| parents.contains(&file.id));
-        counted.extend(on_threads(&old, count));
+        counted.extend(parallel_map(&old, count));
         counted.sort_by_key(|it| (it.ledger.parent.is_some(), it.file.created, it.file.modified));
         counted
     }

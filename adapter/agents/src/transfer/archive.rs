@@ -89,7 +89,7 @@ pub(super) fn manifest(archive_path: &Path) -> Result<Manifest, MoveError> {
     }
     let manifest: Manifest = serde_json::from_slice(&text).map_err(damaged)?;
     match &manifest.state {
-        Some(state) if !state.is_sound(&manifest) => Err(damaged("inconsistent manifest")),
+        Some(state) if !state.is_valid(&manifest) => Err(damaged("inconsistent manifest")),
         _ => Ok(manifest),
     }
 }

@@ -10,7 +10,7 @@ use super::{Manifest, MoveError, at, damaged};
 
 /// The destinations of a session's files.
 #[derive(Debug)]
-pub(super) struct Arrival {
+pub(super) struct Destinations {
     /// The agent's folder that holds the main file.
     pub(super) store: PathBuf,
     /// That folder for each of `targets`. Any of them may be a link to another disk.
@@ -21,7 +21,7 @@ pub(super) struct Arrival {
     pub(super) targets: Vec<(String, PathBuf)>,
 }
 
-impl Arrival {
+impl Destinations {
     /// Finds the destinations for a session that continues in `folder`.
     pub(super) fn new(
         (transfer, home): (&dyn Transfer, &Path),

@@ -44,7 +44,7 @@ impl Flags {
         }
         // A new index has no flags and no timestamps, so git compares the content.
         let git = checkout.git.with_index(None)?.0.skipping_blocked_filters();
-        git.feed(&["update-index", "-z", "--index-info"], &list)?;
+        git.run_with_input(&["update-index", "-z", "--index-info"], &list)?;
         git.paths(&["ls-files", "-z", "--modified"])
     }
 }

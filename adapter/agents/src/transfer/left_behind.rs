@@ -57,7 +57,7 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
             listed(filters),
         );
     }
-    left.extend(repository.going_on().map(|what| in_progress(checkout, what)));
+    left.extend(repository.operation_in_progress().map(|what| in_progress(checkout, what)));
     if checkout.common.join("lfs/objects").is_dir() {
         left.push("unchanged files of Git LFS, which `git lfs pull` fetches".to_owned());
     }

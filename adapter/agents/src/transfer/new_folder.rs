@@ -15,12 +15,12 @@ use crate::git::{Git, GitError};
 
 /// A complete folder at a temporary path.
 #[derive(Debug)]
-pub(super) struct Fresh {
+pub(super) struct StagedFolder {
     /// Deleted on drop, with the folder unless that was moved.
     scratch: TempDir,
 }
 
-impl Fresh {
+impl StagedFolder {
     /// Stages the folder for the destination `root`.
     pub(super) fn new(
         manifest: &Manifest,
@@ -43,8 +43,8 @@ impl Fresh {
             folder: root.to_owned(),
             why: format!("cannot be made: {error}"),
         })?;
-        let fresh = Self { scratch };
-        let folder = fresh.folder();
+        let staged = Self { scratch };
+        let folder = staged.folder();
         fs::create_dir(&folder).map_err(at(&folder))?;
         if state.is_repository {
             repository(manifest, state, &folder, bundle)?;
@@ -53,7 +53,7 @@ impl Fresh {
             unbundle(&shadow.git, bundle)?;
             shadow.git.run(&["read-tree", "-m", "-u", &state.files.work])?;
         }
-        Ok(fresh)
+        Ok(staged)
     }
 
     fn folder(&self) -> PathBuf {
@@ -125,6 +125,6 @@ fn changes(repository: &Repository, files: &Snapshot) -> Result<(), MoveError> {
     shadow.git.run(&["read-tree", "-m", "-u", &before, &files.work])?;
     repository.checkout.git.run(&["read-tree", "--reset", &files.index])?;
     // The exit code is nonzero if there are changes.
-    repository.checkout.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
+    repository.checkout.git.try_run(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
     Ok(())
 }

@@ -8,13 +8,13 @@ use nexus_vendors::Homes;
 use nexus_vendors::sessions::files::is_id;
 use nexus_vendors::transfer::Merge;
 
-use super::destinations::Arrival;
-use super::new_folder::Fresh;
+use super::destinations::Destinations;
+use super::new_folder::StagedFolder;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
-use super::state::{BUNDLE, PLAIN, State};
-use super::update::Advance;
+use super::state::{BUNDLE, PLAIN_FOLDER_LIMITS, State};
+use super::update::RepositoryUpdate;
 use super::{Manifest, MoveError, Placed, archive, at, damaged, rules, scratch};
 use crate::git::GitError;
 use crate::preserve::SetAside;
@@ -24,9 +24,9 @@ enum Step {
     /// None: the folder is up to date.
     Done,
     /// A new folder is moved into place.
-    Fresh(Fresh),
+    Create(StagedFolder),
     /// A repository is advanced.
-    Advance(Box<Advance>),
+    Update(Box<RepositoryUpdate>),
 }
 
 /// Places an archive.
@@ -45,17 +45,17 @@ pub(super) fn place(
     let folder = if below.as_os_str().is_empty() { root.clone() } else { root.join(below) };
     let (transfer, home) = rules(homes, manifest.agent)?;
     transfer.check_closed(home, &manifest.session)?;
-    let files = Arrival::new((transfer, home), &manifest, &folder)?;
+    let files = Destinations::new((transfer, home), &manifest, &folder)?;
     fs::create_dir_all(&files.store).map_err(at(&files.store))?;
     let scratch = scratch(&files.store)?;
-    let ready = |name: &str| {
+    let staged_path = |name: &str| {
         let target = files.targets.binary_search_by(|(file, _)| file.as_str().cmp(name));
         let packed = if name.ends_with(".zst") { ".zst" } else { "" };
         scratch.path().join(target.map_or(BUNDLE.to_owned(), |target| format!("{target}{packed}")))
     };
-    archive::unpack(archive, &manifest, ready)?;
+    archive::unpack(archive, &manifest, staged_path)?;
     let Merge { superfluous, diverged, unchanged, updates } =
-        files.merge((transfer, home), &manifest.session, ready)?;
+        files.merge((transfer, home), &manifest.session, staged_path)?;
     let step = match &manifest.state {
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
@@ -67,7 +67,7 @@ pub(super) fn place(
     let replaced = files.targets.iter().filter(|(name, target)| {
         let is_handled =
             *target == files.main.1 || diverged.contains(target) || unchanged.contains(target);
-        !is_handled && would_lose(target, &ready(name))
+        !is_handled && would_lose(target, &staged_path(name))
     });
     for (file, number) in diverged.iter().chain(replaced.map(|(_, target)| target)).zip(1..) {
         let name = format!("{number}-{}", file.file_name().unwrap_or_default().display());
@@ -75,8 +75,8 @@ pub(super) fn place(
     }
     let notes = match step {
         Step::Done => Vec::new(),
-        Step::Fresh(fresh) => fresh.finish(&root).map(|()| Vec::new())?,
-        Step::Advance(update) => update.finish(&mut SetAside::new(&aside.join("files")))?,
+        Step::Create(staged) => staged.finish(&root).map(|()| Vec::new())?,
+        Step::Update(update) => update.finish(&mut SetAside::new(&aside.join("files")))?,
     };
     if let (Some(state), Some(repository)) = (&manifest.state, repository_at(&root)?) {
         state.remember(&repository, &manifest)?;
@@ -84,7 +84,7 @@ pub(super) fn place(
     // An ignored or empty folder is not transferred, but the agent has to start there.
     fs::create_dir_all(&folder).map_err(at(&folder))?;
     for (name, target) in files.targets.iter().filter(|(_, target)| !unchanged.contains(target)) {
-        fs::rename(ready(name), target).map_err(at(target))?;
+        fs::rename(staged_path(name), target).map_err(at(target))?;
     }
     updates.iter().try_for_each(|update| update.apply())?;
     for file in superfluous {
@@ -144,17 +144,17 @@ fn step(
         Err(_) => return Err(refuse("is no folder that can be read: remove what is there")),
     };
     if is_free {
-        return Fresh::new(manifest, state, root, &bundle).map(Step::Fresh);
+        return StagedFolder::new(manifest, state, root, &bundle).map(Step::Create);
     }
     let repository = repository_at(root)?;
     match repository {
         Some(repository) if state.is_repository => {
-            let update = Advance::new(repository, manifest, state, &bundle, scratch)?;
-            Ok(update.map_or(Step::Done, |update| Step::Advance(Box::new(update))))
+            let update = RepositoryUpdate::new(repository, manifest, state, &bundle, scratch)?;
+            Ok(update.map_or(Step::Done, |update| Step::Update(Box::new(update))))
         }
         None if !state.is_repository => {
             let shadow = Shadow::new(root, None)?;
-            let here = Snapshot::take(&shadow, None, PLAIN, &mut Vec::new())?;
+            let here = Snapshot::take(&shadow, None, PLAIN_FOLDER_LIMITS, &mut Vec::new())?;
             let is_same = here.is_some_and(|here| here.work == state.files.work);
             is_same.then_some(Step::Done).ok_or_else(|| refuse("has other files: move them away"))
         }

@@ -9,7 +9,7 @@ use crate::git::{Checkout, GitError};
 /// Limits the offered commits. Two clones of one project rarely differ by more.
 const OFFERED_MAX: &str = "--max-count=200";
 /// The marker files of operations in progress, each with the operation's name.
-const GOING_ON: [(&str, &str); 6] = [
+const OPERATION_MARKERS: [(&str, &str); 6] = [
     ("MERGE_HEAD", "merge"),
     ("rebase-merge", "rebase"),
     ("rebase-apply", "rebase"),
@@ -18,7 +18,7 @@ const GOING_ON: [(&str, &str); 6] = [
     ("BISECT_LOG", "bisection"),
 ];
 /// Settings that affect how files are checked out.
-const OF_FILES: [&str; 7] = [
+const CHECKOUT_SETTINGS: [&str; 7] = [
     "core.filemode",
     "core.ignorecase",
     "core.symlinks",
@@ -28,7 +28,7 @@ const OF_FILES: [&str; 7] = [
     "core.eol",
 ];
 /// The settings for line endings.
-pub(super) const LINE_ENDS: [&str; 2] = ["core.autocrlf", "core.eol"];
+pub(super) const LINE_ENDING_SETTINGS: [&str; 2] = ["core.autocrlf", "core.eol"];
 
 /// A repository with a work tree.
 #[derive(Debug)]
@@ -62,28 +62,29 @@ impl Repository {
 
     /// Returns those of the commits that the repository has with their complete history.
     pub(super) fn known(&self, commits: &[String]) -> Result<Vec<String>, GitError> {
-        let ask: String =
+        let query: String =
             commits.iter().filter(|id| is_id(id)).map(|id| format!("{id}\n")).collect();
-        let there = self
-            .checkout
-            .git
-            .feed(&["cat-file", "--batch-check=%(objecttype) %(objectname)"], ask.as_bytes())?;
-        let there = lines(&there);
-        let mut there: Vec<_> =
-            there.iter().filter_map(|line| line.strip_prefix("commit ")).collect();
-        if there.is_empty() {
+        let present = self.checkout.git.run_with_input(
+            &["cat-file", "--batch-check=%(objecttype) %(objectname)"],
+            query.as_bytes(),
+        )?;
+        let present = lines(&present);
+        let mut present: Vec<_> =
+            present.iter().filter_map(|line| line.strip_prefix("commit ")).collect();
+        if present.is_empty() {
             return Ok(Vec::new());
         }
         // An unreachable commit may be left from a deleted branch, and lack its ancestors.
-        let wanted = there.join("\n") + "\n--not\n--all\n";
-        let lost = lines(&self.checkout.git.feed(&["rev-list", "--stdin"], wanted.as_bytes())?);
-        there.retain(|id| !lost.iter().any(|lost| lost == id));
-        Ok(there.into_iter().map(str::to_owned).collect())
+        let wanted = present.join("\n") + "\n--not\n--all\n";
+        let unreferenced =
+            lines(&self.checkout.git.run_with_input(&["rev-list", "--stdin"], wanted.as_bytes())?);
+        present.retain(|id| !unreferenced.iter().any(|unreferenced| unreferenced == id));
+        Ok(present.into_iter().map(str::to_owned).collect())
     }
 
     /// Returns the name of the operation in progress, such as a merge.
-    pub(super) fn going_on(&self) -> Option<&'static str> {
-        GOING_ON
+    pub(super) fn operation_in_progress(&self) -> Option<&'static str> {
+        OPERATION_MARKERS
             .into_iter()
             .find(|(file, _)| self.checkout.own.join(file).exists())
             .map(|(_, what)| what)
@@ -97,7 +98,7 @@ impl Repository {
     /// Returns the settings that affect how files are checked out.
     pub(super) fn settings(&self) -> BTreeMap<String, String> {
         let value = |name: &str| Some((name.to_owned(), self.checkout.config.get(name)?.into()));
-        OF_FILES.into_iter().filter_map(value).collect()
+        CHECKOUT_SETTINGS.into_iter().filter_map(value).collect()
     }
 
     /// Returns the URLs of the remotes, without credentials.
@@ -107,9 +108,9 @@ impl Repository {
     }
 
     /// Returns the line-ending settings that are set.
-    pub(super) fn line_ends(&self) -> BTreeMap<String, String> {
+    pub(super) fn line_ending_settings(&self) -> BTreeMap<String, String> {
         let mut settings = self.settings();
-        settings.retain(|name, _| LINE_ENDS.contains(&name.as_str()));
+        settings.retain(|name, _| LINE_ENDING_SETTINGS.contains(&name.as_str()));
         settings
     }
 

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use super::repository::Repository;
 use super::snapshot::text;
-use super::{MoveError, SCRATCH, at};
+use super::{MoveError, SCRATCH_PREFIX, at};
 use crate::git::{Git, GitError, copy_with_time, quoted, scratch_folder};
 
 /// Attributes that disable all conversions. They override every `.gitattributes`.
-const AS_THEY_ARE: &str = "* -text !eol !crlf !filter !ident !working-tree-encoding\n";
+const NO_CONVERSION: &str = "* -text !eol !crlf !filter !ident !working-tree-encoding\n";
 /// Added to the modification time of a copied index, so that git trusts its cached file metadata.
-const NEWER: Duration = Duration::from_secs(3600);
+const INDEX_TIME_OFFSET: Duration = Duration::from_secs(3600);
 
 /// A temporary git directory with its own index.
 #[derive(Debug)]
@@ -37,8 +37,8 @@ impl Shadow {
         let index = folder.join("index");
         let info = own.join("info");
         fs::create_dir_all(&info).map_err(at(&info))?;
-        fs::write(info.join("attributes"), AS_THEY_ARE).map_err(at(&info))?;
-        let mut ignored = format!("{SCRATCH}*\n").into_bytes();
+        fs::write(info.join("attributes"), NO_CONVERSION).map_err(at(&info))?;
+        let mut ignored = format!("{SCRATCH_PREFIX}*\n").into_bytes();
         let mut git = Git::unconfined(root)
             .env("GIT_DIR", &own)
             .env("GIT_WORK_TREE", root)
@@ -88,14 +88,14 @@ fn copy_index(repository: &Repository, index: &Path) -> Result<(), MoveError> {
     let git = repository.checkout.git.clone().skipping_blocked_filters();
     let git = git.env("GIT_INDEX_FILE", index);
     // The exit code is nonzero if files have changed. Other errors show in the next step.
-    git.ask(
+    git.try_run(
         &["update-index", "-q", "--unmerged", "--refresh", "--force-write-index"],
         &[],
         u64::MAX,
     )?;
     let file = File::options().append(true).open(index).map_err(at(index))?;
     let now = file.metadata().and_then(|metadata| metadata.modified()).map_err(at(index))?;
-    file.set_modified(now + NEWER).map_err(at(index))
+    file.set_modified(now + INDEX_TIME_OFFSET).map_err(at(index))
 }
 
 fn copy(from: &Path, to: &Path) -> Result<bool, MoveError> {

@@ -57,7 +57,7 @@ impl Snapshot {
         }
         git.add_all(&[if fits { "-A" } else { "-u" }, "--ignore-errors"])?;
         let inner = joined(git.gitlinks()?.difference(&submodules));
-        git.feed(&["update-index", "-z", "--force-remove", "--stdin"], &inner)?;
+        git.run_with_input(&["update-index", "-z", "--force-remove", "--stdin"], &inner)?;
         if fits {
             let missing = ["ls-files", "-z", "--others", "--modified", "--exclude-standard"];
             left_out.extend(listed(git.paths(&missing)?.difference(&submodules)).map(|names| {
@@ -80,9 +80,9 @@ impl std::fmt::Display for Limits {
 /// Returns whether the untracked files are within the limits.
 fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
     let list = ["ls-files", "-z", "--others", "--exclude-standard"];
-    let list = shadow.git.ask(&list, &[], LIST_BYTES_MAX)?;
+    let list = shadow.git.try_run(&list, &[], LIST_BYTES_MAX)?;
     let mut left = limits;
-    Ok(!list.is_cut
+    Ok(!list.is_truncated
         && list.output.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(|name| {
             let path = shadow.root.join(Path::new(OsStr::from_bytes(name)));
             let bytes = fs::symlink_metadata(path).map_or(0, |metadata| metadata.len());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::repository::{LINE_ENDS, Repository, is_id};
+use super::repository::{LINE_ENDING_SETTINGS, Repository, is_id};
 use super::shadow::Shadow;
 use super::snapshot::{Limits, Snapshot, text};
 use super::{Manifest, MoveError, at};
@@ -19,14 +19,14 @@ const REFERENCE: &str = "refs/nexus/state";
 /// The name of the bundle in its folder.
 pub(super) const BUNDLE: &str = "folder.bundle";
 /// Limits for a folder that is not a repository. A larger one is unlikely to be a project.
-pub(super) const PLAIN: Limits = Limits { files: 20_000, bytes: 200_000_000 };
+pub(super) const PLAIN_FOLDER_LIMITS: Limits = Limits { files: 20_000, bytes: 200_000_000 };
 /// Limits for the untracked files of a repository.
-pub(super) const NEW: Limits = Limits { files: 100_000, bytes: 2_000_000_000 };
+pub(super) const UNTRACKED_LIMITS: Limits = Limits { files: 100_000, bytes: 2_000_000_000 };
 
 /// The file in a git directory that records the states it has received.
-const STAGES: &str = "nexus-handover.json";
+const PAST_STATES_FILE: &str = "nexus-handover.json";
 /// Number of states that are recorded. A folder is rarely moved more often.
-const STAGES_MAX: usize = 50;
+const PAST_STATES_MAX: usize = 50;
 
 /// The data needed to recreate a folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +46,12 @@ pub(super) struct State {
     /// The line-ending settings.
     pub(super) settings: BTreeMap<String, String>,
     /// The folder's states at earlier moves. A target in one of them has no newer work.
-    pub(super) earlier: Vec<Stage>,
+    pub(super) earlier: Vec<PastState>,
 }
 
 /// The state of a folder at an earlier move.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stage {
+pub(super) struct PastState {
     pub(super) commit: Option<String>,
     #[serde(flatten)]
     pub(super) files: Snapshot,
@@ -94,7 +94,7 @@ fn try_pack(
         return Ok(Some("it is the user's home, or has it inside".to_owned()));
     }
     let shadow = Shadow::new(root, repository)?;
-    let limits = if repository.is_some() { NEW } else { PLAIN };
+    let limits = if repository.is_some() { UNTRACKED_LIMITS } else { PLAIN_FOLDER_LIMITS };
     let mut left_out = Vec::new();
     let Some(snapshot) = Snapshot::take(&shadow, repository, limits, &mut left_out)? else {
         return Ok(Some(format!("{limits}, and it is no repository")));
@@ -114,7 +114,7 @@ fn try_pack(
         is_whole: known.is_empty(),
         shallow: repository.map(Repository::shallow).unwrap_or_default(),
         remotes: repository.map(Repository::remotes).unwrap_or_default(),
-        settings: repository.map(Repository::line_ends).unwrap_or_default(),
+        settings: repository.map(Repository::line_ending_settings).unwrap_or_default(),
         earlier: repository.map(earlier).unwrap_or_default(),
     });
     manifest.left_out = left_out;
@@ -159,11 +159,11 @@ pub(super) fn bundle(
 
 impl State {
     /// Validates the values. They become arguments of git, and some settings make git run programs.
-    pub(super) fn is_sound(&self, manifest: &Manifest) -> bool {
+    pub(super) fn is_valid(&self, manifest: &Manifest) -> bool {
         let ids = [&self.id, &self.files.work, &self.files.index];
         ids.into_iter().chain(&self.shallow).chain(&manifest.commit).all(|id| is_id(id))
             && !manifest.branch.iter().any(|name| name.starts_with('-'))
-            && self.settings.keys().all(|name| LINE_ENDS.contains(&name.as_str()))
+            && self.settings.keys().all(|name| LINE_ENDING_SETTINGS.contains(&name.as_str()))
     }
 
     /// Records this state in the repository, so that a later move back can recognise it.
@@ -172,16 +172,16 @@ impl State {
         repository: &Repository,
         manifest: &Manifest,
     ) -> Result<(), MoveError> {
-        let mut stages = self.earlier.clone();
-        stages.push(Stage { commit: manifest.commit.clone(), files: self.files.clone() });
-        stages.drain(..stages.len().saturating_sub(STAGES_MAX));
-        let path = repository.checkout.own.join(STAGES);
-        let text = serde_json::to_vec(&stages).map_err(|error| at(&path)(error.into()))?;
+        let mut states = self.earlier.clone();
+        states.push(PastState { commit: manifest.commit.clone(), files: self.files.clone() });
+        states.drain(..states.len().saturating_sub(PAST_STATES_MAX));
+        let path = repository.checkout.own.join(PAST_STATES_FILE);
+        let text = serde_json::to_vec(&states).map_err(|error| at(&path)(error.into()))?;
         fs::write(&path, text).map_err(at(&path))
     }
 }
 
-fn earlier(repository: &Repository) -> Vec<Stage> {
-    let text = fs::read(repository.checkout.own.join(STAGES)).unwrap_or_default();
+fn earlier(repository: &Repository) -> Vec<PastState> {
+    let text = fs::read(repository.checkout.own.join(PAST_STATES_FILE)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }

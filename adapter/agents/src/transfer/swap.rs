@@ -94,12 +94,16 @@ pub(super) fn is_file(root: &Path, path: &Path) -> bool {
         && root.join(path).symlink_metadata().is_ok_and(|metadata| !metadata.is_dir())
 }
 
-/// Returns a file that blocks a new file at `path` and for which `goes` is false.
-pub(super) fn obstacle(root: &Path, path: &Path, goes: &dyn Fn(&Path) -> bool) -> Option<PathBuf> {
+/// Returns a file that blocks a new file at `path` and for which `is_outgoing` is false.
+pub(super) fn obstacle(
+    root: &Path,
+    path: &Path,
+    is_outgoing: &dyn Fn(&Path) -> bool,
+) -> Option<PathBuf> {
     if let Some(file) = path.ancestors().find(|part| is_file(root, part)) {
-        return (!goes(file)).then(|| file.to_owned());
+        return (!is_outgoing(file)).then(|| file.to_owned());
     }
-    children(root, path).ok()?.iter().find_map(|child| obstacle(root, child, goes))
+    children(root, path).ok()?.iter().find_map(|child| obstacle(root, child, is_outgoing))
 }
 
 /// Moves `path` from one folder to another, and never replaces a file.

@@ -11,18 +11,18 @@ use super::new_folder::unbundle;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
-use super::state::{BUNDLE, NEW, Stage, State, bundle};
+use super::state::{BUNDLE, PastState, State, UNTRACKED_LIMITS, bundle};
 use super::swap::{Swap, is_file, obstacle};
 use super::{Manifest, MoveError, at};
 use crate::git::{Entries, GitError, copy_with_time, joined, listed};
 use crate::preserve::{SetAside, keep_commit};
 
 /// The message of entries in the reflog.
-const REASON: &str = "nexus move";
+const REFLOG_MESSAGE: &str = "nexus move";
 
 /// A validated plan for updating a repository.
 #[derive(Debug)]
-pub(super) struct Advance {
+pub(super) struct RepositoryUpdate {
     repository: Repository,
     shadow: Shadow,
     /// The index file when the plan was made.
@@ -31,7 +31,7 @@ pub(super) struct Advance {
     older: Option<String>,
     branch: Option<String>,
     /// The local commit of that branch; `None` if the branch is new.
-    was: Option<String>,
+    old_tip: Option<String>,
     commit: Option<String>,
     files: Snapshot,
     flags: Flags,
@@ -45,7 +45,7 @@ pub(super) struct Advance {
     absent: BTreeSet<PathBuf>,
 }
 
-impl Advance {
+impl RepositoryUpdate {
     /// Plans and validates the update; `None` if the repository is up to date.
     pub(super) fn new(
         repository: Repository,
@@ -57,23 +57,23 @@ impl Advance {
         let checkout = &repository.checkout;
         let index = fs::read(checkout.index_file()).ok();
         let shadow = Shadow::new(&checkout.root, Some(&repository))?;
-        let here = Snapshot::take(&shadow, Some(&repository), NEW, &mut Vec::new())?;
+        let here = Snapshot::take(&shadow, Some(&repository), UNTRACKED_LIMITS, &mut Vec::new())?;
         let here = here.unwrap_or_default();
         let is_there = repository.commit == manifest.commit && repository.branch == manifest.branch;
         if is_there && here == state.files {
             return Ok(None);
         }
-        if let Some(what) = repository.going_on() {
+        if let Some(what) = repository.operation_in_progress() {
             return refuse(&repository, format!("has a {what} going on: finish or abort it"));
         }
         if !checkout.git.run(&["ls-files", "--unmerged"])?.is_empty() {
             return refuse(&repository, "has unresolved conflicts: resolve them");
         }
         let before = shadow.base(&repository)?;
-        let stage = Stage { commit: repository.commit.clone(), files: here.clone() };
+        let current = PastState { commit: repository.commit.clone(), files: here.clone() };
         let older = if here.work == before && here.index == before {
             None
-        } else if state.earlier.contains(&stage) {
+        } else if state.earlier.contains(&current) {
             let folder = scratch.join("older");
             fs::create_dir(&folder).map_err(at(&folder))?;
             let known: Vec<_> = repository.commit.iter().cloned().collect();
@@ -83,11 +83,11 @@ impl Advance {
         } else {
             return refuse(&repository, "has uncommitted changes of its own: commit or stash them");
         };
-        if let Some(why) = stranger(&repository, manifest, bundle_path)? {
+        if let Some(why) = history_mismatch(&repository, manifest, bundle_path)? {
             return refuse(&repository, why);
         }
         let mut update = Self {
-            was: check_branch(&repository, manifest)?,
+            old_tip: check_branch(&repository, manifest)?,
             flags: Flags::read(&checkout.git)?,
             branch: manifest.branch.clone(),
             commit: manifest.commit.clone(),
@@ -167,7 +167,7 @@ impl Advance {
             format!("replaced files that no commit has are kept in {}", folder.display())
         }));
         // This only saves time later; it fails if there are changes.
-        checkout.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX).ok();
+        checkout.git.try_run(&["update-index", "-q", "--refresh"], &[], u64::MAX).ok();
         Ok(notes)
     }
 
@@ -177,7 +177,7 @@ impl Advance {
             let git = git.with_index(None)?.0.in_work_tree(&swap.staging());
             let git = git.set("core.sparseCheckout", "false").set("index.sparse", "false");
             git.run(&["read-tree", &self.files.work])?;
-            git.feed(&["checkout-index", "-z", "--stdin"], &joined(paths))?;
+            git.run_with_input(&["checkout-index", "-z", "--stdin"], &joined(paths))?;
         }
         // git's own lock keeps other git commands out until the new index is in place.
         let (index, lock) = (checkout.index_file(), checkout.own.join("index.lock"));
@@ -214,7 +214,7 @@ impl Advance {
         ] {
             let paths = joined(paths.intersection(&tracked));
             if !paths.is_empty() {
-                git.feed(&["update-index", flag, "-z", "--stdin"], &paths)?;
+                git.run_with_input(&["update-index", flag, "-z", "--stdin"], &paths)?;
             }
         }
         copy_with_time(&file, to).map(drop).map_err(at(to))
@@ -254,11 +254,14 @@ impl Advance {
         let git = &self.repository.checkout.git;
         let Some(commit) = &self.commit else { return Ok(()) };
         let Some(branch) = &self.branch else {
-            return git.run(&["update-ref", "-m", REASON, "--no-deref", "HEAD", commit]).map(drop);
+            return git
+                .run(&["update-ref", "-m", REFLOG_MESSAGE, "--no-deref", "HEAD", commit])
+                .map(drop);
         };
-        let (name, was) = (format!("refs/heads/{branch}"), self.was.as_deref().unwrap_or_default());
-        git.run(&["update-ref", "-m", REASON, &name, commit, was])?;
-        git.run(&["symbolic-ref", "-m", REASON, "HEAD", &name]).map(drop)
+        let (name, old_tip) =
+            (format!("refs/heads/{branch}"), self.old_tip.as_deref().unwrap_or_default());
+        git.run(&["update-ref", "-m", REFLOG_MESSAGE, &name, commit, old_tip])?;
+        git.run(&["symbolic-ref", "-m", REFLOG_MESSAGE, "HEAD", &name]).map(drop)
     }
 
     /// Undoes [`Self::switch`]. A step fails, and changes nothing, where that was not done.
@@ -273,8 +276,8 @@ impl Advance {
             (None, None) => {}
         }
         if let Some(name) = self.branch.as_ref().map(|branch| format!("refs/heads/{branch}")) {
-            match &self.was {
-                Some(was) => drop(git.run(&["update-ref", &name, was, commit])),
+            match &self.old_tip {
+                Some(old_tip) => drop(git.run(&["update-ref", &name, old_tip, commit])),
                 None => drop(git.run(&["update-ref", "-d", &name, commit])),
             }
         }
@@ -292,8 +295,8 @@ fn check_branch(repository: &Repository, manifest: &Manifest) -> Result<Option<S
     };
     let (git, name) = (&repository.checkout.git, format!("refs/heads/{branch}"));
     git.run(&["check-ref-format", &name])?;
-    let Some(was) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
-    if git.line(&["merge-base", "--is-ancestor", &was, commit])?.is_none() {
+    let Some(old_tip) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
+    if git.line(&["merge-base", "--is-ancestor", &old_tip, commit])?.is_none() {
         let why = format!(
             "has commits on the branch {branch} that the session lacks: bring them together on one \
              machine first"
@@ -305,11 +308,11 @@ fn check_branch(repository: &Repository, manifest: &Manifest) -> Result<Option<S
         let why = format!("has the branch {branch} checked out in {other}: switch that worktree");
         return refuse(repository, why);
     }
-    Ok(Some(was))
+    Ok(Some(old_tip))
 }
 
 /// Imports the bundle, and returns the reason if its history does not match the repository's.
-fn stranger(
+fn history_mismatch(
     repository: &Repository,
     manifest: &Manifest,
     bundle: &Path,

@@ -80,7 +80,7 @@ impl Driver for ClaudeDriver {
         let error = error.to_lowercase();
         ["no conversation found", "requires a valid session"]
             .iter()
-            .any(|says| error.contains(says))
+            .any(|phrase| error.contains(phrase))
     }
 }
 
@@ -101,7 +101,7 @@ struct StreamJson {
 }
 
 impl StreamJson {
-    fn tell(&mut self, text: &str) -> String {
+    fn user_message(&mut self, text: &str) -> String {
         self.sent += 1;
         json!({"type": "user", "message": {"role": "user", "content": text}}).to_string()
     }
@@ -114,7 +114,7 @@ impl Protocol for StreamJson {
             return Some(Policy::registration());
         }
         let text = std::mem::take(&mut self.text);
-        Some(self.tell(&text))
+        Some(self.user_message(&text))
     }
 
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
@@ -128,7 +128,7 @@ impl Protocol for StreamJson {
                     return vec![Event::Finished(Err(error.to_owned()))];
                 }
                 let text = std::mem::take(&mut self.text);
-                return vec![Event::Send(self.tell(&text))];
+                return vec![Event::Send(self.user_message(&text))];
             }
         }
         self.acknowledged += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
@@ -141,7 +141,7 @@ impl Protocol for StreamJson {
     }
 
     fn steer(&mut self, text: &str) -> Option<String> {
-        (self.sent > 0).then(|| self.tell(text))
+        (self.sent > 0).then(|| self.user_message(text))
     }
 
     fn interrupt(&mut self) -> Option<String> {

@@ -305,7 +305,7 @@ impl Entries for OtherServers {
         let old = json::parse(old)?;
         json::edit(text, |root| {
             let Some(old) = old.object_value() else { return Ok(()) };
-            servers::put_back_json(root, &old)?;
+            servers::restore_json(root, &old)?;
             let projects = old.object_value(PROJECTS).map(|projects| projects.properties());
             for project in projects.into_iter().flatten() {
                 let (Some(path), Some(old)) = (project.decoded_name(), project.object_value())
@@ -314,7 +314,7 @@ impl Entries for OtherServers {
                 };
                 if servers::has_any(&old) {
                     let projects = json::object(root, PROJECTS)?;
-                    servers::put_back_json(&json::object(&projects, &path)?, &old)?;
+                    servers::restore_json(&json::object(&projects, &path)?, &old)?;
                 }
             }
             Ok(())

@@ -91,7 +91,7 @@ struct AppServerTurn {
     freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
     /// The result of the last turn, held back until the server has released the thread.
-    over: Option<Result<String, String>>,
+    result: Option<Result<String, String>>,
     is_interrupted: bool,
     /// True if terminals share the thread. `ApprovalWatcher` then handles its approval requests.
     is_shared: bool,
@@ -110,18 +110,18 @@ enum Request {
     /// A message that starts a turn.
     Turn,
     /// A message for the current turn. If that turn has ended, the message starts a new one.
-    Added(String),
+    Steer(String),
     Interrupt,
-    Leave,
+    Unsubscribe,
 }
 
 impl AppServerTurn {
     fn new(turn: &Turn<'_>) -> Self {
         let policy = if turn.freedom == PermissionMode::Full { "never" } else { "on-request" };
-        let rights = json!({
+        let permissions = json!({
             "sandbox": sandbox(turn.freedom), "approvalPolicy": policy, "cwd": turn.folder,
         });
-        let mut thread = if turn.is_shared { json!({}) } else { rights };
+        let mut thread = if turn.is_shared { json!({}) } else { permissions };
         if let (Some(fields), Some(id)) = (thread.as_object_mut(), turn.session) {
             fields.insert("threadId".to_owned(), json!(id));
             // The history of a long session exceeds the size limit of a line.
@@ -140,7 +140,7 @@ impl AppServerTurn {
                 .confinement
                 .filter(|confinement| confinement.is_strict || confinement.has_sandbox)
                 .cloned(),
-            over: None,
+            result: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
             approvals: Approvals::default(),
@@ -148,9 +148,9 @@ impl AppServerTurn {
         }
     }
 
-    fn request(&mut self, about: Request, method: &str, params: &Value) -> String {
+    fn request(&mut self, purpose: Request, method: &str, params: &Value) -> String {
         self.last_request += 1;
-        self.requests.insert(self.last_request, about);
+        self.requests.insert(self.last_request, purpose);
         json!({"id": self.last_request, "method": method, "params": params}).to_string()
     }
 
@@ -173,24 +173,24 @@ impl AppServerTurn {
     }
 
     fn begin_turn(&mut self, text: &str) -> Event {
-        self.over = None;
+        self.result = None;
         let input = json!([{"type": "text", "text": text}]);
         let params = json!({"threadId": self.thread, "input": input});
         Event::Send(self.request(Request::Turn, "turn/start", &params))
     }
 
     /// Unsubscribes from the thread. The server has saved the history by the time it responds.
-    fn leave(&mut self) -> Vec<Event> {
-        let waits = |request: &Request| matches!(request, Request::Added(_));
-        if self.over.is_none() || self.requests.values().any(waits) {
+    fn unsubscribe(&mut self) -> Vec<Event> {
+        let waits = |request: &Request| matches!(request, Request::Steer(_));
+        if self.result.is_none() || self.requests.values().any(waits) {
             return Vec::new();
         }
         let params = json!({"threadId": self.thread});
-        vec![Event::Send(self.request(Request::Leave, "thread/unsubscribe", &params))]
+        vec![Event::Send(self.request(Request::Unsubscribe, "thread/unsubscribe", &params))]
     }
 
-    fn on_response(&mut self, about: Request, answer: Result<&Value, &str>) -> Vec<Event> {
-        match (about, answer) {
+    fn on_response(&mut self, purpose: Request, answer: Result<&Value, &str>) -> Vec<Event> {
+        match (purpose, answer) {
             (Request::Initialize, Ok(_)) => {
                 let hello = json!({"method": "initialized"}).to_string();
                 let next = match self.confinement {
@@ -223,9 +223,11 @@ impl AppServerTurn {
                 let stop = self.is_interrupted.then(|| self.interrupt()).flatten();
                 stop.map(Event::Send).into_iter().collect()
             }
-            (Request::Added(text), Err(_)) if !self.is_interrupted => vec![self.begin_turn(&text)],
-            (Request::Added(_), _) => self.leave(),
-            (Request::Leave, _) => self.over.take().map(Event::Finished).into_iter().collect(),
+            (Request::Steer(text), Err(_)) if !self.is_interrupted => vec![self.begin_turn(&text)],
+            (Request::Steer(_), _) => self.unsubscribe(),
+            (Request::Unsubscribe, _) => {
+                self.result.take().map(Event::Finished).into_iter().collect()
+            }
             (Request::Interrupt, _) => Vec::new(),
             (
                 Request::Initialize | Request::Config | Request::Thread | Request::Turn,
@@ -238,7 +240,7 @@ impl AppServerTurn {
 
     /// Parses the tokens of the model's last answer. The server sometimes repeats them, and reports
     /// those of an earlier turn when a thread is opened.
-    fn used(&mut self, params: &Value) -> Option<Event> {
+    fn usage_event(&mut self, params: &Value) -> Option<Event> {
         let tokens = count_at(params, "/tokenUsage/total/totalTokens");
         let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
         let is_own = !self.turn.is_empty() && text_at(params, "/turnId") == self.turn;
@@ -272,7 +274,7 @@ impl AppServerTurn {
                 Some(Event::Message(text_at(params, "/item/text").to_owned()))
             }
             "item/completed" => tool(item, Phase::Completed),
-            "thread/tokenUsage/updated" => self.used(params),
+            "thread/tokenUsage/updated" => self.usage_event(params),
             "serverRequest/resolved" => {
                 let id = params.get("requestId").map(ToString::to_string);
                 id.and_then(|id| self.approvals.forget(&id).then_some(Event::ApprovalWithdrawn(id)))
@@ -280,7 +282,7 @@ impl AppServerTurn {
             // Reconnects are reported this way too, and the turn continues.
             "error" => Some(Event::Warning(text_at(params, "/error/message").to_owned())),
             "turn/completed" => {
-                self.over = Some(match text_at(params, "/turn/status") {
+                self.result = Some(match text_at(params, "/turn/status") {
                     "completed" => Ok(String::new()),
                     "interrupted" => Err("somebody has interrupted the turn".to_owned()),
                     _ => {
@@ -289,7 +291,7 @@ impl AppServerTurn {
                         Err(reason.unwrap_or_default().to_owned())
                     }
                 });
-                return self.leave();
+                return self.unsubscribe();
             }
             _ => None,
         };
@@ -311,12 +313,12 @@ impl Protocol for AppServerTurn {
             (Some(method), Some(id)) => vec![self.approvals.on_request(id, method, params)],
             (Some(method), None) => self.on_notification(method, params),
             (None, Some(id)) => {
-                let about = id.as_u64().and_then(|id| self.requests.remove(&id));
+                let purpose = id.as_u64().and_then(|id| self.requests.remove(&id));
                 let answer = match line.get("result") {
                     Some(answer) => Ok(answer),
                     None => Err(text_at(line, "/error/message")),
                 };
-                about.map(|about| self.on_response(about, answer)).unwrap_or_default()
+                purpose.map(|purpose| self.on_response(purpose, answer)).unwrap_or_default()
             }
             (None, None) => Vec::new(),
         }
@@ -328,7 +330,7 @@ impl Protocol for AppServerTurn {
         }
         let input = json!([{"type": "text", "text": text}]);
         let params = json!({"threadId": self.thread, "expectedTurnId": self.turn, "input": input});
-        Some(self.request(Request::Added(text.to_owned()), "turn/steer", &params))
+        Some(self.request(Request::Steer(text.to_owned()), "turn/steer", &params))
     }
 
     fn interrupt(&mut self) -> Option<String> {
@@ -351,7 +353,7 @@ impl Protocol for AppServerTurn {
 
 pub(super) fn is_unknown_session(error: &str) -> bool {
     let error = error.to_lowercase();
-    ["no saved session found", "no rollout found"].iter().any(|says| error.contains(says))
+    ["no saved session found", "no rollout found"].iter().any(|phrase| error.contains(phrase))
 }
 
 pub(super) fn sandbox(freedom: PermissionMode) -> &'static str {

@@ -145,7 +145,7 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
     let Some(item) = line.payload else {
         return Ok(match line.kind.text() {
             "message" => message(line.role.text(), &line.content),
-            kind if is_call(kind) => steps::called(&value()?).map(Record::step),
+            kind if is_call(kind) => steps::describe_call(&value()?).map(Record::step),
             _ => {
                 metadata.init_created_at(line.timestamp.text());
                 None
@@ -167,14 +167,14 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
             message(item.role.text(), &item.content)
         }
         ("response_item", kind) if !metadata.has_items && is_call(kind) => {
-            value()?.get("payload").and_then(steps::called).map(Record::step)
+            value()?.get("payload").and_then(steps::describe_call).map(Record::step)
         }
         ("event_msg", "item_completed") if metadata.has_items => {
             item.item.and_then(|item| match item.kind.text() {
                 // These hold only what the user has sent.
                 "UserMessage" => prompt(&item.content.text),
                 "AgentMessage" => message("assistant", &item.content),
-                _ => steps::done(&item, &metadata.folder).map(Record::step),
+                _ => steps::describe_item(&item, &metadata.folder).map(Record::step),
             })
         }
         ("event_msg", "user_message") if !metadata.has_items => {
@@ -245,10 +245,10 @@ fn begin(metadata: &mut Metadata, line: &Value) {
     metadata.endpoint =
         text("/payload/model_provider").strip_prefix(PROVIDER_PREFIX).map(str::to_owned);
     metadata.has_items = text("/payload/history_mode") == "paginated";
-    let is_part = |source: &str| source.eq_ignore_ascii_case(SUBAGENT_SOURCE);
+    let is_subagent = |source: &str| source.eq_ignore_ascii_case(SUBAGENT_SOURCE);
     let kinds = line.pointer("/payload/source").and_then(Value::as_object);
-    metadata.is_hidden = is_part(text("/payload/thread_source"))
-        || kinds.is_some_and(|kinds| kinds.keys().any(|kind| is_part(kind)));
+    metadata.is_hidden = is_subagent(text("/payload/thread_source"))
+        || kinds.is_some_and(|kinds| kinds.keys().any(|kind| is_subagent(kind)));
 }
 
 fn message(role: &str, content: &Content) -> Option<Record> {

@@ -83,7 +83,7 @@ pub enum Outcome {
 
 /// The change to a file's backup.
 #[derive(Debug, PartialEq, Eq)]
-enum Copy {
+enum BackupChange {
     Leave,
     Write(Vec<u8>),
     Remove,
@@ -94,7 +94,7 @@ pub(crate) struct Change {
     path: PathBuf,
     before: Option<Vec<u8>>,
     after: Option<Vec<u8>>,
-    copy: Copy,
+    backup: BackupChange,
 }
 
 impl std::fmt::Debug for Change {
@@ -112,20 +112,24 @@ pub(crate) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, 
     if after == text {
         return Ok(None);
     }
-    let copy = match &before {
-        Some(before) => copy(path, entries, text)?.map_or(Copy::Leave, |copy| {
+    let backup = match &before {
+        Some(before) => backup(path, entries, text)?.map_or(BackupChange::Leave, |backup| {
             // Keeps the original bytes if the text is unchanged.
-            Copy::Write(if copy == text { before.clone() } else { [mark, &copy].concat().into() })
+            BackupChange::Write(if backup == text {
+                before.clone()
+            } else {
+                [mark, &backup].concat().into()
+            })
         }),
-        None => Copy::Remove,
+        None => BackupChange::Remove,
     };
     let after = Some(format!("{mark}{after}").into_bytes());
-    Ok(Some(Change { path: path.to_owned(), before, after, copy }))
+    Ok(Some(Change { path: path.to_owned(), before, after, backup }))
 }
 
 /// Returns the new content of the backup, if it has to change: the user's own settings, and every
 /// entry that nexus has replaced.
-fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>, InstallError> {
+fn backup(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>, InstallError> {
     let rest = entries.remove_entries(text, Scope::Ours).map_err(|error| error.of(path))?;
     let older = read_text(&beside(path, BACKUP_SUFFIX)).ok().flatten();
     if rest == text {
@@ -143,11 +147,11 @@ fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>
 
 /// The plan for a file when nexus is uninstalled.
 #[derive(Debug, Default)]
-pub(crate) struct TakenOut {
+pub(crate) struct Removal {
     pub(crate) change: Option<Change>,
     pub(crate) restoration: Restoration,
     /// The backup, if its entries cannot be restored automatically.
-    pub(crate) kept_copy: Option<PathBuf>,
+    pub(crate) kept_backup: Option<PathBuf>,
 }
 
 /// The state of a file after uninstalling.
@@ -163,34 +167,38 @@ pub(crate) enum Restoration {
 }
 
 /// Plans removing entries from a file, or restoring its backup.
-pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<TakenOut, InstallError> {
-    let Some(before) = read(path)? else { return Ok(TakenOut::default()) };
+pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<Removal, InstallError> {
+    let Some(before) = read(path)? else { return Ok(Removal::default()) };
     let (mark, text) = decode(path, &before)?;
     let rest = entries.remove_entries(text, Scope::Ours).map_err(|error| error.of(path))?;
     let is_changed = rest != text;
     let whole = |text: &str| Some(format!("{mark}{text}").into_bytes());
-    let change =
-        |after, copy| Change { path: path.to_owned(), before: Some(before.clone()), after, copy };
-    let copy = beside(path, BACKUP_SUFFIX);
-    let Some(old) = read(&copy)? else {
+    let change = |after, backup| Change {
+        path: path.to_owned(),
+        before: Some(before.clone()),
+        after,
+        backup,
+    };
+    let backup = beside(path, BACKUP_SUFFIX);
+    let Some(old) = read(&backup)? else {
         // Without a backup, nexus created the file. A symbolic link still belongs to the user.
         let is_left = !matches!(rest.trim(), "" | "{}") || path.is_symlink();
         let after = whole(&rest).filter(|_| is_left);
-        let change = is_changed.then(|| change(after, Copy::Leave));
-        return Ok(TakenOut { change, ..TakenOut::default() });
+        let change = is_changed.then(|| change(after, BackupChange::Leave));
+        return Ok(Removal { change, ..Removal::default() });
     };
-    let restored = decode(&copy, &old).ok().and_then(|(_, old)| restore(entries, &rest, old));
-    let (restoration, after, kept_copy) = match restored {
+    let restored = decode(&backup, &old).ok().and_then(|(_, old)| restore(entries, &rest, old));
+    let (restoration, after, kept_backup) = match restored {
         Some((Restoration::AsBefore, _)) => (Restoration::AsBefore, Some(old), None),
         Some((restoration, restored)) => (restoration, whole(&restored), None),
         // An unreadable backup was edited by the user, who may still want it.
-        None => (Restoration::Stripped, whole(&rest), Some(copy)),
+        None => (Restoration::Stripped, whole(&rest), Some(backup)),
     };
-    let change = match &kept_copy {
-        Some(_) => is_changed.then(|| change(after, Copy::Leave)),
-        None => Some(change(after, Copy::Remove)),
+    let change = match &kept_backup {
+        Some(_) => is_changed.then(|| change(after, BackupChange::Leave)),
+        None => Some(change(after, BackupChange::Remove)),
     };
-    Ok(TakenOut { change, restoration, kept_copy })
+    Ok(Removal { change, restoration, kept_backup })
 }
 
 /// Restores the replaced entries from the backup `old`; `None` if the two cannot be merged.
@@ -214,17 +222,22 @@ pub(crate) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, Install
     let before = read(&path)?;
     let is_there = before.as_deref() == Some(text.as_bytes());
     let after = Some(text.as_bytes().to_vec());
-    Ok((!is_there).then_some(Change { path, before, after, copy: Copy::Leave }))
+    Ok((!is_there).then_some(Change { path, before, after, backup: BackupChange::Leave }))
 }
 
 /// Plans removing a file that nexus owns; `None` if it does not exist.
 pub(crate) fn remove(path: PathBuf) -> Result<Option<Change>, InstallError> {
     let before = read(&path)?;
-    Ok(before.map(|before| Change { path, before: Some(before), after: None, copy: Copy::Leave }))
+    Ok(before.map(|before| Change {
+        path,
+        before: Some(before),
+        after: None,
+        backup: BackupChange::Leave,
+    }))
 }
 
 /// Returns true if a file has a backup.
-pub(crate) fn has_copy(path: &Path) -> bool {
+pub(crate) fn has_backup(path: &Path) -> bool {
     beside(path, BACKUP_SUFFIX).exists()
 }
 
@@ -308,16 +321,16 @@ impl Change {
         // Replaces the target of a symbolic link, not the link.
         let target = real_path(&self.path)?;
         let permissions = std::fs::metadata(&target).ok().map(|found| found.permissions());
-        let copy = beside(&self.path, BACKUP_SUFFIX);
-        if let Copy::Write(text) = &self.copy {
-            replace(&copy, text, permissions.clone())?;
+        let backup = beside(&self.path, BACKUP_SUFFIX);
+        if let BackupChange::Write(text) = &self.backup {
+            replace(&backup, text, permissions.clone())?;
         }
         match &self.after {
             after if *after == self.before => {}
             Some(after) => replace(&target, after, permissions)?,
             None => std::fs::remove_file(&target)?,
         }
-        if self.copy == Copy::Remove { remove_if_there(&copy) } else { Ok(()) }
+        if self.backup == BackupChange::Remove { remove_if_there(&backup) } else { Ok(()) }
     }
 }
 

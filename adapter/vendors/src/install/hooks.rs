@@ -57,13 +57,13 @@ impl Hook {
 
 /// Returns the shell command for `nexus hook`.
 pub(crate) fn command(setup: &Setup) -> String {
-    format!("{} hook", started(&setup.program, setup))
+    format!("{} hook", shell_command(&setup.program, setup))
 }
 
 /// Returns the shell command for the faster `nexus-hook` if that is installed, else [`command`].
 pub(crate) fn hook_binary_command(setup: &Setup) -> String {
     match hook_binary(&setup.program) {
-        Some(program) => started(&program, setup),
+        Some(program) => shell_command(&program, setup),
         None => command(setup),
     }
 }
@@ -74,7 +74,7 @@ pub fn hook_binary(nexus: &Path) -> Option<PathBuf> {
     Some(nexus.with_file_name(name)).filter(|program| program.is_file())
 }
 
-fn started(program: &Path, setup: &Setup) -> String {
+fn shell_command(program: &Path, setup: &Setup) -> String {
     let variables = setup.environment.iter();
     let variables = variables.map(|(name, value)| format!("{name}={} ", quoted(value)));
     format!("{}{}", variables.collect::<String>(), quoted(&program.display().to_string()))
@@ -261,7 +261,7 @@ pub(crate) fn has_n2n_nexus(text: &str) -> bool {
 /// Removes the hooks of nexus and n2n-nexus that `should_remove` selects, and empty containers.
 fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, Program) -> bool) {
     let Some(hooks) = root.object_value(HOOKS) else { return };
-    let is_to_go =
+    let should_prune =
         |before: usize, left: usize| left == 0 && (before > 0 || scope == Scope::AllOfNexus);
     let events_before = hooks.properties().len();
     for event in hooks.properties() {
@@ -280,15 +280,15 @@ fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, P
                     handler.remove();
                 }
             }
-            if is_to_go(handlers_before, handlers.elements().len()) {
+            if should_prune(handlers_before, handlers.elements().len()) {
                 group.remove();
             }
         }
-        if is_to_go(groups_before, groups.elements().len()) {
+        if should_prune(groups_before, groups.elements().len()) {
             event.remove();
         }
     }
-    if is_to_go(events_before, hooks.properties().len()) {
+    if should_prune(events_before, hooks.properties().len()) {
         json::remove_if_empty(root, HOOKS);
     }
 }

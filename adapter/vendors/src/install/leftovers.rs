@@ -74,7 +74,7 @@ pub(crate) fn restore_instructions(
     folder: &Path,
 ) -> Result<(), InstallError> {
     instruction_files(client, folder)
-        .filter(|path| files::has_copy(path))
+        .filter(|path| files::has_backup(path))
         .try_for_each(|path| plan.remove_entries(&path, &Block, "instructions"))
 }
 

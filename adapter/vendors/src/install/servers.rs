@@ -210,7 +210,7 @@ impl Entries for JsonServer {
 
     fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
         let old = json::parse(old)?;
-        json::edit(text, |root| old.object_value().map_or(Ok(()), |old| put_back_json(root, &old)))
+        json::edit(text, |root| old.object_value().map_or(Ok(()), |old| restore_json(root, &old)))
     }
 }
 
@@ -245,7 +245,7 @@ pub(crate) fn remove_json(
 }
 
 /// Restores the servers of nexus and n2n-nexus from `old`, unless their names are taken.
-pub(crate) fn put_back_json(place: &CstObject, old: &CstObject) -> Result<(), EditError> {
+pub(crate) fn restore_json(place: &CstObject, old: &CstObject) -> Result<(), EditError> {
     let before = old.object_value(JSON_SERVERS).map(|servers| entries(&servers));
     for (name, _, entry) in before.into_iter().flatten() {
         let servers = json::object(place, JSON_SERVERS)?;

@@ -81,12 +81,12 @@ impl Home {
 }
 
 /// Applies all steps, and returns their descriptions.
-fn follow(plan: &Plan) -> Vec<String> {
-    let told = |step: &Step| {
+fn apply_plan(plan: &Plan) -> Vec<String> {
+    let description = |step: &Step| {
         assert_eq!(step.apply().unwrap(), Outcome::Done, "{step:?}");
         format!("{}: {}", step.path.display(), step.what)
     };
-    plan.steps.iter().map(told).collect()
+    plan.steps.iter().map(description).collect()
 }
 
 #[test]
@@ -95,14 +95,14 @@ fn uninstall_restores_every_file() {
         let home = Home::new(files);
         let before = home.all();
         for client in crate::all() {
-            follow(&home.install(client).unwrap());
+            apply_plan(&home.install(client).unwrap());
             let again = home.install(client).unwrap();
             assert!(again.steps.is_empty(), "{what}, {client:?}: {again:?}");
         }
         let hooks = home.read(".codex/hooks.json");
         assert!(hooks.contains("\"/opt/tools/bin/nexus hook codex\""), "{what}: {hooks}");
         for client in crate::all() {
-            follow(&home.uninstall(client).unwrap());
+            apply_plan(&home.uninstall(client).unwrap());
         }
         let after = home.all();
         assert!(before == after, "{what}:\n{before:#?}\n{after:#?}");
@@ -119,7 +119,7 @@ fn edits_after_install_survive_uninstall() {
         (".codex/hooks.json", "{\"hooks\": {}}"),
     ]);
     for client in [CODEX, CURSOR] {
-        follow(&home.install(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
     }
     // Codex appends to its settings, for example when the user trusts the hooks.
     let hooks = home.path(".codex/hooks.json");
@@ -134,7 +134,7 @@ fn edits_after_install_survive_uninstall() {
     let servers = home.read(".cursor/mcp.json");
     home.write(".cursor/mcp.json", &servers.replacen('{', "{\n  \"mine\": [1,2],", 1));
     for client in [CODEX, CURSOR] {
-        follow(&home.uninstall(client).unwrap());
+        apply_plan(&home.uninstall(client).unwrap());
     }
     assert_eq!(
         home.read(".codex/config.toml"),
@@ -165,7 +165,7 @@ fn a_link_to_a_repository_of_settings_stays_a_link() {
     symlink("dotfiles/claude", home.path(".claude")).unwrap();
     let before = home.all();
     for client in [CODEX, CLAUDE] {
-        follow(&home.install(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
     }
     assert!(home.read("dotfiles/codex.toml").starts_with("# in git\n\n[mcp_servers.n2n-nexus]"));
     assert!(home.read("dotfiles/hooks.json").contains("nexus hook codex"));
@@ -174,7 +174,7 @@ fn a_link_to_a_repository_of_settings_stays_a_link() {
         assert!(home.path(link).is_symlink(), "{link}");
     }
     for client in [CODEX, CLAUDE] {
-        follow(&home.uninstall(client).unwrap());
+        apply_plan(&home.uninstall(client).unwrap());
     }
     let mut after = home.all();
     // The link was dangling before. It belongs to the user, so it stays and keeps its target.
@@ -208,7 +208,7 @@ fn read_only_files_are_left_alone_with_instructions() {
 
 #[test]
 fn invalid_files_are_left_alone_and_reported_by_line() {
-    for (client, file, text, told) in [
+    for (client, file, text, description) in [
         (
             CODEX,
             ".codex/config.toml",
@@ -237,7 +237,10 @@ fn invalid_files_are_left_alone_and_reported_by_line() {
         let home = Home::new(&[]);
         home.write(file, text);
         let error = home.install(client).unwrap_err().to_string();
-        assert!(error.contains(told) && error.contains("nothing was changed"), "{text:?}: {error}");
+        assert!(
+            error.contains(description) && error.contains("nothing was changed"),
+            "{text:?}: {error}"
+        );
         assert_eq!(home.all().len(), 1, "{text:?}");
     }
     let home = Home::new(&[]);
@@ -272,11 +275,11 @@ fn an_inline_server_table_is_edited_and_restored() {
     ] {
         let home = Home::new(&[]);
         home.write(".codex/config.toml", text);
-        follow(&home.install(CODEX).unwrap());
+        apply_plan(&home.install(CODEX).unwrap());
         let ours = "n2n-nexus = { command = \"/opt/tools/bin/nexus\", args = [\"mcp\"] }";
         assert_eq!(home.read(".codex/config.toml"), whole.replace("OURS", ours));
         assert!(home.install(CODEX).unwrap().steps.is_empty(), "{text}");
-        follow(&home.uninstall(CODEX).unwrap());
+        apply_plan(&home.uninstall(CODEX).unwrap());
         assert_eq!(home.read(".codex/config.toml"), text);
         assert_eq!(home.all().len(), 1, "{text}");
     }
@@ -309,7 +312,7 @@ fn hooks_use_nexus_hook_if_it_is_installed() {
     let home = Home::new(&[]);
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
     let commands = |client: VendorRef, file: &str| {
-        follow(&install(client, &client.default_home(home.0.path()), &setup).unwrap());
+        apply_plan(&install(client, &client.default_home(home.0.path()), &setup).unwrap());
         let text = home.read(file);
         let found = text.split('"').filter(|it| it.contains("/bin/nexus"));
         found.map(|it| it.replace(home.0.path().to_str().unwrap(), "~")).collect::<Vec<_>>()
@@ -332,7 +335,7 @@ fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
     let plan = |setup: &Setup| install(CODEX, &home.path(".codex"), setup).unwrap();
     let count = |command: &str| home.read(file).matches(command).count();
-    follow(&plan(&setup));
+    apply_plan(&plan(&setup));
     home.write("bin/nexus-hook", "");
     assert!(plan(&setup).steps.is_empty(), "`nexus doctor` would report a step as a problem");
 
@@ -340,19 +343,19 @@ fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
     let mut hooks: Value = serde_json::from_str(&home.read(file)).unwrap();
     hooks["hooks"].as_object_mut().unwrap().remove("Stop").unwrap();
     home.write(file, &format!("// mine\n{hooks}"));
-    follow(&plan(&setup));
+    apply_plan(&plan(&setup));
     assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (8, 0));
 
-    follow(&home.uninstall(CODEX).unwrap());
+    apply_plan(&home.uninstall(CODEX).unwrap());
     assert!(!std::fs::read_to_string(home.path(file)).unwrap_or_default().contains("codex"));
-    follow(&plan(&setup));
+    apply_plan(&plan(&setup));
     assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (0, 8));
-    follow(&home.uninstall(CODEX).unwrap());
+    apply_plan(&home.uninstall(CODEX).unwrap());
     assert!(!std::fs::read_to_string(home.path(file)).unwrap_or_default().contains("codex"));
 
     // Hooks of a binary that has moved change anyway.
-    follow(&plan(&home.setup()));
-    follow(&plan(&setup));
+    apply_plan(&plan(&home.setup()));
+    apply_plan(&plan(&setup));
     assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (0, 8));
 }
 
@@ -361,7 +364,7 @@ fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
 #[test]
 fn hooks_of_codex_stay_the_same_from_version_to_version() {
     let home = Home::new(&[]);
-    follow(&home.install(CODEX).unwrap());
+    apply_plan(&home.install(CODEX).unwrap());
     let hooks: Value = serde_json::from_str(&home.read(".codex/hooks.json")).unwrap();
     let hook = |timeout: u32| {
         let command = "/opt/tools/bin/nexus hook codex";
@@ -386,14 +389,14 @@ fn a_new_binary_or_data_path_replaces_the_old_one() {
         r#"{"hooks": {"Stop": [{"hooks": [{"command": "beep"}]}]}}"#,
     )]);
     for client in crate::all() {
-        follow(&home.install(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
     }
     let mut setup = home.setup();
     setup.program = "/opt/my tools/nexus".into();
     setup.environment.insert("NEXUS_ROOT".into(), "/it's/here".into());
     for client in crate::all() {
         let folder = client.default_home(&setup.home);
-        follow(&install(client, &folder, &setup).unwrap());
+        apply_plan(&install(client, &folder, &setup).unwrap());
         assert!(install(client, &folder, &setup).unwrap().steps.is_empty());
     }
     for (path, (text, _)) in home.all() {
@@ -412,7 +415,7 @@ fn a_new_binary_or_data_path_replaces_the_old_one() {
     let plugin: Value = serde_json::from_str(&home.read(".claude/skills/nexus/.mcp.json")).unwrap();
     assert_eq!(plugin["mcpServers"]["n2n-nexus"]["env"], json!({"NEXUS_ROOT": "/it's/here"}));
     for client in crate::all() {
-        follow(&home.uninstall(client).unwrap());
+        apply_plan(&home.uninstall(client).unwrap());
     }
     assert_eq!(home.all().len(), 1);
 }
@@ -433,8 +436,8 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
     home.write(".claude.json", &state);
     home.write("src/.mcp.json", &entry("{\"command\": \"/else/nexus\", \"args\": [\"mcp\"]}"));
     let plan = home.install(CLAUDE).unwrap();
-    let told = follow(&plan).join("\n");
-    assert!(told.contains("loses the MCP server n2n-nexus of /a;"), "{told}");
+    let description = apply_plan(&plan).join("\n");
+    assert!(description.contains("loses the MCP server n2n-nexus of /a;"), "{description}");
     let notes = plan.notes.join("\n");
     assert!(
         notes.contains("because of the server n2n-nexus in")
@@ -463,9 +466,9 @@ fn a_folder_of_the_same_name_is_not_taken_over() {
     assert!(home.uninstall(CLAUDE).unwrap().steps.is_empty());
     // A user's file in our folder survives the uninstall.
     let home = Home::new(&[]);
-    follow(&home.install(CLAUDE).unwrap());
+    apply_plan(&home.install(CLAUDE).unwrap());
     home.write(".claude/skills/nexus/notes.md", "mine");
-    follow(&home.uninstall(CLAUDE).unwrap());
+    apply_plan(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(
         home.all().into_keys().collect::<Vec<_>>(),
         [home.path(".claude/skills/nexus/notes.md")]

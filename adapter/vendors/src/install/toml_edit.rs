@@ -64,7 +64,7 @@ pub(crate) fn with_table(
 /// Returns the lines that add a table, in the form that this text needs.
 pub(crate) fn lines(text: &str, path: &[&str], entries: &[String]) -> Result<String, EditError> {
     let root = parse(text)?;
-    let keys: Vec<String> = path.iter().map(|key| written(key)).collect();
+    let keys: Vec<String> = path.iter().map(|key| quote_key(key)).collect();
     let Some((_, depth)) = braces(text, &root, path) else {
         return Ok(format!("[{}]\n{}\n", keys.join("."), entries.join("\n")));
     };
@@ -84,7 +84,7 @@ fn at_end(text: &str, table: &str) -> String {
 }
 
 /// Quotes a key if TOML requires it.
-fn written(key: &str) -> String {
+fn quote_key(key: &str) -> String {
     let is_bare = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     if !key.is_empty() && key.chars().all(is_bare) {
         return key.to_owned();
@@ -106,7 +106,7 @@ fn copied(text: &str, (key, value): Entry<'_, '_>) -> String {
         }
         None => text.get(value.span()).unwrap_or_default().replace('\r', ""),
     };
-    format!("{} = {value}", written(key.get_ref()))
+    format!("{} = {value}", quote_key(key.get_ref()))
 }
 
 /// Finds the outermost inline table on a path: the range inside its braces, and its depth.

@@ -115,20 +115,20 @@ struct Block<'a> {
 }
 
 /// The keys of that string, best first.
-const TELLING: [&str; 8] =
+const DETAIL_KEYS: [&str; 8] =
     ["command", "file_path", "path", "notebook_path", "pattern", "query", "url", "description"];
 /// Maximum length of that string.
 const DETAIL_CHARS: usize = 500;
 
 impl<'de> Deserialize<'de> for Detail {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Details)
+        deserializer.deserialize_any(DetailVisitor)
     }
 }
 
-struct Details;
+struct DetailVisitor;
 
-impl<'de> Visitor<'de> for Details {
+impl<'de> Visitor<'de> for DetailVisitor {
     type Value = Detail;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,7 +167,7 @@ impl<'de> Visitor<'de> for Details {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut best: Option<(usize, String)> = None;
         while let Some(key) = map.next_key::<Field<'_>>()? {
-            let rank = TELLING.iter().position(|telling| *telling == key.text());
+            let rank = DETAIL_KEYS.iter().position(|name| *name == key.text());
             let is_better = |rank: &usize| best.as_ref().is_none_or(|(known, _)| rank < known);
             let Some(rank) = rank.filter(is_better) else {
                 map.next_value::<IgnoredAny>()?;
@@ -183,9 +183,9 @@ impl<'de> Visitor<'de> for Details {
 }
 
 /// Reads an item of a message's list: only an object is a block.
-struct Blocks;
+struct BlockVisitor;
 
-impl<'de> DeserializeSeed<'de> for Blocks {
+impl<'de> DeserializeSeed<'de> for BlockVisitor {
     type Value = Option<Block<'de>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
@@ -193,7 +193,7 @@ impl<'de> DeserializeSeed<'de> for Blocks {
     }
 }
 
-impl<'de> Visitor<'de> for Blocks {
+impl<'de> Visitor<'de> for BlockVisitor {
     type Value = Option<Block<'de>>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -262,13 +262,13 @@ impl Content {
 
 impl<'de> Deserialize<'de> for Content {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Contents)
+        deserializer.deserialize_any(ContentVisitor)
     }
 }
 
-struct Contents;
+struct ContentVisitor;
 
-impl<'de> Visitor<'de> for Contents {
+impl<'de> Visitor<'de> for ContentVisitor {
     type Value = Content;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -285,7 +285,7 @@ impl<'de> Visitor<'de> for Contents {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         let mut content = Content::default();
-        while let Some(item) = list.next_element_seed(Blocks)? {
+        while let Some(item) = list.next_element_seed(BlockVisitor)? {
             if let Some(block) = item {
                 content.add(&block);
             }

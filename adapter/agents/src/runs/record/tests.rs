@@ -30,9 +30,9 @@ fn record() -> Record {
     })
 }
 
-fn output(said: impl IntoIterator<Item = Event>) -> String {
+fn output(event: impl IntoIterator<Item = Event>) -> String {
     let mut record = record();
-    said.into_iter().for_each(|said| record.hear(said));
+    event.into_iter().for_each(|event| record.apply(event));
     record.run.output
 }
 
@@ -68,9 +68,9 @@ fn nothing_is_said_twice() {
 fn a_session_other_than_the_one_asked_for_is_told() {
     let mut record = record();
     let session = |id: &str| Event::Session { id: id.to_owned(), model: None };
-    record.hear(session("asked"));
+    record.apply(session("asked"));
     assert!(record.run.resumed);
-    record.hear(session("other"));
+    record.apply(session("other"));
     assert!(!record.run.resumed);
     assert_eq!(record.run.session_id, "other");
 }
@@ -78,10 +78,10 @@ fn a_session_other_than_the_one_asked_for_is_told() {
 #[test]
 fn a_new_beginning_leaves_only_its_remark() {
     let mut record = record();
-    record.hear(Event::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
-    record.hear(part("half"));
-    record.begin_again("anew");
-    record.hear(message("whole"));
+    record.apply(Event::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
+    record.apply(part("half"));
+    record.restart("anew");
+    record.apply(message("whole"));
     assert_eq!((record.run.output.as_str(), record.run.tools), ("whole", 0));
     assert_eq!(record.run.steps, ["anew"]);
 }
@@ -90,14 +90,14 @@ fn a_new_beginning_leaves_only_its_remark() {
 fn a_flood_leaves_the_end_of_the_output_and_the_last_events() {
     let mut record = record();
     for number in 0..30_000 {
-        record.hear(part(&format!("ä{number:09}")));
+        record.apply(part(&format!("ä{number:09}")));
     }
     assert_eq!(record.run.output.chars().count(), OUTPUT_CHARACTERS_MAX);
     assert!(record.run.output.ends_with("ä000029999"));
     let events = record.after(0);
     assert_eq!((events.len(), events.last().unwrap().seq), (EVENTS_MAX, 30_000));
     assert_eq!(record.after(29_998).len(), 2);
-    record.hear(message(&"x".repeat(3 * EVENT_BYTES_MAX)));
+    record.apply(message(&"x".repeat(3 * EVENT_BYTES_MAX)));
     assert_eq!(record.run.output.len(), OUTPUT_CHARACTERS_MAX);
     assert!(record.event_bytes <= EVENT_BYTES_MAX);
 }

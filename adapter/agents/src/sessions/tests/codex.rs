@@ -230,7 +230,7 @@ fn a_file_that_is_packed_between_the_list_and_the_reading_is_read() {
     let packed = compress_to_vec(plain.as_bytes(), CompressionLevel::Fastest);
     home.write(&format!("{FILE}.zst"), packed, 10);
     std::fs::remove_file(home.path(FILE)).unwrap();
-    let known = home.sessions.known.read(&listed, Depth::Whole).unwrap();
+    let known = home.sessions.cache.read(&listed, Depth::Whole).unwrap();
     assert_eq!(known.scan.outline.messages(), 2);
     assert_eq!(home.read(AgentKind::Codex, ID).transcript.len(), 2);
 }

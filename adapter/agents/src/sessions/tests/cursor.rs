@@ -119,7 +119,7 @@ fn a_named_pipe_in_the_place_of_a_file_holds_nobody_up() {
 }
 
 /// Creates three folders with the same project name, and a transcript in that project.
-fn namesakes(home: &Home) -> [String; 3] {
+fn colliding_folders(home: &Home) -> [String; 3] {
     let folders = ["tea-pot", "tea.pot", "tea/pot"].map(|name| {
         std::fs::create_dir_all(home.path(name)).unwrap();
         home.path(name).canonicalize().unwrap().display().to_string()
@@ -130,7 +130,7 @@ fn namesakes(home: &Home) -> [String; 3] {
 }
 
 /// Returns the path of a file of the chat, if the chat was started in `folder`.
-fn kept(folder: &str, name: &str) -> String {
+fn chat_path(folder: &str, name: &str) -> String {
     let sum: String = Md5::digest(folder).iter().map(|byte| format!("{byte:02x}")).collect();
     format!(".cursor/chats/{sum}/c1/{name}")
 }
@@ -139,8 +139,8 @@ fn kept(folder: &str, name: &str) -> String {
 fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
     for at in 0..3 {
         let home = Home::new();
-        let folder = &namesakes(&home)[at];
-        home.write(&kept(folder, "store.db"), "", 0);
+        let folder = &colliding_folders(&home)[at];
+        home.write(&chat_path(folder, "store.db"), "", 0);
         let session = home.only();
         assert_eq!((&session.workspace, session.source.as_str()), (folder, "cli"));
         let wanted = ListFilter { agent: None, workspace: Some(folder.into()), limit: 9 };
@@ -164,19 +164,23 @@ fn a_folder_with_the_checksum_wins_over_one_that_is_only_stated() {
 #[test]
 fn a_stated_link_is_confirmed_by_the_folder_behind_it() {
     let home = Home::new();
-    let [_, folder, _] = namesakes(&home);
+    let [_, folder, _] = colliding_folders(&home);
     std::os::unix::fs::symlink(&folder, home.path("link")).unwrap();
-    home.write(&kept(&folder, "meta.json"), json!({"cwd": home.path("link")}).to_string(), 0);
+    home.write(&chat_path(&folder, "meta.json"), json!({"cwd": home.path("link")}).to_string(), 0);
     assert_eq!(PathBuf::from(home.only().workspace), home.path("link"));
 }
 
 #[test]
 fn of_several_chats_with_one_id_that_of_the_transcripts_project_counts() {
     let home = Home::new();
-    let [_, folder, _] = namesakes(&home);
-    home.write(&kept(&folder, "meta.json"), json!({"cwd": folder, "title": "Own"}).to_string(), 0);
+    let [_, folder, _] = colliding_folders(&home);
+    home.write(
+        &chat_path(&folder, "meta.json"),
+        json!({"cwd": folder, "title": "Own"}).to_string(),
+        0,
+    );
     for other in ["/srv/a", "/srv/b", "/srv/c"] {
-        home.write(&kept(other, "meta.json"), json!({"cwd": other}).to_string(), 0);
+        home.write(&chat_path(other, "meta.json"), json!({"cwd": other}).to_string(), 0);
     }
     std::fs::create_dir_all(home.path(".cursor/chats/ffff/c1")).unwrap();
     let session = home.only();
@@ -187,7 +191,7 @@ fn of_several_chats_with_one_id_that_of_the_transcripts_project_counts() {
 #[test]
 fn a_chat_of_the_editor_is_about_the_folder_that_its_project_names() {
     let home = Home::new();
-    let [dash, dot, _] = namesakes(&home);
+    let [dash, dot, _] = colliding_folders(&home);
     std::fs::remove_dir(dash).unwrap();
     assert_eq!(home.only().workspace, dot);
 }

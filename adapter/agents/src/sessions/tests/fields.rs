@@ -10,10 +10,10 @@ use super::{Home, claude, codex, cursor, item, lines, now, texts};
 use crate::sessions::{ListFilter, Sessions};
 
 /// Formats a message for one agent, given its role and its text.
-type Says = fn(&str, &str) -> Value;
+type FormatMessage = fn(&str, &str) -> Value;
 
 /// Returns a session path and the message format of each agent.
-fn each_program() -> [(&'static str, Says); 3] {
+fn each_agent() -> [(&'static str, FormatMessage); 3] {
     [
         (".claude/projects/-void/a.jsonl", |role, text| claude(role, text)),
         (".codex/sessions/rollout-a.jsonl", item),
@@ -23,7 +23,7 @@ fn each_program() -> [(&'static str, Says); 3] {
 
 #[test]
 fn what_a_program_says_in_the_users_place_is_no_message() {
-    for (file, says) in each_program() {
+    for (file, says) in each_agent() {
         let home = Home::new();
         let all = [
             says("user", "<user_instructions>be brief</user_instructions>"),
@@ -46,7 +46,7 @@ fn a_title_has_eighty_characters_and_a_last_message_twice_as_many() {
         count if count > most => text.chars().take(most - 1).chain(['…']).collect(),
         _ => text.to_owned(),
     };
-    for (file, says) in each_program() {
+    for (file, says) in each_agent() {
         for count in [80, 81, 160, 161] {
             let (home, rest) = (Home::new(), "ä".repeat(count - 2));
             let [asked, answered] = ["q", "a"].map(|first| format!("{first} \n\t{rest}"));
@@ -61,7 +61,7 @@ fn a_title_has_eighty_characters_and_a_last_message_twice_as_many() {
 
 #[test]
 fn a_transcript_has_the_last_four_hundred_messages_and_says_when_there_are_more() {
-    for (file, says) in each_program() {
+    for (file, says) in each_agent() {
         for (count, first) in [(400, 0), (401, 1)] {
             let home = Home::new();
             let record = |at: u32| says(["user", "assistant"][at as usize % 2], &at.to_string());
@@ -79,7 +79,7 @@ fn a_transcript_has_the_last_four_hundred_messages_and_says_when_there_are_more(
 
 #[test]
 fn where_no_line_has_a_time_the_file_tells_when_a_session_began() {
-    for (file, _) in each_program() {
+    for (file, _) in each_agent() {
         let home = Home::new();
         home.write(file, "{}\n", 0);
         let about = home.path(file).metadata().unwrap();
@@ -98,13 +98,13 @@ fn a_session_of_claude_code_begins_with_the_first_words_of_its_user() {
         line
     };
     let all = [at(claude("user", "<command-name>/x"), 1), at(claude("user", "a"), 2)];
-    home.write(each_program()[0].0, lines(&[&all[..], &[at(claude("user", "b"), 3)]].concat()), 0);
+    home.write(each_agent()[0].0, lines(&[&all[..], &[at(claude("user", "b"), 3)]].concat()), 0);
     assert_eq!(home.only().created_at, 2.0);
 }
 
 #[test]
 fn a_session_has_its_fields_and_is_idle_after_three_minutes() {
-    for (file, says) in each_program() {
+    for (file, says) in each_agent() {
         let home = Home::new();
         let begins = codex("event_msg", &json!({"type": "task_started"}));
         let text = lines(&[begins, says("user", "a")]);
@@ -124,7 +124,7 @@ fn a_session_has_its_fields_and_is_idle_after_three_minutes() {
 #[test]
 fn sessions_are_read_where_the_programs_own_variables_put_them() {
     let home = Home::new();
-    for (file, says) in each_program() {
+    for (file, says) in each_agent() {
         home.write(file, lines(&[says("user", "at home")]), 0);
     }
     home.write("CLAUDE_CONFIG_DIR/projects/p/b.jsonl", lines(&[claude("user", "moved")]), 0);

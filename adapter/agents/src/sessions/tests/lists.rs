@@ -165,7 +165,7 @@ fn a_list_reads_only_what_it_shows_and_names_no_file() {
     home.write(&path("old"), lines(&[claude("user", "a")]), 2);
     let some = home.sessions.list(&ListFilter { agent: None, workspace: None, limit: 1 }, now());
     assert_eq!(some[0].title, "ä".repeat(79) + "…");
-    assert!(home.sessions.known.get(AgentKind::Claude, "old").is_none());
+    assert!(home.sessions.cache.get(AgentKind::Claude, "old").is_none());
     assert!(!json!(some).to_string().contains(".jsonl"));
 }
 

@@ -9,7 +9,7 @@ use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::lock;
 use serde_json::json;
 
-use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, request};
+use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, request, resume};
 
 /// Counts its starts, and waits for the test.
 const WAITS: &str = r#"
@@ -39,7 +39,7 @@ fn in_session(folder: Option<&Path>) -> RunRequest {
         resumable: true,
         ..PriorSession::default()
     };
-    RunRequest { prior: Some(prior), ..further("x") }
+    RunRequest { prior: Some(prior), ..resume("x") }
 }
 
 fn replace_by_link(folder: &Path, target: &Path) {
@@ -94,8 +94,8 @@ async fn within_bounds_a_program_is_given_the_real_folder() {
 #[tokio::test]
 async fn a_run_whose_folder_became_a_link_out_while_it_waited_starts_nothing() {
     let (machine, inside, outside) = machine(&format!("{WAITS} success"));
-    machine.runs.start(further("first")).unwrap();
-    let second = machine.runs.start(bounded(&machine, &inside, further("x"))).unwrap();
+    machine.runs.start(resume("first")).unwrap();
+    let second = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
     assert_eq!(second.status, RunStatus::Queued);
     replace_by_link(&inside, &outside);
     fs::write(machine.home("go"), "").unwrap();
@@ -107,7 +107,7 @@ async fn a_run_whose_folder_became_a_link_out_while_it_waited_starts_nothing() {
 async fn a_second_attempt_looks_at_its_folder_again() {
     let act = format!("{WAITS} echo 'No conversation found' >&2; exit 1");
     let (machine, inside, outside) = machine(&act);
-    let run = machine.runs.start(bounded(&machine, &inside, further("x"))).unwrap();
+    let run = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
     machine.written("starts").await;
     replace_by_link(&inside, &outside);
     fs::write(machine.home("go"), "").unwrap();
@@ -118,11 +118,8 @@ async fn a_second_attempt_looks_at_its_folder_again() {
 #[tokio::test]
 async fn a_run_does_not_follow_another_one_out_of_its_bounds() {
     let (machine, inside, outside) = machine(&format!("{WAITS} begin new; success"));
-    machine
-        .runs
-        .start(RunRequest { workspace: Some(outside.clone()), ..further("first") })
-        .unwrap();
-    let second = machine.runs.start(bounded(&machine, &inside, further("x"))).unwrap();
+    machine.runs.start(RunRequest { workspace: Some(outside.clone()), ..resume("first") }).unwrap();
+    let second = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
     fs::write(machine.home("go"), "").unwrap();
     assert_outside(&machine.ended(&second.id).await, &outside);
     assert_eq!(machine.written("starts").await, "\n");

@@ -23,9 +23,9 @@ read -r nothing || echo closed > closed
 "#;
 
 #[derive(Debug)]
-struct Says(Decision);
+struct FixedDecision(Decision);
 
-impl ApprovalHandler for Says {
+impl ApprovalHandler for FixedDecision {
     fn answer(&self, prompt: ApprovalPrompt) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
         assert_eq!((prompt.tool.as_str(), prompt.session_id.as_str()), ("Bash", "s-1"));
         assert_eq!(prompt.input, json!({"command": "make"}));
@@ -38,18 +38,18 @@ impl ApprovalHandler for Says {
 async fn an_agent_is_told_what_somebody_allows() {
     let allowed = json!({"behavior": "allow", "updatedInput": {"command": "make"}});
     let denied = json!({"behavior": "deny", "message": "not now"});
-    for (decision, told) in [
+    for (decision, received) in [
         (Decision::Allow(json!({"command": "make"})), allowed),
         (Decision::Deny("not now".to_owned()), denied),
     ] {
         let machine = Machine::new(ASKS);
-        machine.runs.set_approval_handler(Arc::new(Says(decision)));
+        machine.runs.set_approval_handler(Arc::new(FixedDecision(decision)));
         let run = machine.finish(request(AgentKind::Claude, "-x\n\"mend\" it")).await;
         assert_done(&run, "done");
         let message: Value = serde_json::from_str(&machine.written("message").await).unwrap();
         assert_eq!(message["message"]["content"], "-x\n\"mend\" it");
         let answer: Value = serde_json::from_str(&machine.written("answer").await).unwrap();
-        assert_eq!(answer["response"]["response"], told);
+        assert_eq!(answer["response"]["response"], received);
         assert_eq!(answer["response"]["request_id"], "r-1");
         // Standard input closes after the turn, so that the agent can exit.
         machine.written("closed").await;

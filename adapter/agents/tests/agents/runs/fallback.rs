@@ -5,7 +5,7 @@ use std::time::Duration;
 use nexus_agents::runs::{Limits, PriorSession, RunRequest};
 use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage};
 
-use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, request};
+use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, request, resume};
 
 /// Counts its starts, and rejects every session id.
 const UNKNOWN: &str = r#"
@@ -34,7 +34,7 @@ async fn starts(machine: &Machine) -> usize {
 #[tokio::test]
 async fn a_session_that_the_program_does_not_know_is_continued_in_a_new_one() {
     let machine = Machine::new(UNKNOWN);
-    let run = machine.finish(RunRequest { prior: prior(true), ..further("and now?") }).await;
+    let run = machine.finish(RunRequest { prior: prior(true), ..resume("and now?") }).await;
     assert_done(&run, "fresh");
     assert_eq!((run.session_id.as_str(), run.asked_session_id.as_str()), ("new", SESSION));
     assert!(!run.resumed);
@@ -55,7 +55,7 @@ async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
     ] {
         let machine = Machine::new(UNKNOWN);
         let is_known = prior.is_some();
-        let run = machine.finish(RunRequest { agent, prior, ..further("x") }).await;
+        let run = machine.finish(RunRequest { agent, prior, ..resume("x") }).await;
         assert_done(&run, "fresh");
         assert_eq!((run.resumed, run.session_id.as_str(), run.text.as_str()), (false, "new", "x"));
         let text = machine.written("text").await;
@@ -70,21 +70,21 @@ async fn nothing_is_done_twice() {
     let error = "echo >> starts; echo 'No conversation found' >&2; exit 1";
     for begin in ["begin s", "tool", "say a", "part a"] {
         let machine = Machine::new(&format!("{begin}; {error}"));
-        assert_failed(&machine.finish(further("x")).await, "No conversation found");
+        assert_failed(&machine.finish(resume("x")).await, "No conversation found");
         assert_eq!(starts(&machine).await, 1, "{begin}");
     }
     let machine = Machine::new("echo >> starts; echo 'cannot resume: file not found' >&2; exit 1");
-    assert_failed(&machine.finish(further("x")).await, "cannot resume: file not found");
+    assert_failed(&machine.finish(resume("x")).await, "cannot resume: file not found");
     assert_eq!(starts(&machine).await, 1);
 }
 
 #[tokio::test]
 async fn a_program_that_silently_begins_a_new_session_is_found_out() {
     let machine = Machine::new("begin other; say a; success");
-    let run = machine.finish(further("x")).await;
+    let run = machine.finish(resume("x")).await;
     assert_eq!((run.session_id.as_str(), run.resumed), ("other", false));
     let known = Machine::new(&format!("begin {SESSION}; say a; success"));
-    assert!(known.finish(further("x")).await.resumed);
+    assert!(known.finish(resume("x")).await.resumed);
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn both_attempts_share_one_limit() {
     let act =
         UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 3; begin new");
     let machine = Machine::with_limits(&act, Limits { total, ..Limits::default() });
-    let run = machine.finish(further("x")).await;
+    let run = machine.finish(resume("x")).await;
     assert_failed(&run, "the agent took too long");
     assert_eq!(starts(&machine).await, 2);
 }
@@ -102,8 +102,8 @@ async fn both_attempts_share_one_limit() {
 #[tokio::test]
 async fn a_program_that_has_gone_meanwhile_is_told() {
     let machine = Machine::new("until test -e go; do sleep 0.01; done; success");
-    let first = machine.runs.start(further("x")).unwrap();
-    let second = machine.runs.start(further("y")).unwrap();
+    let first = machine.runs.start(resume("x")).unwrap();
+    let second = machine.runs.start(resume("y")).unwrap();
     std::fs::remove_file(machine.path("bin/claude")).unwrap();
     std::fs::write(machine.home("go"), "").unwrap();
     machine.ended(&first.id).await;
@@ -121,7 +121,7 @@ async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
         (AgentKind::Codex, "no rollout found"),
     ] {
         let machine = Machine::new(&UNKNOWN.replace("No conversation found", words));
-        machine.finish(RunRequest { agent, ..further("plain") }).await;
+        machine.finish(RunRequest { agent, ..resume("plain") }).await;
         assert_eq!(starts(&machine).await, 2, "{words}");
         assert_eq!(machine.written("text").await, "plain\n");
     }
@@ -135,7 +135,7 @@ async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
         "echo 'No conversation found' >&2; exit 0",
     ] {
         let machine = Machine::new(&format!("echo >> starts; {act}"));
-        assert!(!machine.finish(further("x")).await.resumed);
+        assert!(!machine.finish(resume("x")).await.resumed);
         assert_eq!(starts(&machine).await, 1, "{act}");
     }
 }
@@ -143,7 +143,7 @@ async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
 #[tokio::test]
 async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
     let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
-    let request = RunRequest { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
+    let request = RunRequest { agent: AgentKind::Cursor, prior: prior(true), ..resume("x") };
     assert!(machine.finish(request).await.resumed);
 }
 
@@ -154,7 +154,7 @@ async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
         echo '{"id":2,"error":{"message":"no rollout found for thread id x"}}'"#;
     let machine = Machine::new("exit 7");
     std::fs::write(machine.path("bin/server"), server).unwrap();
-    let run = machine.finish(RunRequest { agent: AgentKind::Codex, ..further("x") }).await;
+    let run = machine.finish(RunRequest { agent: AgentKind::Codex, ..resume("x") }).await;
     let threads = machine.written("threads").await;
     let [first, second] = threads.lines().collect::<Vec<_>>().try_into().unwrap();
     assert!(first.contains("thread/resume") && second.contains("thread/start"), "{threads}");

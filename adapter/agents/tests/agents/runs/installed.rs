@@ -2,7 +2,7 @@
 
 use nexus_contract::agents::{Agent, AgentKind};
 
-use crate::runs::support::{LIMIT, Machine, gone};
+use crate::runs::support::{Machine, TIMEOUT, gone};
 
 #[tokio::test]
 async fn a_program_is_known_with_its_version_and_its_sessions() {
@@ -78,7 +78,7 @@ async fn a_program_that_hangs_or_floods_does_not_hide_the_others() {
         esac"#,
     );
     let begun = tokio::time::Instant::now();
-    let agents = tokio::time::timeout(LIMIT, machine.programs.agents(true)).await.unwrap();
+    let agents = tokio::time::timeout(TIMEOUT, machine.programs.agents(true)).await.unwrap();
     assert!(begun.elapsed().as_secs() >= 8, "gave up after {:?}", begun.elapsed());
     // A program that ran into the timeout has no version, so only the first one was waited for.
     let versions: Vec<_> = agents.into_iter().map(|agent| agent.version).collect();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, Run};
 
-use crate::runs::support::{LIMIT, Machine, assert_done, assert_failed, gone, is_gone, request};
+use crate::runs::support::{Machine, TIMEOUT, assert_done, assert_failed, gone, is_gone, request};
 
 const SHORT: Duration = Duration::from_secs(1);
 
@@ -42,12 +42,12 @@ async fn without_a_result_the_best_reason_is_told() {
 
 #[tokio::test]
 async fn trouble_on_the_way_is_no_failure() {
-    let trouble = r#"echo '{"type":"error","message":"Reconnecting... 1/5"}'"#;
+    let warning = r#"echo '{"type":"error","message":"Reconnecting... 1/5"}'"#;
     let speak = r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"a"}}'"#;
     let end = r#"echo '{"type":"turn.completed"}'"#;
-    let well = run_of(AgentKind::Codex, &format!("{trouble}; {speak}; {end}")).await;
+    let well = run_of(AgentKind::Codex, &format!("{warning}; {speak}; {end}")).await;
     assert_done(&well, "a");
-    let badly = run_of(AgentKind::Codex, &format!("{trouble}; exit 1")).await;
+    let badly = run_of(AgentKind::Codex, &format!("{warning}; exit 1")).await;
     assert_failed(&badly, "Reconnecting... 1/5");
 }
 
@@ -55,7 +55,7 @@ async fn trouble_on_the_way_is_no_failure() {
 async fn a_child_that_holds_the_output_does_not_hold_the_run() {
     for child in ["while :; do echo x; sleep 0.1; done", "sleep 60"] {
         // Waiting for either of these limits would outlast the test's timeout.
-        let limits = Limits { exit: LIMIT * 2, closed: LIMIT * 2, ..Limits::default() };
+        let limits = Limits { exit: TIMEOUT * 2, closed: TIMEOUT * 2, ..Limits::default() };
         let act = format!("{child} & echo $! > child; say a; success");
         let machine = Machine::with_limits(&act, limits);
         let run = machine.finish(request(AgentKind::Claude, "x")).await;
@@ -130,7 +130,7 @@ async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
         echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
     for (server, idle, error) in [
         ("sleep 60", SHORT, "nothing came from the agent any longer"),
-        (refuses, LIMIT, "log in first"),
+        (refuses, TIMEOUT, "log in first"),
     ] {
         let machine = Machine::with_limits("exit 7", Limits { idle, ..Limits::default() });
         std::fs::write(machine.path("bin/server"), server).unwrap();
@@ -173,8 +173,8 @@ async fn the_last_two_thousand_characters_of_the_errors_are_kept() {
 
 #[tokio::test]
 async fn the_last_trouble_is_a_better_reason_than_the_errors() {
-    let trouble = |text| format!(r#"echo '{{"type":"error","message":"{text}"}}'"#);
-    let act = format!("{}; {}; echo noise >&2; exit 1", trouble("one"), trouble("two"));
+    let warning = |text| format!(r#"echo '{{"type":"error","message":"{text}"}}'"#);
+    let act = format!("{}; {}; echo noise >&2; exit 1", warning("one"), warning("two"));
     assert_failed(&run_of(AgentKind::Codex, &act).await, "two");
     assert_failed(&run("say a; exit 1").await, "exit 1");
 }

@@ -5,14 +5,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use serde_json::json;
 
-use crate::runs::support::{LIMIT, Machine, assert_done, further, gone, request, until};
+use crate::runs::support::{Machine, TIMEOUT, assert_done, gone, request, resume, until};
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
     let machine = Machine::new("(setsid sleep 300 & echo $! > child); echo $$ > pid; sleep 300");
-    let running = machine.runs.start(further("a")).unwrap();
-    let waiting = machine.runs.start(further("b")).unwrap();
+    let running = machine.runs.start(resume("a")).unwrap();
+    let waiting = machine.runs.start(resume("b")).unwrap();
     let (process, child) = (machine.written("pid").await, machine.written("child").await);
     let file = machine.path("node/runs.json");
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
@@ -60,7 +60,7 @@ async fn a_file_with_nonsense_is_no_reason_to_fail() {
 async fn each_change_of_a_run_is_told() {
     let machine = Machine::new("begin s; until test -e go; do sleep 0.01; done; success");
     let mut changes = machine.runs.changes();
-    let run = machine.runs.start(further("a")).unwrap();
+    let run = machine.runs.start(resume("a")).unwrap();
     changes.changed().await.unwrap();
     changes.borrow_and_update();
     std::fs::write(machine.home("go"), "").unwrap();
@@ -72,7 +72,7 @@ async fn each_change_of_a_run_is_told() {
 async fn of_a_file_no_row_stays_running_and_none_lacks_its_id_or_agent() {
     let machine = Machine::new("success");
     let run = machine.finish(request(AgentKind::Claude, "x")).await;
-    machine.jobs.shutdown(LIMIT).await;
+    machine.jobs.shutdown(TIMEOUT).await;
     let rows = [("id", ""), ("agent", "unheard"), ("status", "running")].map(|(key, value)| {
         let mut row = json!(run);
         row[key] = json!(value);

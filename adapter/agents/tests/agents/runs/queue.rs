@@ -3,7 +3,7 @@
 use nexus_agents::runs::{RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, RunStatus};
 
-use crate::runs::support::{Machine, assert_done, further, request};
+use crate::runs::support::{Machine, assert_done, request, resume};
 
 /// Logs its prompt, and works until a file of that name exists.
 const WORK: &str = r#"
@@ -13,21 +13,21 @@ echo "end $last" >> log
 say "$last"; success
 "#;
 
-fn let_end(machine: &Machine, text: &str) {
+fn release(machine: &Machine, text: &str) {
     std::fs::write(machine.home(text), "").unwrap();
 }
 
 #[tokio::test]
 async fn messages_for_one_session_are_done_one_after_the_other() {
     let machine = Machine::new(WORK);
-    let runs = ["a", "b", "c", "d"].map(|text| machine.runs.start(further(text)).unwrap());
+    let runs = ["a", "b", "c", "d"].map(|text| machine.runs.start(resume(text)).unwrap());
     let status = runs.each_ref().map(|run| run.status);
     assert_eq!(status[0], RunStatus::Running);
     assert_eq!(status[1..], [RunStatus::Queued; 3]);
     assert!(machine.runs.stop(&runs[2].id));
     assert_eq!(machine.runs.get(&runs[2].id).unwrap().status, RunStatus::Stopped);
     for text in ["d", "b", "a"] {
-        let_end(&machine, text);
+        release(&machine, text);
     }
     assert_done(&machine.ended(&runs[3].id).await, "d");
     let log = machine.written("log").await;
@@ -49,7 +49,7 @@ begin new; say ok; success"#;
     let machine = Machine::new(act);
     let other = machine.home("other");
     std::fs::create_dir(&other).unwrap();
-    let asked = |text| RunRequest { session_id: Some("asked".to_owned()), ..further(text) };
+    let asked = |text| RunRequest { session_id: Some("asked".to_owned()), ..resume(text) };
     let first = RunRequest { workspace: Some(other.clone()), ..asked("a") };
     machine.runs.start(first).unwrap();
     let [_, last] = ["b", "c"].map(|text| machine.runs.start(asked(text)).unwrap());
@@ -70,11 +70,11 @@ async fn a_message_waits_also_for_a_session_that_has_just_begun() {
     machine.until(&first.id, |run| run.session_id == "new").await;
     let session_id = Some("new".to_owned());
     let other =
-        RunRequest { agent: AgentKind::Codex, session_id: session_id.clone(), ..further("b") };
+        RunRequest { agent: AgentKind::Codex, session_id: session_id.clone(), ..resume("b") };
     assert_eq!(machine.runs.start(other).unwrap().status, RunStatus::Running);
-    let second = machine.runs.start(RunRequest { session_id, ..further("b") }).unwrap();
+    let second = machine.runs.start(RunRequest { session_id, ..resume("b") }).unwrap();
     assert_eq!(second.status, RunStatus::Queued);
-    let_end(&machine, "go");
+    release(&machine, "go");
     assert!(machine.ended(&second.id).await.resumed);
 }
 
@@ -82,14 +82,14 @@ async fn a_message_waits_also_for_a_session_that_has_just_begun() {
 async fn a_session_holds_twenty_messages_and_a_machine_four_agents() {
     let machine = Machine::new(WORK);
     for _ in 0..21 {
-        machine.runs.start(further("never")).unwrap();
+        machine.runs.start(resume("never")).unwrap();
     }
-    assert_eq!(machine.runs.start(further("x")).unwrap_err(), RunError::TooManyWaiting);
+    assert_eq!(machine.runs.start(resume("x")).unwrap_err(), RunError::TooManyWaiting);
     for _ in 0..3 {
         machine.runs.start(request(AgentKind::Claude, "never")).unwrap();
     }
     let error = machine.runs.start(request(AgentKind::Codex, "x")).unwrap_err();
     assert_eq!(error, RunError::TooManyLive);
     machine.runs.shutdown().await;
-    assert_eq!(machine.runs.start(further("x")).unwrap_err(), RunError::Stopping);
+    assert_eq!(machine.runs.start(resume("x")).unwrap_err(), RunError::Stopping);
 }

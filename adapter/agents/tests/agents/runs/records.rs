@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use serde_json::{Value, json};
 
-use crate::runs::support::{LIMIT, Machine, SESSION, further, request};
+use crate::runs::support::{Machine, SESSION, TIMEOUT, request, resume};
 
 /// Checks the fields that are expected; there may be more.
 #[track_caller]
@@ -27,7 +27,7 @@ async fn events(agent: AgentKind, act: &str) -> Vec<Value> {
 #[tokio::test]
 async fn each_kind_of_event_has_its_fields() {
     let lines = include_str!("../../../../vendors/src/cursor/output.jsonl");
-    let told = events(AgentKind::Cursor, &format!("cat <<'END'\n{lines}END\n")).await;
+    let received = events(AgentKind::Cursor, &format!("cat <<'END'\n{lines}END\n")).await;
     let expected = [
         json!({"kind": "started", "session_id": "c-1", "model": "m"}),
         json!({"kind": "text", "text": "Add", "partial": true}),
@@ -37,9 +37,9 @@ async fn each_kind_of_event_has_its_fields() {
         json!({"kind": "text", "text": "Done."}),
         json!({"kind": "done", "session_id": "c-1"}),
     ];
-    assert_eq!(told.len(), expected.len(), "{told:?}");
-    told.iter().zip(&expected).for_each(|(event, expected)| assert_has(event, expected));
-    assert!(told[2]["partial"] != true && told[6]["duration_ms"].is_u64(), "{told:?}");
+    assert_eq!(received.len(), expected.len(), "{received:?}");
+    received.iter().zip(&expected).for_each(|(event, expected)| assert_has(event, expected));
+    assert!(received[2]["partial"] != true && received[6]["duration_ms"].is_u64(), "{received:?}");
 
     let failed = events(AgentKind::Claude, "failure full").await;
     assert_has(&failed[0], &json!({"kind": "error", "text": "full", "final": true}));
@@ -57,7 +57,7 @@ async fn a_run_has_its_fields_while_it_goes_on_and_afterwards() {
     let machine = Machine::new(&format!(
         "begin {SESSION}; tool; part Wor; until test -e go; do sleep 0.01; done; success"
     ));
-    let begun = machine.runs.start(further(" mend it ")).unwrap();
+    let begun = machine.runs.start(resume(" mend it ")).unwrap();
     let live = json!(machine.until(&begun.id, |run| run.output == "Wor").await);
     let expected = json!({
         "id": begun.id, "agent": "claude", "session_id": SESSION, "asked_session_id": SESSION,
@@ -80,7 +80,7 @@ async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole
     // While the file is open, its inode number cannot be reused.
     let before = fs::File::open(&file).unwrap();
     machine.finish(request(AgentKind::Claude, "new")).await;
-    machine.jobs.shutdown(LIMIT).await;
+    machine.jobs.shutdown(TIMEOUT).await;
     assert_ne!(before.metadata().unwrap().ino(), file.metadata().unwrap().ino());
     assert_eq!(fs::read_dir(machine.path("node")).unwrap().count(), 1);
     let rows: Vec<Value> = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
@@ -91,7 +91,7 @@ async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole
 async fn of_a_longer_file_the_last_fifty_are_read_and_a_known_end_is_kept() {
     let machine = Machine::new("success");
     let run = json!(machine.finish(request(AgentKind::Claude, "x")).await);
-    machine.jobs.shutdown(LIMIT).await;
+    machine.jobs.shutdown(TIMEOUT).await;
     let mut rows = vec![run; 60];
     for (number, row) in rows.iter_mut().enumerate() {
         row["id"] = json!(format!("run_{number}"));

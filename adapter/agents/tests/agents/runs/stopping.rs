@@ -5,9 +5,9 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, RunEventKind, RunStatus};
 
-use crate::runs::support::{Machine, further, gone, request};
+use crate::runs::support::{Machine, gone, request, resume};
 
-fn patient() -> Limits {
+fn short_grace() -> Limits {
     let short = Duration::from_millis(300);
     Limits { kill_grace: short, interrupt: short, ..Limits::default() }
 }
@@ -24,7 +24,7 @@ async fn everything_that_belongs_to_a_run_ends_with_it() {
          (setsid sleep 300 & echo $! > orphan)
          echo $$ > program; begin s; part Wor
          while :; do sleep 0.1; done",
-        patient(),
+        short_grace(),
     );
     let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     machine.until(&run.id, |run| run.output == "Wor").await;
@@ -64,11 +64,11 @@ async fn a_program_ends_its_turn_itself_if_it_can() {
 async fn a_session_is_free_only_when_its_processes_are_gone() {
     let act = "trap '' TERM; echo $$ > pid; begin s
                until test -e go; do sleep 0.01; done; success";
-    let machine = Machine::with_limits(act, patient());
-    let first = machine.runs.start(further("a")).unwrap();
+    let machine = Machine::with_limits(act, short_grace());
+    let first = machine.runs.start(resume("a")).unwrap();
     let process = machine.written("pid").await;
     assert!(machine.runs.stop(&first.id));
-    let second = machine.runs.start(further("b")).unwrap();
+    let second = machine.runs.start(resume("b")).unwrap();
     assert_eq!(second.status, RunStatus::Queued);
     machine.until(&second.id, |run| run.status == RunStatus::Running).await;
     gone(&process).await;
@@ -103,8 +103,8 @@ async fn children_end_also_when_their_program_has_ended_already() {
 #[tokio::test]
 async fn a_node_that_ends_stops_its_runs() {
     let machine = Machine::new("echo $$ > pid; begin s; sleep 300");
-    let first = machine.runs.start(further("a")).unwrap();
-    let second = machine.runs.start(further("b")).unwrap();
+    let first = machine.runs.start(resume("a")).unwrap();
+    let second = machine.runs.start(resume("b")).unwrap();
     let process = machine.written("pid").await;
     machine.runs.shutdown().await;
     gone(&process).await;
@@ -118,7 +118,7 @@ async fn a_node_that_ends_stops_its_runs() {
 #[tokio::test]
 async fn a_runtime_that_ends_does_the_same() {
     let machine = Machine::new("echo $$ > pid; begin s; sleep 300");
-    machine.runs.start(further("a")).unwrap();
+    machine.runs.start(resume("a")).unwrap();
     let process = machine.written("pid").await;
     assert_eq!(machine.jobs.shutdown(Duration::from_secs(9)).await, Vec::<&str>::new());
     gone(&process).await;

@@ -17,7 +17,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio_tungstenite::tungstenite::Message;
 
 /// Timeout for a condition that must become true.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// A home, a folder with fake binaries, and the runs of a node.
@@ -92,9 +92,9 @@ impl Machine {
     }
 
     /// Waits until a run meets a condition.
-    pub(crate) async fn until(&self, run: &str, is_so: impl Fn(&Run) -> bool) -> Run {
+    pub(crate) async fn until(&self, run: &str, condition: impl Fn(&Run) -> bool) -> Run {
         let get = || self.runs.get(run).unwrap();
-        until(|| Some(get()).filter(&is_so), || format!("{:?}", get())).await
+        until(|| Some(get()).filter(&condition), || format!("{:?}", get())).await
     }
 
     /// Waits until an agent has written a file, and returns its text.
@@ -112,7 +112,7 @@ impl Machine {
             .is_some_and(|event| matches!(event.kind, RunEventKind::Done | RunEventKind::Error))
         {
             let after = all.last().map_or(0, |event| event.seq);
-            let next = self.runs.follow(run, after, LIMIT).await.unwrap();
+            let next = self.runs.follow(run, after, TIMEOUT).await.unwrap();
             assert!(!next.is_empty(), "nothing came after {all:?}");
             all.extend(next);
         }
@@ -157,7 +157,7 @@ pub(crate) async fn until<T>(look: impl Fn() -> Option<T>, state: impl Fn() -> S
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let found = tokio::time::timeout(LIMIT, looking).await;
+    let found = tokio::time::timeout(TIMEOUT, looking).await;
     found.unwrap_or_else(|_| panic!("waited too long: {}", state()))
 }
 
@@ -180,7 +180,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
 }
 
 /// Returns a request for Claude Code to resume [`SESSION`].
-pub(crate) fn further(text: &str) -> RunRequest {
+pub(crate) fn resume(text: &str) -> RunRequest {
     RunRequest { session_id: Some(SESSION.to_owned()), ..request(AgentKind::Claude, text) }
 }
 

@@ -6,7 +6,7 @@ use nexus_agents::runs::{PriorSession, RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, PermissionMode, RunEventKind, RunStatus};
 
 use crate::runs::skip::skip;
-use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, request};
+use crate::runs::support::{Machine, SESSION, TIMEOUT, assert_done, request, resume};
 
 /// Saves its prompt and arguments, and succeeds.
 const WRITE_TEXT: &str = r#"
@@ -67,7 +67,7 @@ async fn a_message_is_seen_while_it_is_written_and_never_twice() {
     assert_eq!((seen.session_id.as_str(), seen.ended_at), ("s-1", None));
     std::fs::write(machine.home("go"), "").unwrap();
     let events = machine.events(&run.id).await;
-    let told: Vec<_> = events
+    let received: Vec<_> = events
         .iter()
         .map(|event| (event.seq, event.kind, event.text.as_str(), event.partial))
         .collect();
@@ -80,12 +80,12 @@ async fn a_message_is_seen_while_it_is_written_and_never_twice() {
         (6, RunEventKind::Text, "Bye", false),
         (7, RunEventKind::Done, "", false),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(received, expected);
     let run = machine.ended(&run.id).await;
     assert_done(&run, "Hello\nBye");
     assert_eq!((run.tools, run.resumed), (1, false));
-    assert_eq!(machine.runs.follow(&run.id, 7, LIMIT).await, Some(Vec::new()));
-    assert_eq!(machine.runs.follow("run_0", 0, LIMIT).await, None);
+    assert_eq!(machine.runs.follow(&run.id, 7, TIMEOUT).await, Some(Vec::new()));
+    assert_eq!(machine.runs.follow("run_0", 0, TIMEOUT).await, None);
 }
 
 #[tokio::test]
@@ -138,7 +138,7 @@ async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
         resumable: true,
         ..PriorSession::default()
     };
-    let request = RunRequest { prior: Some(prior), ..further("x") };
+    let request = RunRequest { prior: Some(prior), ..resume("x") };
     assert_done(&machine.finish(request.clone()).await, "bin");
     let workspace = Some(machine.path("home"));
     assert_done(&machine.finish(RunRequest { workspace, ..request }).await, "home");
@@ -147,7 +147,7 @@ async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
 #[tokio::test]
 async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
     let machine = Machine::new("kill -s 0 -- -$$ && say leads; success");
-    let run = machine.runs.start(further("x")).unwrap();
+    let run = machine.runs.start(resume("x")).unwrap();
     let digits = run.id.strip_prefix("run_").unwrap();
     assert!(digits.len() == 8 && u32::from_str_radix(digits, 16).is_ok(), "{digits}");
     assert_eq!((run.session_id.as_str(), run.ended_at), (SESSION, None));
@@ -174,7 +174,7 @@ async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
     std::fs::remove_file(machine.path("bin/codex")).unwrap();
     assert_eq!(refused(request(AgentKind::Codex, "")), RunError::NoText(AgentKind::Codex));
     let prior = Some(PriorSession { folder: Some("/gone".into()), ..PriorSession::default() });
-    assert_eq!(refused(RunRequest { prior, ..further("x") }), RunError::NoFolder("/gone".into()));
+    assert_eq!(refused(RunRequest { prior, ..resume("x") }), RunError::NoFolder("/gone".into()));
     let error = refused(plain()).to_string();
     assert!(error.contains("npm install -g @openai/codex"), "{error}");
     assert!(machine.runs.list(9).is_empty());
@@ -212,8 +212,8 @@ fn a_program_gets_an_environment_without_secrets_of_others() {
 #[ignore = "it is started by the test above, with an environment"]
 async fn environment_of_a_program() {
     let machine = Machine::new("env > all; echo >> all; success");
-    let further = further("x");
-    let run = machine.finish(further).await;
+    let resume = resume("x");
+    let run = machine.finish(resume).await;
     let all = machine.written("all").await;
     let has = |line: &str| all.lines().any(|own| own == line);
     for line in ["ANTHROPIC_API_KEY=k", "HOME=/home/of/somebody", "NO_COLOR=1", "CI=1"] {

@@ -7,14 +7,15 @@ use nexus_contract::agents::{AgentKind, RunStatus};
 
 use crate::runs::support::{Machine, is_gone, request};
 
-fn impatient(script: &str) -> Machine {
+fn with_short_timeouts(script: &str) -> Machine {
     let (exit, kill_grace) = (Duration::from_secs(1), Duration::from_secs(2));
     Machine::with_limits(script, Limits { exit, kill_grace, ..Limits::default() })
 }
 
 #[tokio::test]
 async fn lines_after_the_result_do_not_hold_a_run() {
-    let run = impatient("failure full; yes ''").finish(request(AgentKind::Claude, "x")).await;
+    let run =
+        with_short_timeouts("failure full; yes ''").finish(request(AgentKind::Claude, "x")).await;
     assert_eq!(run.status, RunStatus::Failed);
 }
 
@@ -22,7 +23,7 @@ async fn lines_after_the_result_do_not_hold_a_run() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn a_child_without_any_mark_ends_though_its_parent_went_first() {
     let script = r#"setsid env -i sh -c 'trap "" TERM; echo $$ > child; exec sleep 60' & wait"#;
-    let machine = impatient(script);
+    let machine = with_short_timeouts(script);
     let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
     let child = machine.written("child").await;
     machine.runs.stop(&run.id);
@@ -33,7 +34,7 @@ async fn a_child_without_any_mark_ends_though_its_parent_went_first() {
 #[tokio::test]
 async fn a_stop_that_was_confirmed_holds_though_the_result_was_there() {
     let script = "trap 'echo > term' TERM; success; while :; do sleep 0.1 & wait; done 2>/dev/null";
-    let machine = impatient(script);
+    let machine = with_short_timeouts(script);
     let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
     machine.written("term").await;
     let is_stopped = machine.runs.stop(&run.id);

@@ -14,10 +14,10 @@ fn every_change_is_told_and_nothing_is_touched() {
     change(&folder);
     write(&folder.join("picture"), [0, 159, 146, 150]);
     let before = everything(&folder);
-    let told = changes(&folder.join("src")).unwrap();
+    let found = changes(&folder.join("src")).unwrap();
     assert_eq!(everything(&folder), before);
-    assert_eq!(told.branch.as_deref(), Some("main"));
-    let files: Vec<_> = told
+    assert_eq!(found.branch.as_deref(), Some("main"));
+    let files: Vec<_> = found
         .files
         .iter()
         .map(|file| (file.path.as_str(), file.status, file.added, file.removed))
@@ -35,8 +35,8 @@ fn every_change_is_told_and_nothing_is_touched() {
             ("staged", Added, Some(1), Some(0)),
         ]
     );
-    assert!(told.diff.contains("\n-two\n+2\n+three\n"), "{}", told.diff);
-    assert!(told.diff.contains("picture differ") && !told.truncated);
+    assert!(found.diff.contains("\n-two\n+2\n+three\n"), "{}", found.diff);
+    assert!(found.diff.contains("picture differ") && !found.truncated);
 }
 
 #[test]
@@ -46,13 +46,13 @@ fn there_is_an_end_to_it() {
     fs::create_dir(&folder).unwrap();
     assert!(matches!(changes(&folder), Err(ChangesError::NoRepository)));
     git(&folder, &["init", "-q"]);
-    let told = changes(&folder).unwrap();
-    assert!(told.files.is_empty() && told.commit.is_none() && told.diff.is_empty());
+    let found = changes(&folder).unwrap();
+    assert!(found.files.is_empty() && found.commit.is_none() && found.diff.is_empty());
     for number in 0..600 {
         write(&folder.join(format!("{number}.txt")), "a line\n".repeat(200));
     }
-    let told = changes(&folder).unwrap();
-    assert!(told.truncated);
-    assert_eq!(told.files.len(), 500);
-    assert!(told.diff.len() <= 512 * 1024 && told.diff.ends_with('\n'));
+    let found = changes(&folder).unwrap();
+    assert!(found.truncated);
+    assert_eq!(found.files.len(), 500);
+    assert!(found.diff.len() <= 512 * 1024 && found.diff.ends_with('\n'));
 }

@@ -28,7 +28,7 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
     write(&folder.join("a"), "a");
-    let file = machines.talk(&folder);
+    let file = machines.write_session(&folder);
     let beside = file.with_extension("");
     write(&beside.join("tool-results/1.txt"), "no end of line");
     write(&beside.join("others/agent-1.jsonl"), "{}\n{\"half");
@@ -61,7 +61,7 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
 fn a_line_that_is_being_written_stays() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
-    let file = machines.talk(&folder);
+    let file = machines.write_session(&folder);
     let whole = fs::read(&file).unwrap();
     let half = "x".repeat(200_000);
     File::options().append(true).open(&file).unwrap().write_all(half.as_bytes()).unwrap();
@@ -112,7 +112,7 @@ fn codex_may_have_packed_it() {
 fn a_conversation_that_went_on_is_kept() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
-    let file = machines.talk(&folder);
+    let file = machines.write_session(&folder);
     let first = fs::read_to_string(&file).unwrap();
     let more = |text: &str| format!("{first}{}", line(&folder, text));
     let sessions = Sessions::new(machines.here.clone());

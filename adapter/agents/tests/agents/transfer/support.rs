@@ -38,7 +38,7 @@ impl Machines {
     }
 
     /// Writes a Claude Code session with this working directory.
-    pub(crate) fn talk(&self, folder: &Path) -> PathBuf {
+    pub(crate) fn write_session(&self, folder: &Path) -> PathBuf {
         let slug =
             folder.to_str().unwrap().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         let file =
@@ -49,7 +49,7 @@ impl Machines {
 
     /// Writes and packs a session with this working directory.
     pub(crate) fn pack(&self, folder: &Path, known: &[String]) -> Manifest {
-        self.talk(folder);
+        self.write_session(folder);
         let sessions = Sessions::new(self.here.clone());
         pack(&sessions, AgentKind::Claude, ID, known, &self.archive()).unwrap()
     }
@@ -117,10 +117,11 @@ pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new("git");
     command.current_dir(folder).env("GIT_CONFIG_GLOBAL", "/dev/null");
     command.args(["-c", "user.name=ana", "-c", "user.email=ana@localhost"]);
-    let said = command.args(["-c", "protocol.file.allow=always"]).args(arguments).output().unwrap();
-    let errors = String::from_utf8_lossy(&said.stderr);
-    assert!(said.status.success(), "git {arguments:?}: {errors}");
-    String::from_utf8_lossy(&said.stdout).into_owned()
+    let output =
+        command.args(["-c", "protocol.file.allow=always"]).args(arguments).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "git {arguments:?}: {errors}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 /// Returns `git status`: commit, branch, and each change with its kind.

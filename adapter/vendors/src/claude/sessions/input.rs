@@ -91,8 +91,8 @@ impl Input {
 pub(super) fn mail(text: &str) -> Option<String> {
     let events = text.strip_prefix("<task-notification>")?;
     let event = events.get(events.find(MAIL)?..)?.strip_prefix("<event>")?;
-    let (told, _) = event.split_once("</event>")?;
-    Some(told.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))
+    let (text, _) = event.split_once("</event>")?;
+    Some(text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))
 }
 
 /// Returns the user's words in a line with a tool result: the reason for a refusal, or the answers

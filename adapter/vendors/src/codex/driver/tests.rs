@@ -6,7 +6,7 @@ use super::*;
 use crate::driver::{ApprovalRequest, ServerRequest};
 
 /// Returns a protocol in the middle of a turn, and the lines that it has sent.
-fn begun(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
+fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
     let folder = Path::new("/w");
     let mut protocol = CodexDriver.protocol(&Turn {
         session,
@@ -22,7 +22,7 @@ fn begun(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         json!({"id": 2, "result": {"thread": {"id": "t-1"}, "model": "m"}}),
         json!({"id": 3, "result": {"turn": {"id": "u-1"}}}),
     ] {
-        sent.extend(expected(&protocol.on_line(&answer)));
+        sent.extend(sent_lines(&protocol.on_line(&answer)));
     }
     (protocol, sent)
 }
@@ -31,7 +31,7 @@ fn parsed(line: &str) -> Value {
     serde_json::from_str(line).unwrap()
 }
 
-fn expected(events: &[Event]) -> Vec<Value> {
+fn sent_lines(events: &[Event]) -> Vec<Value> {
     let lines = events.iter().filter_map(|events| {
         if let Event::Send(line) = events { Some(parsed(line)) } else { None }
     });
@@ -55,20 +55,20 @@ fn completed(status: &str) -> Value {
 
 /// Completes the exchange after a turn: the server releases the thread first.
 fn leave(protocol: &mut dyn Protocol, events: &[Event]) -> Vec<Event> {
-    let sent = expected(events);
+    let sent = sent_lines(events);
     assert_eq!(methods(&sent), ["thread/unsubscribe"]);
     protocol.on_line(&json!({"id": sent[0]["id"], "result": {}}))
 }
 
 #[test]
 fn a_thread_starts_in_its_folder_and_resumes_by_id() {
-    let (_, sent) = begun(None);
+    let (_, sent) = mid_turn(None);
     assert_eq!(methods(&sent), ["initialize", "initialized", "thread/start", "turn/start"]);
     let thread = json!({"sandbox": "workspace-write", "approvalPolicy": "on-request", "cwd": "/w"});
     assert_eq!(sent[2]["params"], thread);
     assert_eq!(sent[3]["params"]["threadId"], "t-1");
     assert_eq!(sent[3]["params"]["input"], json!([{"type": "text", "text": "fix it"}]));
-    let (_, sent) = begun(Some("t-1"));
+    let (_, sent) = mid_turn(Some("t-1"));
     assert_eq!(methods(&sent)[2], "thread/resume");
     assert_eq!(sent[2]["params"]["threadId"], "t-1");
     assert_eq!(sent[2]["params"]["sandbox"], "workspace-write");
@@ -88,7 +88,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
     };
     let mut protocol = CodexDriver.protocol(&turn);
     protocol.start();
-    let sent = expected(&protocol.on_line(&json!({"id": 1, "result": {}})));
+    let sent = sent_lines(&protocol.on_line(&json!({"id": 1, "result": {}})));
     assert_eq!(sent[1]["params"], json!({"threadId": "t-1", "excludeTurns": true}));
     protocol.on_line(&json!({"id": 2, "result": {"thread": {"id": "t-1"}}}));
     let params = json!({"threadId": "t-1"});
@@ -100,7 +100,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
 fn the_server_lists_open_threads() {
     let mut protocol = server::Daemon.request(ServerRequest::ListOpen);
     assert!(protocol.start().unwrap().contains("initialize"));
-    let sent = expected(&protocol.on_line(&json!({"id": 1, "result": {}})));
+    let sent = sent_lines(&protocol.on_line(&json!({"id": 1, "result": {}})));
     assert_eq!(methods(&sent), ["initialized", "thread/loaded/list"]);
     let open = |id: &str| Event::Session { id: id.to_owned(), model: None };
     let events = protocol.on_line(&json!({"id": 2, "result": {"data": ["a", "b"]}}));
@@ -112,13 +112,13 @@ fn a_thread_is_subscribed_to_while_it_waits() {
     let mut protocol = server::Daemon.request(ServerRequest::WatchApprovals);
     protocol.start();
     protocol.on_line(&json!({"id": 1, "result": {}}));
-    let sent = expected(&protocol.on_line(&json!({"id": 2, "result": {"data": ["t-1"]}})));
+    let sent = sent_lines(&protocol.on_line(&json!({"id": 2, "result": {"data": ["t-1"]}})));
     assert_eq!(methods(&sent), ["thread/read"]);
     let status = |flags: Value| json!({"type": "active", "activeFlags": flags});
     let thread = |flags| json!({"thread": {"id": "t-1", "status": status(flags), "cwd": "/w"}});
     assert_eq!(protocol.on_line(&json!({"id": 3, "result": thread(json!([]))})), []);
     let changed = |flags| event("thread/status/changed", &json!({"status": status(flags)}));
-    let sent = expected(&protocol.on_line(&changed(json!(["waitingOnApproval"]))));
+    let sent = sent_lines(&protocol.on_line(&changed(json!(["waitingOnApproval"]))));
     assert_eq!(methods(&sent), ["thread/resume"]);
     assert_eq!(
         protocol.on_line(&changed(json!(["waitingOnApproval"]))),
@@ -134,13 +134,13 @@ fn a_thread_is_subscribed_to_while_it_waits() {
     assert_eq!(request.origin, Some(("t-1".to_owned(), "/w".into())));
     let answer = parsed(&protocol.answer(&request.id, &Decision::Allow(Value::Null)).unwrap());
     assert_eq!(answer, json!({"id": 0, "result": {"decision": "accept"}}));
-    let sent = expected(&protocol.on_line(&changed(json!([]))));
+    let sent = sent_lines(&protocol.on_line(&changed(json!([]))));
     assert_eq!(methods(&sent), ["thread/unsubscribe"]);
 }
 
 #[test]
 fn deltas_are_streamed_and_other_threads_ignored() {
-    let (mut protocol, _) = begun(None);
+    let (mut protocol, _) = mid_turn(None);
     let part = event("item/agentMessage/delta", &json!({"delta": "Do"}));
     assert_eq!(protocol.on_line(&part), [Event::Delta("Do".to_owned())]);
     let whole = json!({"item": {"type": "agentMessage", "text": "Done."}});
@@ -163,7 +163,7 @@ fn deltas_are_streamed_and_other_threads_ignored() {
 
 #[test]
 fn a_message_joins_the_turn_or_begins_another_one() {
-    let (mut protocol, _) = begun(None);
+    let (mut protocol, _) = mid_turn(None);
     let added = parsed(&protocol.steer("and that").unwrap());
     assert_eq!(
         (text_at(&added, "/method"), &added["params"]["expectedTurnId"]),
@@ -172,7 +172,7 @@ fn a_message_joins_the_turn_or_begins_another_one() {
     // The turn ended before the message arrived, so the run waits for the steer response.
     assert_eq!(protocol.on_line(&completed("completed")), []);
     let late = json!({"id": added["id"], "error": {"message": "no active turn to steer"}});
-    let sent = expected(&protocol.on_line(&late));
+    let sent = sent_lines(&protocol.on_line(&late));
     assert_eq!(methods(&sent), ["turn/start"]);
     assert_eq!(sent[0]["params"]["input"][0]["text"], "and that");
     protocol.on_line(&json!({"id": sent[0]["id"], "result": {"turn": {"id": "u-2"}}}));
@@ -182,7 +182,7 @@ fn a_message_joins_the_turn_or_begins_another_one() {
 
 #[test]
 fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
-    let (mut protocol, _) = begun(None);
+    let (mut protocol, _) = mid_turn(None);
     let stop = parsed(&protocol.interrupt().unwrap());
     assert_eq!(text_at(&stop, "/params/turnId"), "u-1");
     let events = protocol.on_line(&completed("interrupted"));
@@ -205,7 +205,7 @@ fn approvals_are_answered_in_the_format_of_their_request() {
     let allow = |input: Value| Decision::Allow(input);
     let deny = Decision::Deny("no".to_owned());
     let ask = |method: &str, params: &Value, decision: &Decision| {
-        let (mut protocol, _) = begun(None);
+        let (mut protocol, _) = mid_turn(None);
         let change =
             json!({"item": {"id": "i-1", "type": "fileChange", "changes": [{"path": "a"}]}});
         protocol.on_line(&event("item/started", &change));
@@ -243,14 +243,14 @@ fn approvals_are_answered_in_the_format_of_their_request() {
 
 #[test]
 fn resolved_requests_are_withdrawn_and_unknown_ones_rejected() {
-    let (mut protocol, _) = begun(None);
+    let (mut protocol, _) = mid_turn(None);
     let request = json!({"id": 7, "method": "item/commandExecution/requestApproval", "params": {}});
     protocol.on_line(&request);
     let resolved = event("serverRequest/resolved", &json!({"requestId": 7}));
     assert_eq!(protocol.on_line(&resolved), [Event::ApprovalWithdrawn("7".to_owned())]);
     assert_eq!(protocol.on_line(&resolved), []);
     let strange = json!({"id": "x", "method": "item/tool/call", "params": {}});
-    let sent = expected(&protocol.on_line(&strange));
+    let sent = sent_lines(&protocol.on_line(&strange));
     assert_eq!((&sent[0]["id"], &sent[0]["error"]["code"]), (&json!("x"), &json!(-32601)));
 }
 
@@ -272,7 +272,7 @@ proptest::proptest! {
         value in r#"(null|1|"x"|\[\]|\{\}|\[\{\}, 1\]|\{"type": "fileChange", "changes": 1\})"#,
         id in r#"(|"id": (1|2|3|9|"x"|null|\{\}), )"#,
     ) {
-        let (mut protocol, _) = begun(None);
+        let (mut protocol, _) = mid_turn(None);
         let line = format!(
             "{{{id}\"method\":\"{method}\",\"params\":{{\"threadId\":\"t-1\",\"{key}\":{value}}}}}"
         );

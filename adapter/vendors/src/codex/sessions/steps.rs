@@ -14,7 +14,7 @@ const SCRIPT_OPTIONS: [&str; 4] = ["-lc", "-c", "-Command", "/c"];
 const DETAIL_CHARS: usize = 500;
 
 /// Describes a tool call of the model; `None` if it does not count as a step.
-pub(super) fn called(call: &Value) -> Option<String> {
+pub(super) fn describe_call(call: &Value) -> Option<String> {
     let name = text(call, "/name");
     match text(call, "/type") {
         "function_call" => {
@@ -39,7 +39,7 @@ pub(super) fn called(call: &Value) -> Option<String> {
 }
 
 /// Describes a completed item, with paths relative to the session's folder.
-pub(super) fn done(item: &Finished<'_>, folder: &str) -> Option<String> {
+pub(super) fn describe_item(item: &Finished<'_>, folder: &str) -> Option<String> {
     match item.kind.text() {
         "CommandExecution" => shell(&item.command),
         "FileChange" => {
@@ -132,12 +132,12 @@ mod tests {
             (search(json!({"type": "search", "query": "weft"})), "search: weft"),
             (search(json!({"type": "open_page", "url": "https://a.org"})), "search: https://a.org"),
         ] {
-            assert_eq!(called(&call).as_deref(), Some(step), "{call}");
+            assert_eq!(describe_call(&call).as_deref(), Some(step), "{call}");
         }
         let odd = json!({"type": "function_call", "name": "shell", "arguments": {"cmd": "x"}});
         for call in [function("update_plan", json!({})), function("shell", json!({"cmd": 7})), odd]
         {
-            assert_eq!(called(&call), None, "{call}");
+            assert_eq!(describe_call(&call), None, "{call}");
         }
     }
 
@@ -155,8 +155,8 @@ mod tests {
         ] {
             let item = item.to_string();
             let item = serde_json::from_str(&item).unwrap();
-            assert_eq!(done(&item, "/srv").as_deref(), Some(step));
+            assert_eq!(describe_item(&item, "/srv").as_deref(), Some(step));
         }
-        assert_eq!(done(&serde_json::from_str("{}").unwrap(), "/srv"), None);
+        assert_eq!(describe_item(&serde_json::from_str("{}").unwrap(), "/srv"), None);
     }
 }

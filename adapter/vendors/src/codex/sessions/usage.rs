@@ -52,12 +52,14 @@ pub(super) fn count(
             // A fork repeats the headers of its ancestors, the oldest one last.
             if ledger.scope.is_empty() {
                 let mut kinds = payload.source.as_object().into_iter().flatten();
-                let starter =
+                let parent_session =
                     kinds.find_map(|(_, it)| it.pointer("/thread_spawn/parent_thread_id"));
                 // Reviews and the guardian name their session beside the source.
-                let starter =
-                    starter.and_then(Value::as_str).unwrap_or(payload.parent_thread_id.text());
-                ledger.part_of = Some(starter).filter(|id| !id.is_empty()).map(str::to_owned);
+                let parent_session = parent_session
+                    .and_then(Value::as_str)
+                    .unwrap_or(payload.parent_thread_id.text());
+                ledger.part_of =
+                    Some(parent_session).filter(|id| !id.is_empty()).map(str::to_owned);
                 let parent = Some(payload.forked_from_id.text()).filter(|id| !id.is_empty());
                 ledger.parent = parent.map(str::to_owned);
             }

@@ -31,13 +31,13 @@ fn install_removes_hooks_and_instructions_of_n2n_nexus_and_uninstall_restores_th
         home.write(instructions, &format!("\u{feff}{BLOCK}Mine.\n{BLOCK}More."));
         let before = home.all();
         assert_eq!(found(&home, client).iter().filter(|it| it.is_removable).count(), 2);
-        follow(&home.install(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
         let left = home.read(hooks);
         assert!(!left.contains("index.js") && left.contains("hook run lint"), "{left}");
         assert_eq!(home.read(instructions), "\u{feff}Mine.\nMore.");
         assert_eq!(found(&home, client), []);
         assert!(home.install(client).unwrap().steps.is_empty());
-        follow(&home.uninstall(client).unwrap());
+        apply_plan(&home.uninstall(client).unwrap());
         assert_eq!(home.all(), before);
     }
 }
@@ -45,9 +45,9 @@ fn install_removes_hooks_and_instructions_of_n2n_nexus_and_uninstall_restores_th
 #[test]
 fn instructions_edited_after_install_keep_the_edit() {
     let home = Home::new(&[(".claude/CLAUDE.md", BLOCK)]);
-    follow(&home.install(CLAUDE).unwrap());
+    apply_plan(&home.install(CLAUDE).unwrap());
     home.write(".claude/CLAUDE.md", "New rule.");
-    follow(&home.uninstall(CLAUDE).unwrap());
+    apply_plan(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(home.read(".claude/CLAUDE.md"), format!("New rule.\n{BLOCK}"));
 }
 
@@ -57,7 +57,7 @@ fn instructions_shared_by_a_link_are_edited_once() {
     symlink(home.path(".claude/CLAUDE.md"), home.path(".codex/AGENTS.md")).unwrap();
     let plans = [CLAUDE, CODEX].map(|client| home.install(client).unwrap());
     for plan in &plans {
-        follow(plan);
+        apply_plan(plan);
     }
     assert_eq!(home.read(".codex/AGENTS.md"), "");
 }
@@ -72,7 +72,7 @@ fn a_block_without_an_end_is_refused_and_other_instructions_are_left_alone() {
     }
     let latin_1 = b"F\xfcr `<!-- n2n-nexus:begin` gilt nichts.\n";
     std::fs::write(home.path(".claude/CLAUDE.md"), latin_1).unwrap();
-    follow(&home.install(CLAUDE).unwrap());
-    follow(&home.uninstall(CLAUDE).unwrap());
+    apply_plan(&home.install(CLAUDE).unwrap());
+    apply_plan(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(std::fs::read(home.path(".claude/CLAUDE.md")).unwrap(), latin_1);
 }

@@ -4,7 +4,7 @@
 use super::*;
 
 /// Entries that users have written, each with whether nexus can keep it.
-const OLDER: [(&str, &str, bool); 9] = [
+const EXISTING: [(&str, &str, bool); 9] = [
     ("n2n-nexus", r#"{"command":"nexus","args":["mcp"]}"#, true),
     ("nexus", r#"{"type":"stdio","command":"nexus","args":["mcp"],"env":{}}"#, true),
     ("my nexus", r#"{"command":"/opt/tools/bin/nexus","args":["mcp","--tools","core"]}"#, true),
@@ -44,7 +44,7 @@ fn started_by_claude(home: &Home, project: &str) -> Vec<String> {
 
 #[test]
 fn claude_code_has_every_tool_once_whatever_an_older_server_is_called() {
-    for (name, entry, is_kept) in OLDER {
+    for (name, entry, is_kept) in EXISTING {
         let added =
             format!("{{\"mcpServers\":{{\"db\":{{\"command\":\"db\"}},\"{name}\":{entry}}}}}");
         let db = r#""mcpServers":{"db":{"command":"db"}}"#;
@@ -55,13 +55,13 @@ fn claude_code_has_every_tool_once_whatever_an_older_server_is_called() {
             let what = format!("{name}: {entry} in the {scope} scope");
             let home = Home::new(&[]);
             home.write(".claude.json", &state);
-            follow(&home.install(CLAUDE).unwrap());
+            apply_plan(&home.install(CLAUDE).unwrap());
             let started = started_by_claude(&home, "/src/shop");
             let kept = if is_kept { name } else { "plugin:n2n-nexus" };
             assert_eq!(started, [kept], "{what}");
             assert_eq!(started_by_claude(&home, "/src/web").len(), 1, "{what}");
             assert!(home.install(CLAUDE).unwrap().steps.is_empty(), "{what}");
-            follow(&home.uninstall(CLAUDE).unwrap());
+            apply_plan(&home.uninstall(CLAUDE).unwrap());
             assert_eq!(home.read(".claude.json"), state, "{what}");
             assert_eq!(home.all().len(), 1, "{what}");
         }
@@ -77,10 +77,10 @@ fn of_several_older_servers_one_stays() {
          \"projects\":{{\"/src/shop\":{{\"mcpServers\":{{\"b\":{same}}}}}}}}}"
     );
     home.write(".claude.json", &state);
-    follow(&home.install(CLAUDE).unwrap());
+    apply_plan(&home.install(CLAUDE).unwrap());
     assert_eq!(started_by_claude(&home, "/src/shop"), ["a"]);
     home.write(".cursor/mcp.json", &state);
-    follow(&home.install(CURSOR).unwrap());
+    apply_plan(&home.install(CURSOR).unwrap());
     let left = servers(&parsed(&home.read(".cursor/mcp.json")));
     assert_eq!(left.into_iter().map(|(name, _)| name).collect::<Vec<_>>(), ["db", "n2n-nexus"]);
 }
@@ -105,7 +105,7 @@ fn as_toml(name: &str, entry: &str) -> String {
 
 #[test]
 fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
-    for (name, entry, is_kept) in OLDER {
+    for (name, entry, is_kept) in EXISTING {
         let what = format!("{name}: {entry}");
         let config = format!("model = \"a\"\n\n{}\n[tui]\n", as_toml(name, entry));
         let cursor = format!("{{\"mcpServers\": {{\"{name}\": {entry}}}}}\n");
@@ -113,7 +113,7 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
         home.write(".codex/config.toml", &config);
         home.write(".cursor/mcp.json", &cursor);
         for client in [CODEX, CURSOR] {
-            follow(&home.install(client).unwrap());
+            apply_plan(&home.install(client).unwrap());
             assert!(home.install(client).unwrap().steps.is_empty(), "{what}, {client:?}");
         }
         let (codex, servers) = (home.read(".codex/config.toml"), home.read(".cursor/mcp.json"));
@@ -122,7 +122,7 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
         assert_eq!(parsed(&servers)["mcpServers"].as_object().unwrap().len(), 1, "{what}");
         assert_eq!(servers == cursor, is_kept, "{what}: {servers}");
         for client in [CODEX, CURSOR] {
-            follow(&home.uninstall(client).unwrap());
+            apply_plan(&home.uninstall(client).unwrap());
         }
         assert_eq!(home.read(".codex/config.toml"), config, "{what}");
         assert_eq!(home.read(".cursor/mcp.json"), cursor, "{what}");
@@ -135,7 +135,7 @@ fn disabled_and_unrelated_servers_are_kept() {
                   [mcp_servers.files]\ncommand = \"npx\"\nargs = [\"files\", \"/src/n2n-nexus\"]\n";
     let home = Home::new(&[]);
     home.write(".codex/config.toml", config);
-    follow(&home.install(CODEX).unwrap());
+    apply_plan(&home.install(CODEX).unwrap());
     let whole = home.read(".codex/config.toml");
     assert!(whole.starts_with(config) && whole.contains("[mcp_servers.n2n-nexus]"), "{whole}");
 }
@@ -157,7 +157,7 @@ fn replaced_entries_are_restored_into_edited_files() {
         ]}],
         "SessionStart": [{"hooks": [{"type": "command", "command": "n2n-nexus hook claude"}]}]
     }}"#;
-    for (name, entry, _) in OLDER.into_iter().filter(|(.., is_kept)| !is_kept) {
+    for (name, entry, _) in EXISTING.into_iter().filter(|(.., is_kept)| !is_kept) {
         let home = Home::new(&[]);
         let added = format!("\"mcpServers\": {{\"{name}\": {entry}, \"db\": {{}}}}");
         let state = format!("{{{added}, \"projects\": {{\"/src/shop\": {{{added}}}}}}}");
@@ -171,7 +171,7 @@ fn replaced_entries_are_restored_into_edited_files() {
         home.write(".codex/config.toml", &config);
         let before = home.all().len();
         for client in crate::all() {
-            follow(&home.install(client).unwrap());
+            apply_plan(&home.install(client).unwrap());
         }
         for path in
             [".claude.json", ".claude/settings.json", ".codex/hooks.json", ".cursor/mcp.json"]
@@ -180,11 +180,12 @@ fn replaced_entries_are_restored_into_edited_files() {
         }
         let installed = home.read(".codex/config.toml").replace("\"a\"", "\"b\"");
         home.write(".codex/config.toml", &format!("{installed}\n[tui]\ntheme = \"dark\"\n"));
-        let told: Vec<String> =
-            crate::all().flat_map(|client| follow(&home.uninstall(client).unwrap())).collect();
-        let restored =
-            told.iter().filter(|told| told.ends_with("gets back what nexus had taken out of it"));
-        assert_eq!(restored.count(), 5, "{told:#?}");
+        let description: Vec<String> =
+            crate::all().flat_map(|client| apply_plan(&home.uninstall(client).unwrap())).collect();
+        let restored = description.iter().filter(|description| {
+            description.ends_with("gets back what nexus had taken out of it")
+        });
+        assert_eq!(restored.count(), 5, "{description:#?}");
 
         for (path, text) in [
             (".claude.json", state.as_str()),
@@ -212,7 +213,7 @@ fn nothing_is_lost_if_nexus_is_installed_again_after_more_was_added() {
         home.write(path, &state(&old("a")));
     }
     for client in [CLAUDE, CURSOR] {
-        follow(&home.install(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
     }
     home.write(".claude.json", &state(&old("b")));
     let servers = home.read(".cursor/mcp.json").replacen('{', "{\n  \"x\": 1,", 1);
@@ -221,8 +222,8 @@ fn nothing_is_lost_if_nexus_is_installed_again_after_more_was_added() {
         &servers.replace("\"n2n-nexus\":", &format!("{},\n \"n2n-nexus\":", old("b"))),
     );
     for client in [CLAUDE, CURSOR] {
-        follow(&home.install(client).unwrap());
-        follow(&home.uninstall(client).unwrap());
+        apply_plan(&home.install(client).unwrap());
+        apply_plan(&home.uninstall(client).unwrap());
     }
     for path in [".claude.json", ".cursor/mcp.json"] {
         let all = parsed(&home.read(path));
@@ -248,7 +249,7 @@ fn a_project_server_is_reported_only_if_it_duplicates_tools() {
         let home = Home::new(&[]);
         home.write(".claude.json", &user);
         home.write("src/shop/.mcp.json", &project);
-        follow(&home.install(CLAUDE).unwrap());
+        apply_plan(&home.install(CLAUDE).unwrap());
         let folder = CLAUDE.default_home(home.0.path());
         let below = home.path("src/shop/web");
         let found = duplicates(CLAUDE, &folder, &home.setup(), &below).unwrap();
