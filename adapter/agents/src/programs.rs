@@ -214,12 +214,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_path_a_program_gets_its_own_folder_only() {
+    fn empty_path_gets_only_the_folder_of_the_binary() {
         assert_eq!(programs(Path::new("/h")).path_for(Path::new("/h/bin/codex")), "/h/bin");
     }
 
     #[tokio::test]
-    async fn processes_are_counted_anew_sooner_than_programs_are_looked_for() {
+    async fn process_counts_expire_before_the_installed_list() {
         let home = tempfile::tempdir().unwrap();
         let (programs, sessions) = (programs(home.path()), home.path().join(".claude/projects"));
         std::fs::create_dir_all(&sessions).unwrap();

@@ -110,7 +110,7 @@ fn invalid_endpoints_are_refused() {
 }
 
 #[test]
-fn calls_in_pieces_reach_their_tools_and_come_back_as_they_were_made() {
+fn streamed_tool_calls_round_trip() {
     let mut asked = json!({"instructions": "a", "tools": [
         {"type": "namespace", "name": "mcp", "tools": [{"type": "function", "name": "peers"}]},
         {"type": "custom", "name": "patch"}, {"type": "web_search"},

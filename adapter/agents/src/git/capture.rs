@@ -98,14 +98,14 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_takes_too_long_is_ended_with_all_that_it_started() {
+    fn timeout_kills_the_process_group() {
         let limit = Duration::from_millis(200);
         let result = capture(sh("sleep 1000 & sleep 1000"), &[], u64::MAX, limit).unwrap();
         assert!(result.is_none(), "{result:?}");
     }
 
     #[test]
-    fn only_as_much_is_read_as_is_wanted() {
+    fn output_is_truncated_at_the_limit() {
         let result = capture(sh("yes; echo never"), &[], 10, TIMEOUT).unwrap().unwrap();
         assert_eq!((result.output.len(), result.is_truncated, result.code), (10, true, None));
         let result =

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_found_on_the_path_and_then_where_it_installs_itself() {
+    fn path_is_searched_before_install_folders() {
         let temporary = tempfile::tempdir().unwrap();
         let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
         let search = Search { path: bin.clone().into(), home: home.clone() };
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_called_agent_is_cursors_at_once_if_its_file_says_so() {
+    fn agent_binary_is_identified_by_its_link_or_script() {
         let temporary = tempfile::tempdir().unwrap();
         let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
         let search = Search { path: bin.clone().into(), home: home.clone() };
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn each_folder_of_installers_is_searched_and_none_that_is_relative() {
+    fn install_folders_are_searched_and_relative_ones_skipped() {
         for folder in INSTALL_FOLDERS.into_iter().chain([LOCAL_FOLDER, ".claude/local"]) {
             let home = tempfile::tempdir().unwrap();
             let program = install(&home.path().join(folder), "claude", "");

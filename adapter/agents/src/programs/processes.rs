@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_is_known_by_its_package_and_its_children_are_not_counted_again() {
+    fn scripts_are_recognized_by_package_and_counted_once() {
         let codex = "7 1 node /lib/node_modules/@openai/codex/bin/codex.js exec\n\
                      8 7 /lib/vendor/codex exec\n\
                      9 8 bwrap --as-pid-1\n10 9 /lib/vendor/codex sandbox";
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_a_program_counts_before_a_command_that_is_cut_or_another() {
+    fn executable_name_wins_over_command_name() {
         for command in ["claude", "codex-x86_64-un"] {
             let names = ["codex", command].map(str::to_owned);
             assert_eq!(

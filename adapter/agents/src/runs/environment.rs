@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_of_others_stay_here() {
+    fn unrelated_secrets_are_removed() {
         let secrets = "MY_KEY db_password A_TOKEN X_AUTH AUTH_Y COOKIES SESSION_ID AWS_REGION \
                        GITHUB_REF NPM_X NEXUS_TOKEN NEXUS_INSTANCE_ID SSH_AUTH_SOCK GPG_AGENT_INFO \
                        A_SECRET A_PASSPHRASE CREDENTIALS AZURE_X GOOGLE_X GH_HOST";
@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_does_not_take_itself_for_the_one_that_started_the_node() {
+    fn nested_session_variables_are_removed() {
         let nested = "CLAUDECODE CLAUDE_CODE_ENTRYPOINT CLAUDE_CODE_SESSION_ACCESS_TOKEN \
                       CLAUDE_CODE_SESSION_ID CLAUDE_PROJECT_DIR CLAUDE_PID CLAUDE_CONFIG_DIR";
         assert_eq!(kept(AgentKind::Claude, nested), "CLAUDE_CONFIG_DIR");
     }
 
     #[test]
-    fn each_word_for_yes_opens_a_cloud_to_claude_code_alone() {
+    fn cloud_switches_pass_credentials_only_to_claude_code() {
         for (switch, name) in [("BEDROCK", "AWS_SECRET_ACCESS_KEY"), ("VERTEX", "GOOGLE_TOKEN")] {
             for value in ["1", "true", "yes", "0", "no", ""] {
                 for agent in AgentKind::ALL {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_login_of_claude_code_is_its_own_and_no_agent_learns_who_started_the_node() {
+    fn oauth_token_reaches_only_claude_code_and_nested_markers_no_agent() {
         let names = "CLAUDE_CODE_OAUTH_TOKEN CLAUDECODE CLAUDE_CODE_ENTRYPOINT gh_host My_Cookie";
         assert_eq!(AgentKind::ALL.map(|it| kept(it, names)), ["CLAUDE_CODE_OAUTH_TOKEN", "", ""]);
     }

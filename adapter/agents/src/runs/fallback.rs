@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_chat_is_told_the_last_exchange() {
+    fn new_session_quotes_the_last_exchange() {
         let say =
             |role, text: &str| SessionMessage { role, text: text.to_owned(), steps: Vec::new() };
         let last = vec![

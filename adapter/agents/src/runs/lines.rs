@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_line_that_is_too_long_is_passed_over() {
+    async fn overlong_output_line_is_skipped() {
         let mut text = b"one\r\n\n".to_vec();
         text.resize(text.len() + LINE_BYTES_MAX + 1, b'x');
         text.extend(b"\ntwo\nthree");
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_of_sixteen_mebibytes_is_read_and_no_longer_one() {
+    async fn line_limit_is_sixteen_mebibytes() {
         for (bytes, is_read) in [(16 << 20, true), ((16 << 20) + 1, false)] {
             let text = vec![b'x'; bytes];
             let line = Lines::new(text.as_slice()).next().await;

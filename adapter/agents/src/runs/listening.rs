@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_state_of_a_program_has_its_deadline() {
+    fn each_state_has_its_deadline() {
         let (limits, now) = (Limits::default(), Instant::now());
         let new =
             || ListenState { last_activity: now, ..ListenState::new(&limits, now + limits.total) };

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_does_not_end_itself() {
+    async fn process_tree_excludes_the_node() {
         let group = Some(rustix::process::getpgrp());
         let members = ProcessTree { run: "run_0", group }.members(&BTreeSet::new()).await;
         let own = i32::try_from(std::process::id()).unwrap();

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_was_left_behind_in_pieces_loses_only_itself() {
+    fn damaged_lines_do_not_affect_others() {
         let (a, b, c) = (record("a"), record("b"), record("c"));
         for file in [
             format!("{a}\n{b}\n{c}\n"),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_last_line_is_read_when_it_is_whole() {
+    fn incomplete_last_line_is_not_consumed() {
         let whole = format!("{}\n", record("a"));
         let file = format!("{whole}{}", record("b"));
         let half = file.get(..file.len() - 5).unwrap();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_left_out() {
+    fn overlong_session_line_is_skipped() {
         let long = usize::try_from(LINE_BYTES_MAX).unwrap();
         let file = format!("{}\n{}\n{}\n", record("a"), record(&"x".repeat(long)), record("b"));
         let mut metadata = Metadata::default();

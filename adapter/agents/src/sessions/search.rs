@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_words_must_be_there_however_they_are_written() {
+    fn all_words_must_match_ignoring_case_and_normalization() {
         let part = |words: &str, text: &str| Words::new(words)?.excerpt(text);
         assert_eq!(
             part("KÄSE lab", "The ka\u{308}se is\nin the Lab").unwrap(),
@@ -256,7 +256,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_found_is_shown(
+        fn excerpt_contains_the_match(
             before in ".{0,99}",
             word in "[a-zäÄßİ]{1,9}",
             after in ".{0,99}",

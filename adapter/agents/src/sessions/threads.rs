@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_stand_in_the_order_of_the_items() {
+    fn results_keep_the_order_of_the_items() {
         for count in [0, 1, 2, 3, 100] {
             let items: Vec<usize> = (0..count).collect();
             assert_eq!(parallel_map(&items, |item| item + 1), (1..=count).collect::<Vec<_>>());

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_travel_without_secrets() {
+    fn remote_urls_lose_their_credentials() {
         for (url, left) in [
             ("https://ana:token@git.example/a.git", "https://git.example/a.git"),
             ("https://token@git.example", "https://git.example"),

@@ -506,7 +506,7 @@ fn a_missing_home_is_reported() {
 }
 
 #[test]
-fn the_program_is_named_by_the_link_on_the_path() {
+fn binary_is_referenced_by_its_link_on_the_path() {
     let home = Home::new(&[("opt/1.2/nexus", ""), ("other/nexus", "")]);
     std::fs::create_dir(home.path("bin")).unwrap();
     symlink("../opt/1.2/nexus", home.path("bin/nexus")).unwrap();

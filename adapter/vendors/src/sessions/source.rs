@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_was_packed_or_unpacked_meanwhile_is_found() {
+    fn file_is_found_after_compression_or_decompression() {
         let folder = tempfile::tempdir().unwrap();
         let (plain, packed) = (folder.path().join("a.jsonl"), folder.path().join("a.jsonl.zst"));
         let read = |path| open(path, 1, 4).and_then(io::read_to_string);

@@ -53,7 +53,7 @@ fn over(text: &str) -> Event {
 }
 
 #[test]
-fn nothing_is_said_twice() {
+fn repeated_text_appears_once() {
     let parts = [part("Add"), part("ing."), message("Adding."), answer("Done.")];
     assert_eq!(output(parts.clone()), "Adding.\nDone.");
     assert_eq!(output(parts.into_iter().chain([over("Adding.Done.")])), "Adding.\nDone.");
@@ -65,7 +65,7 @@ fn nothing_is_said_twice() {
 }
 
 #[test]
-fn a_session_other_than_the_one_asked_for_is_told() {
+fn different_session_id_is_not_reported_as_resumed() {
     let mut record = record();
     let session = |id: &str| Event::Session { id: id.to_owned(), model: None };
     record.apply(session("asked"));
@@ -76,7 +76,7 @@ fn a_session_other_than_the_one_asked_for_is_told() {
 }
 
 #[test]
-fn a_new_beginning_leaves_only_its_remark() {
+fn restart_keeps_only_its_remark() {
     let mut record = record();
     record.apply(Event::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
     record.apply(part("half"));

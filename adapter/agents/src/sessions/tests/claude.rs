@@ -78,7 +78,7 @@ fn a_message_that_is_spread_over_several_lines_counts_once() {
 }
 
 #[test]
-fn what_another_session_has_started_is_none_itself() {
+fn subagent_sessions_are_hidden() {
     let home = Home::new();
     home.write(FILE, kiln(), 0);
     home.write(".claude/projects/-srv-kiln/agent-7.jsonl", kiln(), 0);
@@ -90,7 +90,7 @@ fn what_another_session_has_started_is_none_itself() {
 }
 
 #[test]
-fn the_title_is_the_programs_own_or_the_first_thing_that_the_user_said() {
+fn title_is_the_recorded_one_or_the_first_prompt() {
     let home = Home::new();
     let with = |key: &str| {
         let mut line = claude("user", "This session is continued from another one");
@@ -148,7 +148,7 @@ fn a_turn_is_open_until_the_agent_has_answered() {
 }
 
 #[test]
-fn an_id_is_the_name_of_the_file_and_the_folder_the_first_one_that_was_named() {
+fn id_is_the_file_name_and_folder_is_the_first_cwd() {
     let home = Home::new();
     let mut first = claude("user", "hello");
     first["sessionId"] = json!("another");
@@ -172,7 +172,7 @@ fn an_id_is_the_name_of_the_file_and_the_folder_the_first_one_that_was_named() {
 }
 
 #[test]
-fn without_a_folder_in_the_file_the_project_tells_it() {
+fn missing_cwd_is_derived_from_the_project_name() {
     let home = Home::new();
     let folder = home.path("tea_pot/v1.2");
     std::fs::create_dir_all(&folder).unwrap();
@@ -183,7 +183,7 @@ fn without_a_folder_in_the_file_the_project_tells_it() {
 }
 
 #[test]
-fn a_direct_message_is_shown_and_the_news_of_other_monitors_is_not() {
+fn direct_messages_are_shown_and_other_notifications_hidden() {
     let told =
         |text: &str| format!("<task-notification>\n<event>{text}</event>\n</task-notification>");
     let home = Home::new();
@@ -199,7 +199,7 @@ fn a_direct_message_is_shown_and_the_news_of_other_monitors_is_not() {
 }
 
 #[test]
-fn a_session_that_lies_in_the_project_of_another_folder_is_about_that_one() {
+fn moved_session_uses_the_folder_of_its_project() {
     let home = Home::new();
     let folder = home.path("moved").display().to_string();
     home.write(

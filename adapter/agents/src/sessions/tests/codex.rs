@@ -63,7 +63,7 @@ fn a_session_has_its_title_its_folder_and_its_last_messages() {
 }
 
 #[test]
-fn a_copy_keeps_its_own_id_and_names_its_parent() {
+fn fork_keeps_its_id_and_names_its_parent() {
     let home = Home::new();
     let mut own = meta();
     own["payload"]["forked_from_id"] = json!("019aaaaa-0000-7000-8000-0000000000b1");
@@ -80,7 +80,7 @@ fn a_copy_keeps_its_own_id_and_names_its_parent() {
 }
 
 #[test]
-fn what_another_session_has_started_is_none_itself() {
+fn subagent_sessions_are_hidden() {
     let home = Home::new();
     for (key, value) in
         [("thread_source", json!("subAgent")), ("source", json!({"SubAgent": {"x": 1}}))]
@@ -95,7 +95,7 @@ fn what_another_session_has_started_is_none_itself() {
 }
 
 #[test]
-fn both_names_of_the_beginning_and_the_end_of_a_turn_count() {
+fn old_and_new_turn_event_names_set_the_status() {
     let home = Home::new();
     for (kinds, status) in [
         (&["task_started"][..], SessionStatus::Running),
@@ -114,7 +114,7 @@ fn both_names_of_the_beginning_and_the_end_of_a_turn_count() {
 }
 
 #[test]
-fn what_codex_says_for_the_user_is_left_out() {
+fn context_injected_by_codex_is_hidden() {
     let home = Home::new();
     let editor =
         "# Context from my IDE setup:\n- a.rs\n\n## My request for Codex:\ncount bobbins\n";
@@ -200,7 +200,7 @@ fn files_of_2025_have_their_messages_as_lines() {
 }
 
 #[test]
-fn packed_and_archived_sessions_are_read_like_others() {
+fn compressed_and_archived_sessions_are_read() {
     let home = Home::new();
     let plain = lines(&loom());
     home.write(FILE, &plain, 10);
@@ -222,7 +222,7 @@ fn packed_and_archived_sessions_are_read_like_others() {
 }
 
 #[test]
-fn a_file_that_is_packed_between_the_list_and_the_reading_is_read() {
+fn file_compressed_after_listing_is_read() {
     let home = Home::new();
     let plain = lines(&loom());
     home.write(FILE, &plain, 10);
@@ -249,7 +249,7 @@ fn an_archived_session_has_all_its_messages_and_only_its_whole_id_finds_it() {
 }
 
 #[test]
-fn a_thread_is_about_the_folder_of_its_last_turn() {
+fn thread_uses_the_folder_of_its_last_turn() {
     let home = Home::new();
     let turn = |folder: &str| codex("turn_context", &json!({"cwd": folder}));
     home.write(FILE, lines(&[meta(), turn("/srv/weft"), turn("")]), 0);
@@ -257,7 +257,7 @@ fn a_thread_is_about_the_folder_of_its_last_turn() {
 }
 
 #[test]
-fn events_that_repeat_a_message_are_none() {
+fn events_that_repeat_a_message_are_ignored() {
     let home = Home::new();
     let repeats = |kind| codex("event_msg", &json!({"type": kind, "message": "again"}));
     let done = json!({"type": "UserMessage", "content": [{"type": "text", "text": "again"}]});

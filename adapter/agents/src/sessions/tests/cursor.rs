@@ -24,7 +24,7 @@ fn teapot() -> String {
 }
 
 #[test]
-fn a_chat_of_the_editor_can_only_be_read() {
+fn editor_chat_is_not_resumable() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
     let session = home.only();
@@ -42,7 +42,7 @@ fn a_chat_of_the_editor_can_only_be_read() {
 }
 
 #[test]
-fn a_chat_of_the_command_line_has_its_title_and_folder_beside_it() {
+fn cli_chat_takes_title_and_folder_from_its_metadata() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
     let began = 1_772_442_000_500_i64;
@@ -68,7 +68,7 @@ fn a_chat_of_the_command_line_has_its_title_and_folder_beside_it() {
 }
 
 #[test]
-fn a_transcript_that_lies_flat_is_listed_and_read() {
+fn transcript_without_a_subfolder_is_listed_and_read() {
     let home = Home::new();
     home.write(".cursor/projects/srv/agent-transcripts/flat.jsonl", teapot(), 10);
     home.write(".cursor/projects/srv/agent-transcripts/c2/agents/s.jsonl", teapot(), 10);
@@ -96,7 +96,7 @@ fn a_chat_without_a_title_keeps_its_folder() {
 }
 
 #[test]
-fn what_stands_beside_a_chat_is_not_read_through_a_link_that_leads_out() {
+fn chat_metadata_is_not_read_through_an_escaping_symlink() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
     home.write(".cursor/chats/0a1b/c1/store.db", "", 0);
@@ -109,7 +109,7 @@ fn what_stands_beside_a_chat_is_not_read_through_a_link_that_leads_out() {
 }
 
 #[test]
-fn a_named_pipe_in_the_place_of_a_file_holds_nobody_up() {
+fn named_pipes_do_not_block_listing() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
     let project = home.path(".cursor/projects/srv-teapot");
@@ -136,7 +136,7 @@ fn chat_path(folder: &str, name: &str) -> String {
 }
 
 #[test]
-fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
+fn md5_selects_among_folders_with_one_project_name() {
     for at in 0..3 {
         let home = Home::new();
         let folder = &colliding_folders(&home)[at];
@@ -149,7 +149,7 @@ fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
 }
 
 #[test]
-fn a_folder_with_the_checksum_wins_over_one_that_is_only_stated() {
+fn folder_with_matching_md5_wins_over_the_recorded_one() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
     // The output of `md5sum` for `/srv/tea.pot`.
@@ -162,7 +162,7 @@ fn a_folder_with_the_checksum_wins_over_one_that_is_only_stated() {
 }
 
 #[test]
-fn a_stated_link_is_confirmed_by_the_folder_behind_it() {
+fn recorded_symlink_is_verified_by_its_target() {
     let home = Home::new();
     let [_, folder, _] = colliding_folders(&home);
     std::os::unix::fs::symlink(&folder, home.path("link")).unwrap();
@@ -171,7 +171,7 @@ fn a_stated_link_is_confirmed_by_the_folder_behind_it() {
 }
 
 #[test]
-fn of_several_chats_with_one_id_that_of_the_transcripts_project_counts() {
+fn duplicate_chat_id_resolves_by_the_transcript_project() {
     let home = Home::new();
     let [_, folder, _] = colliding_folders(&home);
     home.write(
@@ -189,7 +189,7 @@ fn of_several_chats_with_one_id_that_of_the_transcripts_project_counts() {
 }
 
 #[test]
-fn a_chat_of_the_editor_is_about_the_folder_that_its_project_names() {
+fn editor_chat_uses_the_folder_of_its_project() {
     let home = Home::new();
     let [dash, dot, _] = colliding_folders(&home);
     std::fs::remove_dir(dash).unwrap();

@@ -27,7 +27,7 @@ fn a_bad_first_line_hides_no_session() {
 }
 
 #[test]
-fn the_lines_of_another_program_say_nothing() {
+fn lines_in_another_agents_format_are_ignored() {
     let home = Home::new();
     let all = [
         item("user", "codex"),
@@ -49,7 +49,7 @@ fn the_lines_of_another_program_say_nothing() {
 }
 
 #[test]
-fn of_a_very_long_file_the_beginning_and_the_end_are_read() {
+fn very_long_file_is_read_at_both_ends() {
     let home = Home::new();
     home.write(CLAUDE, "", 0);
     let mut file = File::options().append(true).open(home.path(CLAUDE)).unwrap();
@@ -90,7 +90,7 @@ fn a_long_last_line_does_not_hide_the_messages_before_it() {
 }
 
 #[test]
-fn a_packed_file_is_not_unpacked_without_end() {
+fn decompression_is_bounded() {
     let home = Home::new();
     let line = item("user", &"x".repeat(1024 * 1024)).to_string() + "\n";
     let packed = compress_to_vec(line.repeat(70).as_bytes(), CompressionLevel::Fastest);
@@ -103,7 +103,7 @@ fn a_packed_file_is_not_unpacked_without_end() {
 }
 
 #[test]
-fn nul_bytes_and_two_objects_in_a_line_lose_no_message_of_any_program() {
+fn nul_bytes_and_joined_objects_lose_no_message() {
     let home = Home::new();
     let record = ["a", "b", "c\0"];
     for (name, [a, b, c]) in [

@@ -22,7 +22,7 @@ fn each_agent() -> [(&'static str, FormatMessage); 3] {
 }
 
 #[test]
-fn what_a_program_says_in_the_users_place_is_no_message() {
+fn injected_context_is_not_a_user_message() {
     for (file, says) in each_agent() {
         let home = Home::new();
         let all = [
@@ -78,7 +78,7 @@ fn a_transcript_has_the_last_four_hundred_messages_and_says_when_there_are_more(
 }
 
 #[test]
-fn where_no_line_has_a_time_the_file_tells_when_a_session_began() {
+fn creation_time_falls_back_to_the_file() {
     for (file, _) in each_agent() {
         let home = Home::new();
         home.write(file, "{}\n", 0);
@@ -91,7 +91,7 @@ fn where_no_line_has_a_time_the_file_tells_when_a_session_began() {
 }
 
 #[test]
-fn a_session_of_claude_code_begins_with_the_first_words_of_its_user() {
+fn claude_code_session_starts_at_the_first_prompt() {
     let home = Home::new();
     let at = |mut line: Value, second: u32| {
         line["timestamp"] = json!(format!("1970-01-01T00:00:0{second}Z"));
@@ -122,7 +122,7 @@ fn a_session_has_its_fields_and_is_idle_after_three_minutes() {
 }
 
 #[test]
-fn sessions_are_read_where_the_programs_own_variables_put_them() {
+fn vendor_variables_relocate_the_session_folders() {
     let home = Home::new();
     for (file, says) in each_agent() {
         home.write(file, lines(&[says("user", "at home")]), 0);
@@ -138,7 +138,7 @@ fn sessions_are_read_where_the_programs_own_variables_put_them() {
 }
 
 #[test]
-fn a_session_that_names_a_link_is_about_the_folder_behind_it() {
+fn folder_filter_resolves_a_recorded_symlink() {
     let home = Home::new();
     std::fs::create_dir(home.path("real")).unwrap();
     std::os::unix::fs::symlink(home.path("real"), home.path("link")).unwrap();

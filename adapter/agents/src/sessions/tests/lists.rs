@@ -14,7 +14,7 @@ fn path(id: &str) -> String {
 }
 
 #[test]
-fn a_list_has_the_newest_sessions_of_all_programs_in_a_stable_order() {
+fn list_sorts_all_agents_newest_first_and_stably() {
     let home = Home::new();
     assert!(home.list().is_empty(), "no folder is no error");
     home.write(&path("old"), lines(&[claude("user", "a")]), 30);
@@ -29,7 +29,7 @@ fn a_list_has_the_newest_sessions_of_all_programs_in_a_stable_order() {
 }
 
 #[test]
-fn a_session_that_is_not_shown_takes_no_place_in_a_list() {
+fn hidden_sessions_do_not_count_towards_the_limit() {
     let home = Home::new();
     let part = codex("session_meta", &json!({"thread_source": "subAgent"}));
     home.write(".codex/sessions/rollout-part.jsonl", lines(&[part, item("user", "a")]), 1);
@@ -110,7 +110,7 @@ fn an_id_is_found_only_if_a_file_has_exactly_this_name() {
 }
 
 #[test]
-fn a_link_that_leads_out_of_the_programs_folder_is_not_followed() {
+fn symlinks_out_of_the_agent_folder_are_not_followed() {
     use std::os::unix::fs::symlink;
     let home = Home::new();
     home.write(&path("real"), lines(&[claude("user", "a")]), 0);
@@ -125,7 +125,7 @@ fn a_link_that_leads_out_of_the_programs_folder_is_not_followed() {
 }
 
 #[test]
-fn a_folder_that_has_become_a_link_since_the_last_look_is_not_followed() {
+fn cached_folder_replaced_by_a_symlink_is_not_followed() {
     let home = Home::new();
     for (folder, name) in [
         (".claude/projects/-srv", "a.jsonl"),
@@ -199,7 +199,7 @@ fn pages_go_back_through_a_session_without_gaps() {
 }
 
 #[test]
-fn only_what_was_added_is_read_and_a_rewritten_file_from_its_beginning() {
+fn appended_lines_are_scanned_and_rewritten_files_rescanned() {
     let home = Home::new();
     let mut record = vec![claude("user", "one"), claude("assistant", "two")];
     home.write(&path("a"), lines(&record), 9);
@@ -251,7 +251,7 @@ fn a_search_finds_the_last_message_with_all_words_in_each_session() {
 }
 
 #[test]
-fn a_folder_that_nobody_has_finds_nothing() {
+fn unknown_folder_matches_no_session() {
     let home = Home::new();
     home.write(&path("a"), lines(&[claude("user", "a")]), 0);
     let workspace = Some(PathBuf::from("/nowhere"));

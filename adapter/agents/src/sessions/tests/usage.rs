@@ -52,7 +52,7 @@ fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
 }
 
 #[test]
-fn only_what_was_added_is_counted_anew_unless_the_file_is_another_one() {
+fn only_appended_lines_are_counted_unless_the_file_is_replaced() {
     let (home, none, file) = (Home::new(), RemotePeriods::new(), ".claude/projects/-srv/a.jsonl");
     let asked = at(5, claude("user", "long ".repeat(20)));
     home.write(file, lines(&[answer(1, "m1", 1), asked.clone()]), 9);

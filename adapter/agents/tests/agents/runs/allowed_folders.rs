@@ -76,7 +76,7 @@ async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
 }
 
 #[tokio::test]
-async fn within_bounds_a_program_is_given_the_real_folder() {
+async fn restricted_run_gets_the_canonical_folder() {
     let act = r#"while [ "$1" != --workspace ]; do shift; done; say "$2 $(pwd -P)"; success"#;
     let (machine, inside, _) = machine(act);
     let (link, cursor) = (machine.home("link"), || request(AgentKind::Cursor, "x"));
@@ -92,7 +92,7 @@ async fn within_bounds_a_program_is_given_the_real_folder() {
 }
 
 #[tokio::test]
-async fn a_run_whose_folder_became_a_link_out_while_it_waited_starts_nothing() {
+async fn queued_run_fails_if_its_folder_becomes_an_escaping_symlink() {
     let (machine, inside, outside) = machine(&format!("{WAITS} success"));
     machine.runs.start(resume("first")).unwrap();
     let second = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
@@ -104,7 +104,7 @@ async fn a_run_whose_folder_became_a_link_out_while_it_waited_starts_nothing() {
 }
 
 #[tokio::test]
-async fn a_second_attempt_looks_at_its_folder_again() {
+async fn second_attempt_checks_its_folder_again() {
     let act = format!("{WAITS} echo 'No conversation found' >&2; exit 1");
     let (machine, inside, outside) = machine(&act);
     let run = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
@@ -116,7 +116,7 @@ async fn a_second_attempt_looks_at_its_folder_again() {
 }
 
 #[tokio::test]
-async fn a_run_does_not_follow_another_one_out_of_its_bounds() {
+async fn queued_run_does_not_follow_into_a_forbidden_folder() {
     let (machine, inside, outside) = machine(&format!("{WAITS} begin new; success"));
     machine.runs.start(RunRequest { workspace: Some(outside.clone()), ..resume("first") }).unwrap();
     let second = machine.runs.start(bounded(&machine, &inside, resume("x"))).unwrap();
@@ -170,7 +170,7 @@ async fn nothing_is_typed_into_a_session_in_the_background_that_works_outside() 
 }
 
 #[tokio::test]
-async fn an_order_that_stays_held_goes_into_no_session_that_is_open() {
+async fn restricted_request_is_refused_for_open_sessions() {
     let (machine, inside, _) = machine("exit 7");
     let asked = machine.shared_server();
     fs::create_dir_all(machine.home(".claude/sessions")).unwrap();

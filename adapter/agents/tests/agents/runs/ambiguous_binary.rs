@@ -24,7 +24,7 @@ fn act(version: &str, help: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_program_called_agent_is_cursors_if_its_version_or_its_help_says_so() {
+async fn agent_binary_is_identified_by_version_or_help() {
     for (version, help) in [
         ("echo Cursor 1.2", "exit 2"),
         ("echo 2026.01.02", "echo Usage: agent; echo; echo Start the Cursor Agent"),
@@ -41,7 +41,7 @@ async fn a_program_called_agent_is_cursors_if_its_version_or_its_help_says_so() 
 }
 
 #[tokio::test]
-async fn a_strangers_agent_gets_no_message_and_is_asked_once() {
+async fn unrelated_agent_binary_is_probed_once_and_gets_no_prompt() {
     let machine = machine("echo Other Agent 3", "echo 'Usage: agent [--cursor N]'");
     let run = machine.finish(request(CURSOR, "x")).await;
     assert_failed(&run, "Cursor is not installed on this machine");
@@ -61,7 +61,7 @@ async fn a_strangers_agent_gets_no_message_and_is_asked_once() {
 }
 
 #[tokio::test]
-async fn a_strangers_agent_sees_nothing_of_our_environment_and_does_not_stay() {
+async fn probed_binary_gets_a_clean_environment_and_is_killed() {
     let stays = r#"env > "$HOME/all"; echo $$ > "$HOME/pid"; exec sleep 300 >&- 2>&-"#;
     let machine = machine(stays, "yes");
     assert_eq!(machine.programs.find(CURSOR).await, None);
@@ -71,7 +71,7 @@ async fn a_strangers_agent_sees_nothing_of_our_environment_and_does_not_stay() {
 }
 
 #[tokio::test]
-async fn a_program_whose_own_name_is_there_keeps_a_stranger_from_being_asked() {
+async fn ambiguous_binary_is_not_probed_if_cursor_agent_exists() {
     let machine = machine("echo Cursor 1.2", ":");
     std::os::unix::fs::symlink("claude", machine.path("bin/cursor-agent")).unwrap();
     assert_eq!(machine.programs.find(CURSOR).await, Some(machine.path("bin/cursor-agent")));

@@ -35,7 +35,7 @@ impl ApprovalHandler for FixedDecision {
 }
 
 #[tokio::test]
-async fn an_agent_is_told_what_somebody_allows() {
+async fn agent_receives_the_approval_decision() {
     let allowed = json!({"behavior": "allow", "updatedInput": {"command": "make"}});
     let denied = json!({"behavior": "deny", "message": "not now"});
     for (decision, received) in [
@@ -57,7 +57,7 @@ async fn an_agent_is_told_what_somebody_allows() {
 }
 
 #[tokio::test]
-async fn without_anybody_to_ask_an_agent_is_refused() {
+async fn approval_is_denied_without_a_handler() {
     let machine = Machine::new(ASKS);
     assert_done(&machine.finish(request(AgentKind::Claude, "mend it")).await, "done");
     assert!(machine.written("answer").await.contains("Nobody can be asked"));
@@ -75,7 +75,7 @@ read -r nothing || echo closed > closed
 "#;
 
 #[tokio::test]
-async fn a_message_joins_the_turn_that_goes_on() {
+async fn message_joins_the_current_turn() {
     let machine = Machine::new(JOINS);
     let run = machine.runs.start(request(AgentKind::Claude, "first")).unwrap();
     machine.until(&run.id, |run| run.session_id == "s-1").await;
@@ -91,7 +91,7 @@ async fn a_message_joins_the_turn_that_goes_on() {
 }
 
 #[tokio::test]
-async fn a_program_that_takes_no_message_during_a_turn_leaves_it_to_wait() {
+async fn add_returns_none_if_the_agent_cannot_be_steered() {
     let machine = Machine::new("begin s-1; until test -e go; do sleep 0.01; done; say a; success");
     let run = machine.runs.start(request(AgentKind::Cursor, "first")).unwrap();
     machine.until(&run.id, |run| run.session_id == "s-1").await;

@@ -32,7 +32,7 @@ async fn starts(machine: &Machine) -> usize {
 }
 
 #[tokio::test]
-async fn a_session_that_the_program_does_not_know_is_continued_in_a_new_one() {
+async fn unknown_session_continues_in_a_new_one() {
     let machine = Machine::new(UNKNOWN);
     let run = machine.finish(RunRequest { prior: prior(true), ..resume("and now?") }).await;
     assert_done(&run, "fresh");
@@ -46,7 +46,7 @@ async fn a_session_that_the_program_does_not_know_is_continued_in_a_new_one() {
 }
 
 #[tokio::test]
-async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
+async fn unresumable_session_continues_in_a_new_one_at_once() {
     for (agent, prior) in [
         (AgentKind::Claude, prior(false)),
         (AgentKind::Cursor, prior(false)),
@@ -66,7 +66,7 @@ async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
 }
 
 #[tokio::test]
-async fn nothing_is_done_twice() {
+async fn run_is_not_retried_after_the_agent_has_started_work() {
     let error = "echo >> starts; echo 'No conversation found' >&2; exit 1";
     for begin in ["begin s", "tool", "say a", "part a"] {
         let machine = Machine::new(&format!("{begin}; {error}"));
@@ -79,7 +79,7 @@ async fn nothing_is_done_twice() {
 }
 
 #[tokio::test]
-async fn a_program_that_silently_begins_a_new_session_is_found_out() {
+async fn silently_started_new_session_is_detected() {
     let machine = Machine::new("begin other; say a; success");
     let run = machine.finish(resume("x")).await;
     assert_eq!((run.session_id.as_str(), run.resumed), ("other", false));
@@ -100,7 +100,7 @@ async fn both_attempts_share_one_limit() {
 }
 
 #[tokio::test]
-async fn a_program_that_has_gone_meanwhile_is_told() {
+async fn binary_removed_while_queued_is_reported() {
     let machine = Machine::new("until test -e go; do sleep 0.01; done; success");
     let first = machine.runs.start(resume("x")).unwrap();
     let second = machine.runs.start(resume("y")).unwrap();
@@ -114,7 +114,7 @@ async fn a_program_that_has_gone_meanwhile_is_told() {
 }
 
 #[tokio::test]
-async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
+async fn each_unknown_session_error_starts_a_new_session() {
     for (agent, words) in [
         (AgentKind::Claude, "--resume requires a valid session"),
         (AgentKind::Codex, "No saved session found"),
@@ -128,7 +128,7 @@ async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
 }
 
 #[tokio::test]
-async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
+async fn unknown_session_text_counts_only_in_a_failure() {
     for act in [
         "say 'No conversation found to resume'; exit 1",
         "echo 'No conversation found'; exit 1",
@@ -141,7 +141,7 @@ async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
 }
 
 #[tokio::test]
-async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
+async fn cursor_resumes_a_chat_that_exists_on_disk() {
     let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
     let request = RunRequest { agent: AgentKind::Cursor, prior: prior(true), ..resume("x") };
     assert!(machine.finish(request).await.resumed);

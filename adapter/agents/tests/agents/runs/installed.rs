@@ -5,7 +5,7 @@ use nexus_contract::agents::{Agent, AgentKind};
 use crate::runs::support::{Machine, TIMEOUT, gone};
 
 #[tokio::test]
-async fn a_program_is_known_with_its_version_and_its_sessions() {
+async fn installed_agent_reports_version_and_session_folder() {
     let machine = Machine::new("echo \"fake 1.2 $1\"; echo more");
     std::fs::create_dir_all(machine.home(".codex/sessions")).unwrap();
     std::fs::remove_file(machine.path("bin/codex")).unwrap();
@@ -28,7 +28,7 @@ async fn a_program_is_known_with_its_version_and_its_sessions() {
 }
 
 #[tokio::test]
-async fn a_version_may_be_told_as_an_error_or_not_at_all() {
+async fn version_may_be_on_stderr_or_missing() {
     let machine = Machine::new(
         "exec >&-; sleep 300 & echo $! > \"${0%/*}/child\"
          printf '%099d\\n' 1 >&2; sleep 300",
@@ -40,7 +40,7 @@ async fn a_version_may_be_told_as_an_error_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn programs_that_run_are_counted() {
+async fn running_agents_are_counted() {
     let machine = Machine::new(
         "case $1 in --version) exit;; esac; echo $$ > pid; until test -e go; do sleep 0.01; done",
     );
@@ -62,14 +62,14 @@ async fn programs_that_run_are_counted() {
 }
 
 #[tokio::test]
-async fn the_complaint_of_a_broken_program_is_no_version() {
+async fn error_of_a_broken_binary_is_not_a_version() {
     let machine = Machine::new("echo 'env: node: not found' >&2; exit 127");
     let claude = machine.programs.agents(true).await.remove(0);
     assert_eq!((claude.installed, claude.version.as_str()), (true, ""));
 }
 
 #[tokio::test]
-async fn a_program_that_hangs_or_floods_does_not_hide_the_others() {
+async fn hanging_or_flooding_binary_does_not_hide_the_others() {
     let machine = Machine::new(
         r#"case $0 in
         */claude) echo $$ > "${0%/*}/../home/pid"; sleep 300;;

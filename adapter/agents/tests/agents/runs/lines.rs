@@ -18,7 +18,7 @@ fn says(kind: &str, texts: &[&str]) -> Value {
 }
 
 #[tokio::test]
-async fn blocks_are_one_text_and_other_kinds_of_lines_say_nothing() {
+async fn text_blocks_are_joined_and_other_lines_ignored() {
     let kinds = ["user", "thinking", "retry", "connection", "rate_limit_event", "system", "new"];
     let mut lines = kinds.map(|kind| says(kind, &["no"])).to_vec();
     lines.extend([says("interaction_query", &["no"]), json!([says("assistant", &["no"])])]);
@@ -78,7 +78,7 @@ async fn cursor_names_its_chat_its_tools_and_its_end_in_several_ways() {
 }
 
 #[tokio::test]
-async fn what_codex_thinks_is_no_output_and_a_failed_turn_fails_the_run() {
+async fn codex_reasoning_is_hidden_and_a_failed_turn_fails_the_run() {
     let item = |kind| json!({"type": "item.completed", "item": {"type": kind, "text": "no"}});
     let mut lines = ["reasoning", "todo_list", "plan", "error"].map(item).to_vec();
     lines.push(json!({"type": "turn.failed", "error": {"message": "no credit"}}));

@@ -26,7 +26,7 @@ async fn a_result_counts_more_than_an_exit_code() {
 }
 
 #[tokio::test]
-async fn without_a_result_the_best_reason_is_told() {
+async fn missing_result_reports_the_best_available_reason() {
     assert_failed(
         &run("begin s; echo one >&2; echo 'not logged in' >&2; exit 1").await,
         "not logged in",
@@ -41,7 +41,7 @@ async fn without_a_result_the_best_reason_is_told() {
 }
 
 #[tokio::test]
-async fn trouble_on_the_way_is_no_failure() {
+async fn warnings_do_not_fail_a_run() {
     let warning = r#"echo '{"type":"error","message":"Reconnecting... 1/5"}'"#;
     let speak = r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"a"}}'"#;
     let end = r#"echo '{"type":"turn.completed"}'"#;
@@ -52,7 +52,7 @@ async fn trouble_on_the_way_is_no_failure() {
 }
 
 #[tokio::test]
-async fn a_child_that_holds_the_output_does_not_hold_the_run() {
+async fn child_holding_stdout_does_not_block_the_run() {
     for child in ["while :; do echo x; sleep 0.1; done", "sleep 60"] {
         // Waiting for either of these limits would outlast the test's timeout.
         let limits = Limits { exit: TIMEOUT * 2, closed: TIMEOUT * 2, ..Limits::default() };
@@ -68,7 +68,7 @@ async fn a_child_that_holds_the_output_does_not_hold_the_run() {
 }
 
 #[tokio::test]
-async fn a_program_that_fails_leaves_nothing_behind() {
+async fn failed_agent_leaves_no_processes() {
     let machine = Machine::new("sleep 60 & echo $! > child; begin s; kill -9 $$");
     assert_failed(&machine.finish(request(AgentKind::Claude, "x")).await, "a signal");
     gone(&machine.written("child").await).await;
@@ -80,7 +80,7 @@ fn end(process: &str) {
 }
 
 #[tokio::test]
-async fn a_program_that_does_not_end_after_its_turn_is_ended() {
+async fn agent_that_outlives_its_turn_is_killed() {
     let limits = Limits { exit: SHORT, ..Limits::default() };
     let well = Machine::with_limits("echo $$ > pid; say a; success; sleep 60", limits.clone());
     assert_done(&well.finish(request(AgentKind::Claude, "x")).await, "a");
@@ -90,7 +90,7 @@ async fn a_program_that_does_not_end_after_its_turn_is_ended() {
 }
 
 #[tokio::test]
-async fn a_program_that_says_nothing_or_takes_too_long_is_ended() {
+async fn idle_and_total_timeouts_kill_the_agent() {
     let ends = async |limits: Limits, act: &str, error: &str| {
         let machine = Machine::with_limits(&format!("echo $$ > pid; {act}"), limits);
         assert_failed(&machine.finish(request(AgentKind::Claude, "x")).await, error);
@@ -116,7 +116,7 @@ async fn long_lines_and_floods_are_survived() {
 }
 
 #[tokio::test]
-async fn any_program_that_ends_at_once_or_is_not_logged_in_fails_with_its_reason() {
+async fn early_exit_or_missing_login_fails_with_the_reason() {
     for agent in AgentKind::ALL {
         assert_failed(&run_of(agent, "exit 0").await, "exit 0");
         assert_failed(&run_of(agent, "echo 'log in first' >&2; exit 1").await, "log in first");
@@ -125,7 +125,7 @@ async fn any_program_that_ends_at_once_or_is_not_logged_in_fails_with_its_reason
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
+async fn server_timeout_or_error_does_not_trigger_the_fallback() {
     let refuses = r#"read -r asked; id=${asked#*'"id":'}
         echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
     for (server, idle, error) in [
@@ -139,7 +139,7 @@ async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
 }
 
 #[tokio::test]
-async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to() {
+async fn endless_output_times_out_even_if_sigterm_is_ignored() {
     let ends = async |flood: &str| {
         let limits = Limits { total: SHORT, kill_grace: SHORT / 10, ..Limits::default() };
         let machine =
@@ -154,7 +154,7 @@ async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to
 }
 
 #[tokio::test]
-async fn only_the_word_success_is_one_for_claude_code_and_it_outweighs_an_error_before() {
+async fn claude_code_needs_subtype_success_which_overrides_earlier_errors() {
     for rest in [r#""is_error":true"#, r#""is_error":false"#] {
         let act = format!(r#"say a; echo '{{"type":"result",{rest}}}'"#);
         assert_failed(&run(&act).await, "no reason given");
@@ -172,7 +172,7 @@ async fn the_last_two_thousand_characters_of_the_errors_are_kept() {
 }
 
 #[tokio::test]
-async fn the_last_trouble_is_a_better_reason_than_the_errors() {
+async fn last_warning_is_preferred_to_stderr() {
     let warning = |text| format!(r#"echo '{{"type":"error","message":"{text}"}}'"#);
     let act = format!("{}; {}; echo noise >&2; exit 1", warning("one"), warning("two"));
     assert_failed(&run_of(AgentKind::Codex, &act).await, "two");

@@ -44,7 +44,7 @@ async fn the_last_fifty_runs_are_kept() {
 }
 
 #[tokio::test]
-async fn a_file_with_nonsense_is_no_reason_to_fail() {
+async fn invalid_runs_file_is_tolerated() {
     let machine = Machine::new("say a; success");
     let run = machine.finish(request(AgentKind::Claude, "x")).await;
     machine.runs.shutdown().await;
@@ -57,7 +57,7 @@ async fn a_file_with_nonsense_is_no_reason_to_fail() {
 }
 
 #[tokio::test]
-async fn each_change_of_a_run_is_told() {
+async fn status_changes_notify_watchers() {
     let machine = Machine::new("begin s; until test -e go; do sleep 0.01; done; success");
     let mut changes = machine.runs.changes();
     let run = machine.runs.start(resume("a")).unwrap();
@@ -69,7 +69,7 @@ async fn each_change_of_a_run_is_told() {
 }
 
 #[tokio::test]
-async fn of_a_file_no_row_stays_running_and_none_lacks_its_id_or_agent() {
+async fn loading_stops_running_rows_and_drops_invalid_ones() {
     let machine = Machine::new("success");
     let run = machine.finish(request(AgentKind::Claude, "x")).await;
     machine.jobs.shutdown(TIMEOUT).await;

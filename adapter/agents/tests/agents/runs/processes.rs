@@ -24,7 +24,7 @@ fn place(process: &str) -> Vec<String> {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_program_leads_a_session_of_its_own_without_a_terminal() {
+async fn agent_is_a_session_leader_without_a_terminal() {
     for agent in AgentKind::ALL {
         let machine = Machine::new(STAYS);
         machine.runs.start(request(agent, "x")).unwrap();
@@ -37,7 +37,7 @@ async fn a_program_leads_a_session_of_its_own_without_a_terminal() {
 }
 
 #[test]
-fn a_program_is_killed_when_its_run_is_dropped() {
+fn agent_is_killed_when_its_run_is_dropped() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let first = runtime();
     let (_machine, process) = first.block_on(async {
@@ -51,7 +51,7 @@ fn a_program_is_killed_when_its_run_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_killed_takes_its_programs_along_and_the_next_one_shows_them_stopped() {
+async fn killing_the_node_kills_its_agents_and_stops_their_runs() {
     let machine = Machine::new("");
     let mut node = Command::new(std::env::current_exe().unwrap());
     node.args(["--exact", "runs::processes::node_that_is_killed", "--ignored", "--nocapture"]);
@@ -82,7 +82,7 @@ async fn node_that_is_killed() {
 }
 
 #[tokio::test]
-async fn a_stop_counts_at_once_and_a_program_is_asked_to_end_before_it_is_killed() {
+async fn stop_is_visible_at_once_and_sends_sigterm_first() {
     let act = "trap 'echo > asked; until test -e go; do sleep 0.01; done; exit' TERM
                echo $$ > pid; while :; do sleep 1 & wait; done";
     let machine = Machine::new(act);
@@ -98,7 +98,7 @@ async fn a_stop_counts_at_once_and_a_program_is_asked_to_end_before_it_is_killed
 }
 
 #[tokio::test]
-async fn no_moment_of_a_start_lets_a_stopped_program_escape() {
+async fn stop_during_startup_leaves_no_process() {
     let machine = Machine::new("sleep 300 & wait");
     for turns in (0..14).map(|power| 1 << power) {
         let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();

@@ -37,7 +37,7 @@ async fn messages_for_one_session_are_done_one_after_the_other() {
 }
 
 #[tokio::test]
-async fn those_who_wait_follow_into_the_new_session() {
+async fn queued_runs_follow_into_the_new_session() {
     let act = r#"
 echo "${PWD##*/} $*" >> "${0%/*}/../home/log"
 case "$*" in

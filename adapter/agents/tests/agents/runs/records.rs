@@ -53,7 +53,7 @@ async fn each_kind_of_event_has_its_fields() {
 }
 
 #[tokio::test]
-async fn a_run_has_its_fields_while_it_goes_on_and_afterwards() {
+async fn run_has_its_fields_while_active_and_afterwards() {
     let machine = Machine::new(&format!(
         "begin {SESSION}; tool; part Wor; until test -e go; do sleep 0.01; done; success"
     ));
@@ -88,7 +88,7 @@ async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole
 }
 
 #[tokio::test]
-async fn of_a_longer_file_the_last_fifty_are_read_and_a_known_end_is_kept() {
+async fn loading_keeps_the_last_fifty_runs_and_their_end_times() {
     let machine = Machine::new("success");
     let run = json!(machine.finish(request(AgentKind::Claude, "x")).await);
     machine.jobs.shutdown(TIMEOUT).await;

@@ -46,7 +46,7 @@ async fn everything_that_belongs_to_a_run_ends_with_it() {
 }
 
 #[tokio::test]
-async fn a_program_ends_its_turn_itself_if_it_can() {
+async fn stop_interrupts_the_turn_if_the_protocol_allows() {
     let machine = Machine::new(
         "begin s; read -r stop; printf '%s\\n' \"$stop\" > stop
          part end; failure interrupted; read -r nothing || echo closed > closed",
@@ -88,7 +88,7 @@ async fn a_run_can_be_stopped_in_the_moment_in_which_it_begins() {
 }
 
 #[tokio::test]
-async fn children_end_also_when_their_program_has_ended_already() {
+async fn stop_kills_children_after_the_agent_has_exited() {
     let drain_idle = Duration::from_secs(20);
     let limits = Limits { drain_idle, drain_total: drain_idle, ..Limits::default() };
     let act = "sleep 300 & echo $! > child; echo $$ > pid; begin s";
@@ -116,7 +116,7 @@ async fn a_node_that_ends_stops_its_runs() {
 }
 
 #[tokio::test]
-async fn a_runtime_that_ends_does_the_same() {
+async fn jobs_shutdown_stops_runs() {
     let machine = Machine::new("echo $$ > pid; begin s; sleep 300");
     machine.runs.start(resume("a")).unwrap();
     let process = machine.written("pid").await;

@@ -33,7 +33,7 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
 }
 
 #[tokio::test]
-async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
+async fn codex_keeps_its_sandbox_on_resume() {
     let machine = Machine::new(WRITE_TEXT);
     let session_id = Some(SESSION.to_owned());
     let freedom = PermissionMode::Edit;
@@ -56,7 +56,7 @@ async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
 }
 
 #[tokio::test]
-async fn a_message_is_seen_while_it_is_written_and_never_twice() {
+async fn message_is_streamed_without_duplicates() {
     let machine = Machine::new(
         "begin s-1; part Hel; until test -e go; do sleep 0.01; done
          part lo; say Hello; tool; say Bye; success",
@@ -89,7 +89,7 @@ async fn a_message_is_seen_while_it_is_written_and_never_twice() {
 }
 
 #[tokio::test]
-async fn each_program_is_understood() {
+async fn output_of_each_agent_is_parsed() {
     for (agent, lines, output) in [
         (
             AgentKind::Claude,
@@ -109,7 +109,7 @@ async fn each_program_is_understood() {
 }
 
 #[tokio::test]
-async fn a_program_does_not_wait_for_input() {
+async fn agent_without_a_protocol_gets_empty_stdin() {
     let machine = Machine::new("cat; say read; success");
     assert_done(&machine.finish(request(AgentKind::Cursor, "x")).await, "read");
     let codex =
@@ -131,7 +131,7 @@ async fn a_run_works_in_the_folder_that_was_named() {
 }
 
 #[tokio::test]
-async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
+async fn session_resumes_in_its_own_folder_by_default() {
     let machine = Machine::new("say \"${PWD##*/}\"; success");
     let prior = PriorSession {
         folder: Some(machine.path("bin")),
@@ -145,7 +145,7 @@ async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
 }
 
 #[tokio::test]
-async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
+async fn run_gets_an_id_at_once_and_its_own_process_group() {
     let machine = Machine::new("kill -s 0 -- -$$ && say leads; success");
     let run = machine.runs.start(resume("x")).unwrap();
     let digits = run.id.strip_prefix("run_").unwrap();
@@ -155,7 +155,7 @@ async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
 }
 
 #[tokio::test]
-async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
+async fn invalid_requests_are_refused_with_a_fix() {
     let machine = Machine::new("success");
     let refused = |request: RunRequest| machine.runs.start(request).unwrap_err();
     let plain = || request(AgentKind::Codex, "x");
@@ -183,7 +183,7 @@ async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
 }
 
 #[tokio::test]
-async fn root_does_not_write_into_the_files_of_somebody_else() {
+async fn root_is_refused_for_another_users_files() {
     if !rustix::process::geteuid().is_root() {
         skip("files of another user", "chown needs root");
         return;
@@ -198,7 +198,7 @@ async fn root_does_not_write_into_the_files_of_somebody_else() {
 
 /// A test cannot change its own environment, so this one runs another test in a child process.
 #[test]
-fn a_program_gets_an_environment_without_secrets_of_others() {
+fn agent_environment_has_no_unrelated_secrets() {
     let mut inner = Command::new(std::env::current_exe().unwrap());
     inner.args(["--exact", "runs::turns::environment_of_a_program", "--ignored", "--nocapture"]);
     inner.envs([("CLAUDECODE", "1"), ("DB_PASSWORD", "x"), ("ANTHROPIC_API_KEY", "k")]);

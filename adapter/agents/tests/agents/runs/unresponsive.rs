@@ -13,7 +13,7 @@ fn with_short_timeouts(script: &str) -> Machine {
 }
 
 #[tokio::test]
-async fn lines_after_the_result_do_not_hold_a_run() {
+async fn output_after_the_result_does_not_extend_a_run() {
     let run =
         with_short_timeouts("failure full; yes ''").finish(request(AgentKind::Claude, "x")).await;
     assert_eq!(run.status, RunStatus::Failed);
@@ -21,7 +21,7 @@ async fn lines_after_the_result_do_not_hold_a_run() {
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
-async fn a_child_without_any_mark_ends_though_its_parent_went_first() {
+async fn unmarked_child_is_killed_after_its_parent_exits() {
     let script = r#"setsid env -i sh -c 'trap "" TERM; echo $$ > child; exec sleep 60' & wait"#;
     let machine = with_short_timeouts(script);
     let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
@@ -32,7 +32,7 @@ async fn a_child_without_any_mark_ends_though_its_parent_went_first() {
 }
 
 #[tokio::test]
-async fn a_stop_that_was_confirmed_holds_though_the_result_was_there() {
+async fn confirmed_stop_overrides_an_earlier_result() {
     let script = "trap 'echo > term' TERM; success; while :; do sleep 0.1 & wait; done 2>/dev/null";
     let machine = with_short_timeouts(script);
     let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();

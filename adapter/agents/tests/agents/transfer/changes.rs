@@ -8,7 +8,7 @@ use nexus_contract::agents::FileStatus::{Added, Deleted, Modified};
 use super::support::{Machines, change, everything, git, write};
 
 #[test]
-fn every_change_is_told_and_nothing_is_touched() {
+fn all_changes_are_listed_without_touching_the_repository() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     change(&folder);
@@ -40,7 +40,7 @@ fn every_change_is_told_and_nothing_is_touched() {
 }
 
 #[test]
-fn there_is_an_end_to_it() {
+fn file_list_and_diff_are_truncated() {
     let machines = Machines::new();
     let folder = machines.here.user.join("pot");
     fs::create_dir(&folder).unwrap();

@@ -46,7 +46,7 @@ fn refused(machines: &Machines) -> String {
 }
 
 #[test]
-fn a_parcel_that_was_cut_off_is_refused() {
+fn truncated_archive_is_refused() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     change(&folder);
@@ -72,7 +72,7 @@ fn a_parcel_that_was_cut_off_is_refused() {
 }
 
 #[test]
-fn a_parcel_can_only_write_its_session() {
+fn archive_can_only_write_its_own_session() {
     let machines = Machines::new();
     let folder = machines.here.user.join("gone");
     machines.pack(&folder, &[]);
@@ -109,7 +109,7 @@ fn a_parcel_can_only_write_its_session() {
 }
 
 #[test]
-fn a_parcel_cannot_make_git_start_anything() {
+fn archive_cannot_make_git_run_commands() {
     let machines = Machines::new();
     machines.pack(&machines.repository("pot"), &[]);
     let whole = fs::read(machines.archive()).unwrap();
@@ -130,7 +130,7 @@ fn a_parcel_cannot_make_git_start_anything() {
 }
 
 #[test]
-fn a_newer_form_asks_for_a_newer_nexus() {
+fn newer_format_asks_for_an_upgrade() {
     let machines = Machines::new();
     machines.pack(&machines.here.user.join("gone"), &[]);
     rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);

@@ -27,7 +27,7 @@ fn refused(machines: &Machines, there: &Path, why: &str) {
 }
 
 #[test]
-fn only_what_is_missing_travels() {
+fn only_missing_commits_are_sent() {
     let machines = Machines::new();
     let (here, there) = both(&machines);
     commit(&here, "second");
@@ -58,7 +58,7 @@ fn only_what_is_missing_travels() {
 }
 
 #[test]
-fn a_branch_that_is_not_there_is_made() {
+fn missing_branch_is_created() {
     let machines = Machines::new();
     let (here, there) = both(&machines);
     git(&here, &["checkout", "-q", "-b", "side"]);
@@ -70,7 +70,7 @@ fn a_branch_that_is_not_there_is_made() {
 }
 
 #[test]
-fn changes_and_commits_of_its_own_are_kept() {
+fn local_changes_and_commits_are_kept() {
     let machines = Machines::new();
     let (here, there) = both(&machines);
     change(&here);
@@ -89,7 +89,7 @@ fn changes_and_commits_of_its_own_are_kept() {
 }
 
 #[test]
-fn what_is_something_else_is_left_alone() {
+fn unrelated_target_folder_is_refused() {
     let machines = Machines::new();
     let here = machines.repository("pot");
     machines.pack(&here, &[]);
@@ -110,7 +110,7 @@ fn what_is_something_else_is_left_alone() {
 }
 
 #[test]
-fn a_folder_can_be_handed_back() {
+fn folder_can_be_moved_back() {
     let machines = Machines::new();
     let here = machines.repository("pot");
     change(&here);
@@ -148,7 +148,7 @@ fn a_folder_can_be_handed_back() {
 }
 
 #[test]
-fn what_git_ignores_there_is_never_written_over() {
+fn ignored_files_on_the_target_are_never_overwritten() {
     let machines = Machines::new();
     let (here, there) = both(&machines);
     write(&here.join("odd/file"), "odd");
@@ -172,7 +172,7 @@ fn what_git_ignores_there_is_never_written_over() {
 }
 
 #[test]
-fn a_repository_is_brought_back_if_something_fails() {
+fn failed_update_is_rolled_back() {
     let machines = Machines::new();
     let (here, there) = both(&machines);
     git(&here, &["checkout", "-q", "-b", "side"]);

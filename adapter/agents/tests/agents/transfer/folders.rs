@@ -41,7 +41,7 @@ fn a_repository_arrives_with_its_changes() {
 }
 
 #[test]
-fn a_commit_without_a_branch_stays_one() {
+fn detached_head_stays_detached() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     commit(&folder, "second");
@@ -90,7 +90,7 @@ fn a_linked_work_tree_and_a_folder_below_the_top_arrive() {
 }
 
 #[test]
-fn files_look_as_their_repository_says() {
+fn line_endings_follow_the_repository_settings() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     write(&folder.join(".gitattributes"), "*.bat eol=crlf\n*.txt text=auto\n");
@@ -124,7 +124,7 @@ fn a_home_may_be_a_link() {
 }
 
 #[test]
-fn what_stays_behind_is_said() {
+fn manifest_lists_omitted_content() {
     let machines = Machines::new();
     let lid = machines.repository("lid");
     let folder = machines.repository("pot");
@@ -178,7 +178,7 @@ fn a_folder_without_git_arrives_as_files() {
 }
 
 #[test]
-fn too_much_is_left_behind() {
+fn large_missing_or_home_folder_is_left_behind() {
     let machines = Machines::new();
     let large = machines.here.user.join("large");
     fs::create_dir(&large).unwrap();
@@ -212,7 +212,7 @@ fn a_shallow_clone_arrives() {
 }
 
 #[test]
-fn nothing_of_the_repository_is_run() {
+fn repository_hooks_and_fsmonitor_never_run() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     let ran = machines.here.user.join("ran");

@@ -24,7 +24,7 @@ fn pack_codex(machines: &Machines) -> Manifest {
 }
 
 #[test]
-fn claude_code_finds_it_under_the_name_of_the_new_folder() {
+fn claude_code_session_is_placed_in_the_new_project() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
     write(&folder.join("a"), "a");
@@ -58,7 +58,7 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
 }
 
 #[test]
-fn a_line_that_is_being_written_stays() {
+fn incomplete_last_line_is_not_packed() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
     let file = machines.write_session(&folder);
@@ -71,7 +71,7 @@ fn a_line_that_is_being_written_stays() {
 }
 
 #[test]
-fn codex_finds_it_in_the_same_place() {
+fn codex_session_keeps_its_relative_path() {
     let archived = format!("archived_sessions/rollout-2026-03-02T10-00-00-{ID}.jsonl");
     let dated = format!("sessions/2026/03/02/rollout-2026-03-02T10-00-00-{ID}.jsonl");
     for name in [archived, dated] {
@@ -88,7 +88,7 @@ fn codex_finds_it_in_the_same_place() {
 }
 
 #[test]
-fn codex_may_have_packed_it() {
+fn compressed_rollout_replaces_the_uncompressed_one() {
     let machines = Machines::new();
     let name = format!("sessions/2026/03/02/rollout-2026-03-02T10-00-00-{ID}.jsonl");
     let packed = format!("{name}.zst");
@@ -109,7 +109,7 @@ fn codex_may_have_packed_it() {
 }
 
 #[test]
-fn a_conversation_that_went_on_is_kept() {
+fn diverged_session_is_set_aside() {
     let machines = Machines::new();
     let folder = machines.here.user.join("notes");
     let file = machines.write_session(&folder);
@@ -136,7 +136,7 @@ fn a_conversation_that_went_on_is_kept() {
 }
 
 #[test]
-fn what_cannot_go_is_refused() {
+fn unsupported_missing_or_symlinked_sessions_are_refused() {
     let machines = Machines::new();
     let sessions = Sessions::new(machines.here.clone());
     let refused = |agent, id: &str| {

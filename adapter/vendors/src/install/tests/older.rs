@@ -69,7 +69,7 @@ fn claude_code_has_every_tool_once_whatever_an_older_server_is_called() {
 }
 
 #[test]
-fn of_several_older_servers_one_stays() {
+fn one_of_several_existing_servers_is_kept() {
     let home = Home::new(&[]);
     let same = r#"{"command":"nexus","args":["mcp"]}"#;
     let state = format!(
