@@ -1,9 +1,10 @@
-//! Stands in for the histogram crate that openraft uses (decision 27).
+//! A small replacement for the histogram crate that openraft uses (decision 27).
 //!
 //! The original computes the tables of all its sixteen scales, 27 MB, when the first histogram is
-//! made, and openraft makes one at every start. As we build it, openraft only records batch sizes
-//! there and nobody reads them. So this one has what openraft names, over a bucket for each power
-//! of two: 520 bytes, and percentiles that are right within a factor of two.
+//! created, and openraft creates one at every start. With our features, openraft only records batch
+//! sizes there and nothing reads them. So this crate has only the API that openraft uses, with one
+//! bucket for each power of two: 520 bytes, and percentiles that are accurate within a factor of
+//! two.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -11,40 +12,39 @@ use std::marker::PhantomData;
 /// Buckets: one for zero, one for each power of two.
 const BUCKETS: usize = 65;
 
-/// How often values of each magnitude were recorded.
+/// A count of recorded values for each power of two.
 ///
-/// The parameter is the original's, for data beside each slot of a sliding window; here it has no
-/// use.
+/// The type parameter is unused. The original has it for data in each slot of a sliding window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     buckets: [u64; BUCKETS],
     slots: PhantomData<T>,
 }
 
-/// Percentiles of what was recorded: for each, a value that so many are not above.
+/// The percentiles of the recorded values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PercentileStats {
     /// Number of values.
     pub samples: u64,
-    /// Of one in a thousand.
+    /// The 0.1th percentile.
     pub p0_1: u64,
-    /// Of 1 in 100.
+    /// The 1st percentile.
     pub p1: u64,
-    /// Of 5 in 100.
+    /// The 5th percentile.
     pub p5: u64,
-    /// Of 10 in 100.
+    /// The 10th percentile.
     pub p10: u64,
-    /// Of half of them.
+    /// The median.
     pub p50: u64,
-    /// Of 90 in 100.
+    /// The 90th percentile.
     pub p90: u64,
-    /// Of 99 in 100.
+    /// The 99th percentile.
     pub p99: u64,
-    /// Of 999 in a thousand.
+    /// The 99.9th percentile.
     pub p99_9: u64,
 }
 
-/// Several histograms below each other.
+/// Several named histograms, printed one per line.
 #[derive(Clone, Debug, Default)]
 pub struct AsciiChart {
     series: Vec<(String, Histogram)>,
@@ -62,7 +62,7 @@ impl<T> Histogram<T> {
         self.record_n(value, 1);
     }
 
-    /// Counts a value so many times.
+    /// Counts a value `times` times.
     pub fn record_n(&mut self, value: u64, times: u64) {
         if let Some(count) = self.buckets.get_mut(bucket(value)) {
             *count = count.saturating_add(times);
@@ -80,19 +80,19 @@ impl<T> Histogram<T> {
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
             samples: self.total(),
-            p0_1: self.of_thousand(1),
-            p1: self.of_thousand(10),
-            p5: self.of_thousand(50),
-            p10: self.of_thousand(100),
-            p50: self.of_thousand(500),
-            p90: self.of_thousand(900),
-            p99: self.of_thousand(990),
-            p99_9: self.of_thousand(999),
+            p0_1: self.per_mille(1),
+            p1: self.per_mille(10),
+            p5: self.per_mille(50),
+            p10: self.per_mille(100),
+            p50: self.per_mille(500),
+            p90: self.per_mille(900),
+            p99: self.per_mille(990),
+            p99_9: self.per_mille(999),
         }
     }
 
-    /// Returns the greatest value of the bucket in which so many of a thousand are reached.
-    fn of_thousand(&self, part: u64) -> u64 {
+    /// Returns the upper bound of the bucket that contains the quantile `part / 1000`.
+    fn per_mille(&self, part: u64) -> u64 {
         let wanted = u128::from(self.total()) * u128::from(part);
         let mut reached = 0_u128;
         for (bucket, count) in (0_u32..).zip(self.buckets) {
@@ -105,7 +105,7 @@ impl<T> Histogram<T> {
     }
 }
 
-/// Returns the bucket of a value: how many bits it has.
+/// Returns the bucket of a value, which is its bit length.
 fn bucket(value: u64) -> usize {
     usize::try_from(u64::BITS.saturating_sub(value.leading_zeros())).unwrap_or(0)
 }
@@ -172,7 +172,7 @@ mod tests {
         let stats = histogram.percentile_stats();
         assert_eq!((stats.samples, stats.p50, stats.p90), (1000, 7, 7));
         assert_eq!((stats.p99, stats.p99_9), (127, 127));
-        assert_eq!(histogram.of_thousand(1000), u64::MAX);
+        assert_eq!(histogram.per_mille(1000), u64::MAX);
         let chart = AsciiChart::new().add("batches", histogram);
         let line = "batches: 1000 values, p50 7, p90 7, p99 127, p99.9 127\n";
         assert_eq!(chart.to_string(), line);

@@ -1,4 +1,4 @@
-//! Three members of etcd on loopback, and the same load on them through its own gRPC client.
+//! A three-member etcd cluster on loopback, and the write load on it through etcd's gRPC client.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -15,23 +15,23 @@ use tokio::time::Instant;
 
 use crate::Round;
 
-/// How long three members may take to elect a leader.
-const FORMING_LIMIT: Duration = Duration::from_secs(60);
-/// Clients that share one connection: a choice, other shares were not tried.
+/// The timeout for electing a leader.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of clients per connection. Other values were not tried.
 const CLIENTS_PER_CONNECTION: usize = 32;
-/// Bytes of one value, as of a message of nexus.
+/// The size of a value, equal to that of a message in the nexus benchmark.
 const VALUE_BYTES: usize = 256;
-/// For how long nothing is counted.
-const WARM: Duration = Duration::from_secs(1);
+/// The warm-up time, which is not counted.
+const WARM_UP: Duration = Duration::from_secs(1);
 /// Milliseconds of one tick of the kernel's accounting: 100 a second on Linux, everywhere.
 const TICK_MILLIS: u64 = 10;
-/// Microseconds that no write takes.
+/// The upper bound of the latency histogram.
 const MICROS_MAX: u64 = 60_000_000;
 /// Bytes of etcd's database before it refuses writes; its default of 2 GiB suffices for minutes
 /// only.
 const QUOTA: &str = "8589934592";
 
-/// Three members.
+/// A running etcd cluster.
 #[derive(Debug)]
 pub(crate) struct Etcd {
     members: Vec<Member>,
@@ -48,19 +48,19 @@ impl Etcd {
     /// Starts three members with new folders below `root`, and waits for a leader.
     ///
     /// # Errors
-    /// When they do not start.
+    /// If a member does not start, or no leader is elected.
     pub(crate) async fn start(program: &Path, root: &Path) -> anyhow::Result<Self> {
         let mut ports = free_ports(6)?.into_iter();
         let mut url = || ports.next().map(|port| format!("http://127.0.0.1:{port}"));
-        let mut places = Vec::new();
+        let mut endpoints = Vec::new();
         for name in ["one", "two", "three"] {
             let (client, peer) = url().zip(url()).context("ports")?;
-            places.push((name, client, peer));
+            endpoints.push((name, client, peer));
         }
         let peers: Vec<String> =
-            places.iter().map(|(name, _, peer)| format!("{name}={peer}")).collect();
+            endpoints.iter().map(|(name, _, peer)| format!("{name}={peer}")).collect();
         let mut members = Vec::new();
-        for (name, client, peer) in places {
+        for (name, client, peer) in endpoints {
             let data = root.join(name);
             let child = Command::new(program)
                 .arg("--data-dir")
@@ -80,7 +80,7 @@ impl Etcd {
             members.push(Member { child, url: client });
         }
         let mut etcd = Self { members, jobs: Jobs::new() };
-        let formed = tokio::time::timeout(FORMING_LIMIT, etcd.leader_first()).await;
+        let formed = tokio::time::timeout(ELECTION_TIMEOUT, etcd.leader_first()).await;
         formed.context("etcd: no leader in time")??;
         Ok(etcd)
     }
@@ -88,13 +88,13 @@ impl Etcd {
     /// Waits until one member leads, and brings it to the front.
     async fn leader_first(&mut self) -> anyhow::Result<()> {
         loop {
-            for place in 0..self.members.len() {
-                let member = self.members.get(place).context("member")?;
+            for index in 0..self.members.len() {
+                let member = self.members.get(index).context("member")?;
                 let Ok(mut client) = Client::connect([&member.url], None).await else { continue };
                 let Ok(status) = client.status().await else { continue };
                 let own = status.header().map(etcd_client::ResponseHeader::member_id);
                 if own == Some(status.leader()) {
-                    self.members.swap(0, place);
+                    self.members.swap(0, index);
                     return Ok(());
                 }
             }
@@ -118,23 +118,23 @@ impl Etcd {
         let cpu_before = self.cpu_millis()?;
         let (results, mut incoming) = mpsc::unbounded_channel();
         let run = Duration::from_secs(seconds);
-        let from = Instant::now() + WARM;
+        let from = Instant::now() + WARM_UP;
         let end = from + run;
         for (number, client) in connections.iter().cycle().take(clients).enumerate() {
             let (client, results) = (client.clone(), results.clone());
             self.jobs.spawn("etcd client", async move {
-                // The other side waits for all clients.
+                // The receiver outlives all clients.
                 drop(results.send(write(client, number, from, end).await));
             });
         }
         drop(results);
         let mut latency = Histogram::<u64>::new_with_bounds(1, MICROS_MAX, 2)?;
         let (mut sent, mut round) = (0_u64, Round::default());
-        while let Some(written) = incoming.recv().await {
-            written.micros.iter().for_each(|micros| latency.saturating_record(*micros));
-            sent += written.sent;
-            round.failed += written.failed;
-            round.failure = written.failure.or(round.failure);
+        while let Some(result) = incoming.recv().await {
+            result.micros.iter().for_each(|micros| latency.saturating_record(*micros));
+            sent += result.sent;
+            round.failed += result.failed;
+            round.failure = result.failure.or(round.failure);
         }
         round.per_second = latency.len() as f64 / run.as_secs_f64();
         round.p50_micros = latency.value_at_percentile(50.0);
@@ -166,7 +166,7 @@ impl Etcd {
     /// Stops the members.
     ///
     /// # Errors
-    /// When one cannot be ended.
+    /// If a member cannot be killed.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         for member in &mut self.members {
             member.child.kill().await?;
@@ -176,7 +176,7 @@ impl Etcd {
 }
 
 #[derive(Debug, Default)]
-struct Written {
+struct ClientResult {
     micros: Vec<u64>,
     sent: u64,
     failed: u64,
@@ -184,33 +184,33 @@ struct Written {
 }
 
 /// One client in a closed loop; each has keys of its own, as each conversation has its messages.
-async fn write(mut client: Client, number: usize, from: Instant, end: Instant) -> Written {
+async fn write(mut client: Client, number: usize, from: Instant, end: Instant) -> ClientResult {
     let value = "m".repeat(VALUE_BYTES);
-    let mut written = Written::default();
+    let mut result = ClientResult::default();
     loop {
         let begun = Instant::now();
         if begun >= end {
-            return written;
+            return result;
         }
-        let key = format!("bench/{number}/{}", written.sent);
+        let key = format!("bench/{number}/{}", result.sent);
         match client.put(key, value.clone(), None).await {
             Ok(_) => {
-                written.sent += 1;
+                result.sent += 1;
                 let now = Instant::now();
                 if now >= from && now < end {
                     let micros = u64::try_from((now - begun).as_micros());
-                    written.micros.push(micros.unwrap_or(u64::MAX));
+                    result.micros.push(micros.unwrap_or(u64::MAX));
                 }
             }
             Err(error) => {
-                written.failed += 1;
-                written.failure = Some(error.to_string());
+                result.failed += 1;
+                result.failure = Some(error.to_string());
             }
         }
     }
 }
 
-/// Returns ports that are free now; etcd must be told its ports before it starts.
+/// Returns free ports. etcd needs its ports before it starts.
 fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
     let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
@@ -226,7 +226,7 @@ fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
 fn cpu_millis(process: u32) -> anyhow::Result<u64> {
     let path = format!("/proc/{process}/stat");
     let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-    // The name stands in parentheses and may hold blanks; user and system time follow.
+    // The command name is in parentheses and may contain spaces. User and system time follow.
     let (_, rest) = text.rsplit_once(')').with_context(|| path.clone())?;
     let ticks = rest.split_whitespace().skip(11).take(2);
     let ticks = ticks.map(str::parse::<u64>).sum::<Result<u64, _>>();

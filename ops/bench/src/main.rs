@@ -1,4 +1,5 @@
-//! nexus beside etcd: three nodes each on loopback, the same load in turn, the same disk.
+//! Compares the write throughput of nexus and etcd: three nodes each on loopback, with the same
+//! load on the same disk.
 //!
 //! nexus is measured by its own `nexus bench`. etcd is Debian's `etcd-server`, written to by its
 //! own gRPC; building this crate needs `protoc` and the types that
@@ -54,9 +55,9 @@ struct Round {
     cpu_micros: Vec<f64>,
 }
 
-/// One load on both.
+/// The results of one load on both systems.
 #[derive(Clone, Debug)]
-struct Pair {
+struct Comparison {
     clients: usize,
     spread: bool,
     nexus: Vec<Round>,
@@ -66,22 +67,26 @@ struct Pair {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let flags = Flags::parse();
-    let places = if flags.spread { vec![false, true] } else { vec![false] };
-    let loads = places.iter().flat_map(|spread| flags.clients.iter().map(move |n| (*n, *spread)));
-    let pair = |(clients, spread)| Pair { clients, spread, nexus: Vec::new(), etcd: Vec::new() };
-    let mut pairs: Vec<Pair> = loads.map(pair).collect();
+    let placements = if flags.spread { vec![false, true] } else { vec![false] };
+    let loads =
+        placements.iter().flat_map(|spread| flags.clients.iter().map(move |n| (*n, *spread)));
+    let comparison =
+        |(clients, spread)| Comparison { clients, spread, nexus: Vec::new(), etcd: Vec::new() };
+    let mut comparisons: Vec<Comparison> = loads.map(comparison).collect();
     let root = flags.folder.join(format!("nexus-beside-etcd-{}", std::process::id()));
     print(&format!("load average {} before", load_average()))?;
-    // In turn, so that what else the machine does falls on both alike.
+    // The systems alternate, so that background activity affects both alike.
     for round in 0..flags.rounds {
-        for (pair, mut ours) in pairs.iter_mut().zip(nexus::measure(&flags).await?) {
-            pair.nexus.append(&mut ours);
+        for (comparison, mut ours) in comparisons.iter_mut().zip(nexus::measure(&flags).await?) {
+            comparison.nexus.append(&mut ours);
         }
         let folder = root.join(round.to_string());
         std::fs::create_dir_all(&folder)?;
         let mut etcd = Etcd::start(&flags.etcd, &folder).await?;
-        for pair in &mut pairs {
-            pair.etcd.push(etcd.load(pair.clients, pair.spread, flags.seconds).await?);
+        for comparison in &mut comparisons {
+            comparison
+                .etcd
+                .push(etcd.load(comparison.clients, comparison.spread, flags.seconds).await?);
         }
         etcd.stop().await?;
         std::fs::remove_dir_all(&folder)?;
@@ -89,19 +94,21 @@ async fn main() -> anyhow::Result<()> {
     std::fs::remove_dir_all(&root)?;
     print(&format!("load average {} after", load_average()))?;
     print("clients  at      system  writes/s  p50 / p99 ms  cpu µs a write, leader first")?;
-    pairs.iter().try_for_each(show)
+    comparisons.iter().try_for_each(show)
 }
 
-fn show(pair: &Pair) -> anyhow::Result<()> {
-    let place = if pair.spread { "spread" } else { "leader" };
-    let (ours, theirs) = (median(&pair.nexus), median(&pair.etcd));
-    for (name, round, rounds) in [("nexus", &ours, &pair.nexus), ("etcd", &theirs, &pair.etcd)] {
+fn show(comparison: &Comparison) -> anyhow::Result<()> {
+    let placement = if comparison.spread { "spread" } else { "leader" };
+    let (ours, theirs) = (median(&comparison.nexus), median(&comparison.etcd));
+    for (name, round, rounds) in
+        [("nexus", &ours, &comparison.nexus), ("etcd", &theirs, &comparison.etcd)]
+    {
         let rates: Vec<String> = rounds.iter().map(|it| format!("{:.0}", it.per_second)).collect();
         let cpu: Vec<String> = round.cpu_micros.iter().map(|it| format!("{it:.0}")).collect();
         let (p50, p99) = (millis(round.p50_micros), millis(round.p99_micros));
         let mut line = format!(
-            "{:>7}  {place}  {name:<6} {:>9.0}  {p50:.2} / {p99:.2}  cpu {}  rounds {}",
-            pair.clients,
+            "{:>7}  {placement}  {name:<6} {:>9.0}  {p50:.2} / {p99:.2}  cpu {}  rounds {}",
+            comparison.clients,
             round.per_second,
             cpu.join(" "),
             rates.join(" ")

@@ -1,4 +1,4 @@
-//! nexus, by its own `nexus bench`.
+//! Measures nexus by running `nexus bench`.
 
 use std::process::Stdio;
 
@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use crate::{Flags, Round};
 
-/// What this crate reads of a report.
+/// The part of a `nexus bench` report that this crate reads.
 #[derive(Debug, Deserialize)]
 struct Report {
     writes: Vec<Writes>,
@@ -22,7 +22,7 @@ struct Writes {
 /// Measures each load once, on three new nodes; returns the rounds by load.
 ///
 /// # Errors
-/// When the program does not measure.
+/// If `nexus bench` cannot be run, fails, or prints invalid JSON.
 pub(crate) async fn measure(flags: &Flags) -> anyhow::Result<Vec<Vec<Round>>> {
     let clients: Vec<String> = flags.clients.iter().map(ToString::to_string).collect();
     let mut command = Command::new(&flags.nexus);

@@ -1,41 +1,40 @@
-//! Moments that the jobs of a process share.
+//! Timer coalescing: periodic jobs share their wake-up times.
 
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The time between two moments: how often a leader sends heartbeats, so that everything else that
-/// is done now and then wakes the machine with them.
+/// The granularity of ticks. It equals the leader's heartbeat interval, so that other periodic work
+/// wakes the machine together with heartbeats.
 ///
-/// Tokio keeps timers in a wheel whose larger steps have 64 ms. One that is due within such a step
-/// wakes the process twice: when the step begins, and when the timer is due. So this is six of
-/// them.
+/// Tokio's timer wheel has slots of 64 ms on its second level. A timer that is due inside a slot
+/// wakes the process twice: when the slot begins, and when the timer is due. So this is a multiple
+/// of 64 ms.
 const STEP: Duration = Duration::from_millis(6 * 64);
 
-/// Has the moments of [`next_aligned_tick`] begin with tokio's own: called first thing in its runtime, it
-/// makes them fall on the steps of its wheel.
+/// Aligns the ticks with the slots of Tokio's timer wheel. Call it first in the runtime.
 pub fn init_aligned_ticks() {
     // A due time is rounded up to the next millisecond.
-    first_beat(Instant::now().checked_sub(Duration::from_millis(1)));
+    origin(Instant::now().checked_sub(Duration::from_millis(1)));
 }
 
-fn first_beat(begin: Option<Instant>) -> Instant {
-    static FIRST: OnceLock<Instant> = OnceLock::new();
-    *FIRST.get_or_init(|| begin.unwrap_or_else(Instant::now))
+fn origin(begin: Option<Instant>) -> Instant {
+    static ORIGIN: OnceLock<Instant> = OnceLock::new();
+    *ORIGIN.get_or_init(|| begin.unwrap_or_else(Instant::now))
 }
 
-/// Returns the next of the moments that lie `period` apart, or up to 384 ms more, and are the same
-/// for all jobs of this process.
+/// Returns the next tick of `period`, which is rounded up to a multiple of 384 ms. All jobs of this
+/// process count ticks from the same origin.
 ///
-/// Jobs that look at something now and then wake the machine together in this way. An idle laptop
-/// has little else to do: what costs is each wake-up, not the look.
+/// Polling jobs therefore wake the machine together. On an idle laptop, the wake-up costs more than
+/// the poll.
 #[must_use]
 pub fn next_aligned_tick(period: Duration) -> Instant {
     let now = Instant::now();
     let steps = period.as_nanos().div_ceil(STEP.as_nanos()).max(1);
     let period = STEP.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
-    let passed = now.saturating_duration_since(first_beat(None));
+    let passed = now.saturating_duration_since(origin(None));
     let since = passed.as_nanos().checked_rem(period.as_nanos()).unwrap_or(0);
     now + period.saturating_sub(Duration::from_nanos(u64::try_from(since).unwrap_or(0)))
 }
@@ -45,7 +44,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn jobs_with_periods_that_fit_wake_together() {
+    async fn ticks_of_all_periods_are_aligned() {
         init_aligned_ticks();
         let periods = [250, 500, 1_000].map(Duration::from_millis);
         for pause in [0, 1, 250, 499, 700, 1_000] {

@@ -1,10 +1,10 @@
-//! Growing pauses with jitter between attempts.
+//! Exponential backoff with jitter.
 
 use std::time::Duration;
 
-/// Each pause is drawn from the upper half of a span that doubles from `min` up to `max`. The
-/// randomness keeps nodes that lost the same peer from retrying in step. Pauses from the lower half
-/// are not used, so that an attempt never follows at once.
+/// Retry delays, each drawn from the upper half of a span that doubles from `min` up to `max`. The
+/// jitter keeps nodes that lost the same peer from retrying in step. The lower half is not used, so
+/// that a retry never follows at once.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     min: Duration,
@@ -21,17 +21,17 @@ impl Backoff {
         Self { min, max: max.max(min), span: min }
     }
 
-    /// Returns the next pause, and doubles the span for the one after.
+    /// Returns the next delay, and doubles the span.
     #[expect(clippy::should_implement_trait, reason = "it never ends, so it is not an iterator")]
     #[expect(clippy::disallowed_methods, reason = "jitter must differ between nodes")]
     pub fn next(&mut self) -> Duration {
         let half = self.span / 2;
-        let pause = half + half.mul_f64(rand::random_range(0.0..=1.0));
+        let delay = half + half.mul_f64(rand::random_range(0.0..=1.0));
         self.span = self.span.saturating_mul(2).min(self.max);
-        pause
+        delay
     }
 
-    /// Begins again at `min`, after a successful attempt.
+    /// Restarts at `min`, after a successful attempt.
     pub fn reset(&mut self) {
         self.span = self.min;
     }
@@ -42,25 +42,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_limit_and_start_again() {
+    fn delay_doubles_up_to_the_maximum_and_resets() {
         let (min, max) = (Duration::from_millis(100), Duration::from_millis(450));
         let mut backoff = Backoff::new(min, max);
         for span in [100, 200, 400, 450, 450] {
-            let pause = backoff.next();
+            let delay = backoff.next();
             let span = Duration::from_millis(span);
-            assert!(pause >= span / 2 && pause <= span, "{pause:?} outside the half of {span:?}");
+            assert!(delay >= span / 2 && delay <= span, "{delay:?} outside the half of {span:?}");
         }
         backoff.reset();
         assert!(backoff.next() <= min);
     }
 
     #[test]
-    fn a_limit_below_the_start_is_the_start() {
+    fn maximum_below_the_minimum_counts_as_the_minimum() {
         let start = Duration::from_millis(100);
         let mut backoff = Backoff::new(start, Duration::ZERO);
         for _ in 0..3 {
-            let pause = backoff.next();
-            assert!(pause >= start / 2 && pause <= start, "{pause:?}");
+            let delay = backoff.next();
+            assert!(delay >= start / 2 && delay <= start, "{delay:?}");
         }
     }
 }

@@ -1,15 +1,14 @@
-//! The time, as an argument.
+//! An injectable clock.
 //!
-//! There are two readings, which are never mixed. *Wall* time is for people, and may jump when
-//! somebody sets the clock. *Boot* time only grows, and goes on while the machine sleeps, so a
-//! closed lid shows as a long step. Every duration is a difference of two boot times of one
-//! machine.
+//! There are two readings, which are never mixed. *Wall* time is for display, and may jump when the
+//! clock is set. *Boot* time is monotonic and keeps running while the machine sleeps, so a sleep
+//! shows as a long step. Every duration is a difference of two boot times of one machine.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Tells the time.
+/// A source of wall time and boot time.
 pub trait Clock: Debug + Send + Sync {
     /// Returns the milliseconds since the Unix epoch, according to this machine.
     ///
@@ -41,7 +40,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Reads the clock that goes on during sleep.
+/// Reads the monotonic clock that keeps running during sleep.
 fn boot_time() -> Duration {
     let now = rustix::time::clock_gettime(crate::platform::BOOT_CLOCK);
     let secs = u64::try_from(now.tv_sec).unwrap_or(0);
@@ -49,7 +48,7 @@ fn boot_time() -> Duration {
     Duration::from_secs(secs).saturating_add(Duration::from_nanos(nanos))
 }
 
-/// A clock that moves only when it is told to, for tests and simulation.
+/// A clock that is advanced manually, for tests and simulation.
 #[derive(Debug, Default)]
 pub struct ManualClock {
     wall_millis: AtomicU64,
@@ -108,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn manual_clock_moves_only_when_told() {
+    fn manual_clock_moves_only_when_advanced() {
         let clock = ManualClock::new(1_000);
         assert_eq!((clock.wall_millis(), clock.boot_millis()), (1_000, 0));
         clock.advance(Duration::from_millis(250));
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn setting_the_wall_leaves_boot_time_alone() {
+    fn setting_wall_time_does_not_change_boot_time() {
         let clock = ManualClock::new(1_000);
         clock.advance(Duration::from_secs(1));
         clock.set_wall_millis(5);

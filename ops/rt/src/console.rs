@@ -1,9 +1,8 @@
-//! Standard error and standard output, for a process that must never wait for whoever reads them.
+//! Non-blocking standard error and standard output.
 //!
-//! A terminal may stand still (Ctrl-S), a pipe may be full while nobody reads it, and either may be
-//! gone, while the node goes on for months. So lines wait in a queue, and a thread of their own
-//! writes them. If the queue is full or writing fails, lines are lost and counted; once writing
-//! works again, the log says how many.
+//! A terminal may be paused (Ctrl-S), a pipe may be full, and either may be closed, while the node
+//! runs for months. So lines are queued, and a dedicated thread writes them. If the queue is full
+//! or a write fails, lines are dropped and counted. The count is logged once writing works again.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -14,17 +13,17 @@ use std::time::Duration;
 
 use crate::lock;
 
-/// Under this target the log says how many of its lines were lost, whatever else is filtered out.
+/// The log target of the warning about dropped lines, which no filter disables.
 pub const LOST_LINES_TARGET: &str = "nexus_log";
 
-/// How many bytes may wait: thousands of lines, as a node writes in hours.
-const WAITING_BYTES_MAX: usize = 1 << 20;
-/// How long the end of the process waits for a reader that takes nothing.
-const STILL_LIMIT: Duration = Duration::from_millis(200);
-/// How many times as long it waits for one that takes something.
+/// The capacity of the queue: thousands of lines, or hours of a node's log.
+const QUEUE_BYTES_MAX: usize = 1 << 20;
+/// The time that [`Console::finish`] waits for a reader that makes no progress.
+const STALL_TIMEOUT: Duration = Duration::from_millis(200);
+/// The maximum number of such waits for a reader that does make progress.
 const WAITS_MAX: u32 = 25;
-/// How long to wait if the stream says that it is full instead of waiting itself.
-const FULL_PAUSE: Duration = Duration::from_millis(10);
+/// The retry delay for a non-blocking stream that is full.
+const WOULD_BLOCK_DELAY: Duration = Duration::from_millis(10);
 
 /// Returns standard error.
 pub fn stderr() -> &'static Console {
@@ -40,13 +39,12 @@ pub fn stdout() -> &'static Console {
     &STDOUT
 }
 
-/// Opens a stream once more, so that a write that does not end holds no lock of the standard
-/// library.
+/// Duplicates a stream's descriptor, so that a blocked write holds no lock of the standard library.
 fn open(stream: impl AsFd) -> Option<File> {
     stream.as_fd().try_clone_to_owned().ok().map(File::from)
 }
 
-/// A stream that takes lines without ever waiting, and without ever failing.
+/// An output stream whose writes never block or fail.
 #[derive(Debug)]
 pub struct Console {
     thread: &'static str,
@@ -59,11 +57,11 @@ pub struct Console {
 struct Queue {
     lines: VecDeque<Box<[u8]>>,
     bytes: usize,
-    /// How many lines were let in, ever.
-    taken: u64,
-    /// How many of them are written or lost.
+    /// The total number of lines that were queued.
+    accepted: u64,
+    /// The number of queued lines that were written or failed to be written.
     done: u64,
-    /// How many lines were lost since the log last said so.
+    /// The number of lines dropped since the last warning.
     lost: u64,
     has_thread: bool,
 }
@@ -73,18 +71,18 @@ impl Console {
         Self { thread, stream, queue: Mutex::default(), changed: Condvar::new() }
     }
 
-    /// Takes a line, with its end, or loses it if too many are waiting.
+    /// Queues a line, which includes its newline. Drops it if the queue is full.
     pub fn send(&'static self, line: &[u8]) {
         let mut queue = lock(&self.queue);
-        if queue.bytes + line.len() > WAITING_BYTES_MAX {
+        if queue.bytes + line.len() > QUEUE_BYTES_MAX {
             queue.lost += 1;
             return;
         }
         queue.bytes += line.len();
-        queue.taken += 1;
+        queue.accepted += 1;
         queue.lines.push_back(line.into());
         if !queue.has_thread {
-            // If no thread can be had now, the next line tries again.
+            // If the thread cannot be spawned, the next line retries.
             let thread = std::thread::Builder::new().name(self.thread.to_owned());
             queue.has_thread = thread.spawn(|| self.write_lines()).is_ok();
         }
@@ -92,10 +90,10 @@ impl Console {
         self.changed.notify_all();
     }
 
-    /// Waits until all lines so far are written, but not for a reader that does not read.
+    /// Waits until the queued lines are written, or the reader stalls.
     pub fn finish(&self) {
         let mut queue = lock(&self.queue);
-        let last = queue.taken;
+        let last = queue.accepted;
         for _ in 0..WAITS_MAX {
             let before = queue.done;
             queue = self.wait(queue, |queue| queue.done < last);
@@ -105,13 +103,14 @@ impl Console {
         }
     }
 
-    /// Waits for as long as a condition holds, with a limit.
+    /// Waits while a condition holds, up to [`STALL_TIMEOUT`].
     fn wait<'q>(
         &self,
         queue: MutexGuard<'q, Queue>,
         condition: impl Fn(&Queue) -> bool,
     ) -> MutexGuard<'q, Queue> {
-        let waited = self.changed.wait_timeout_while(queue, STILL_LIMIT, |queue| condition(queue));
+        let waited =
+            self.changed.wait_timeout_while(queue, STALL_TIMEOUT, |queue| condition(queue));
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
@@ -146,7 +145,7 @@ impl Console {
         }
     }
 
-    /// Writes one line, and waits for as long as that takes. Returns whether it is written.
+    /// Writes one line, blocking as long as needed. Returns whether it was written.
     fn write_line(&self, line: &[u8]) -> bool {
         let Some(mut stream) = self.stream.as_ref() else { return false };
         let mut rest = line;
@@ -155,11 +154,11 @@ impl Console {
                 Ok(0) => return false,
                 Ok(written) => rest = rest.get(written..).unwrap_or_default(),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                // Another process that has the same terminal may have told it not to wait.
+                // Another process on the same terminal may have made it non-blocking.
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    std::thread::park_timeout(FULL_PAUSE);
+                    std::thread::park_timeout(WOULD_BLOCK_DELAY);
                 }
-                // A closed stream is no error: nobody wants to read this.
+                // The stream is probably closed. There is nowhere to report that.
                 Err(_) => return false,
             }
         }
@@ -167,7 +166,7 @@ impl Console {
     }
 }
 
-/// For a log that writes each line with one call.
+/// A writer for a logger that writes each line with one call.
 impl Write for &'static Console {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         self.send(line);
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_reader_that_does_not_read() {
+    fn stalled_reader_does_not_block_writers() {
         let (console, reader) = piped();
         let line = [&[b'x'; 1023][..], b"\n"].concat();
         // A pipe holds 64 KiB, and the queue a MiB.
@@ -201,20 +200,20 @@ mod tests {
             console.send(&line);
         }
         console.finish();
-        let (done, taken) = {
+        let (done, accepted) = {
             let queue = lock(&console.queue);
-            (queue.done, queue.taken)
+            (queue.done, queue.accepted)
         };
-        assert!(done < 100 && taken < 1_200, "{done} {taken}");
-        // Once somebody reads, all that was let in comes, and the loss is told.
-        let lines = BufReader::new(reader).lines().take(usize::try_from(taken).unwrap());
+        assert!(done < 100 && accepted < 1_200, "{done} {accepted}");
+        // Once the pipe is read, all queued lines arrive, and the loss is reported.
+        let lines = BufReader::new(reader).lines().take(usize::try_from(accepted).unwrap());
         assert!(lines.map(Result::unwrap).all(|line| line.len() == 1023));
         console.finish();
         assert_eq!(lock(&console.queue).lost, 0);
     }
 
     #[test]
-    fn a_closed_stream_is_no_error() {
+    fn lines_to_a_closed_stream_count_as_lost() {
         let (console, reader) = piped();
         console.send(b"one\n");
         console.finish();

@@ -1,10 +1,10 @@
-//! The tasks of a process, by name.
+//! Named tasks with a common shutdown.
 //!
 //! Every task is started here, so that shutdown can cancel all of them, wait, and report those that
 //! did not end. There are two kinds, which differ in what a panic means:
 //!
-//! - an ordinary job ([`Jobs::spawn`], [`Jobs::blocking`]) ends, which is logged, and the others go
-//!   on;
+//! - an ordinary job ([`Jobs::spawn`], [`Jobs::blocking`]) ends, which is logged or returned as an
+//!   error, and the others keep running;
 //! - a core job ([`Jobs::spawn_core`]) takes the process down: without that job, the node would
 //!   look alive and do nothing. A stopped node is safe; a wrong one is not.
 
@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::{console, lock};
 
-/// Why a blocking job gave no result.
+/// The failure of a blocking job.
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
     /// The job panicked.
@@ -62,16 +62,16 @@ impl Jobs {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let present = self.running.enter(name);
+        let guard = self.running.enter(name);
         self.tracker.spawn(async move {
-            let _present = present;
+            let _guard = guard;
             if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
                 tracing::error!(job = name, "job panicked: {}", panic_message(&*panic));
             }
         });
     }
 
-    /// Starts a job without which the process cannot go on: if it panics, the process stops.
+    /// Starts an essential job: if it panics, the process stops.
     ///
     /// The message goes to the log and to standard error. The process aborts, so that nothing is
     /// written after that. The job must end soon after [`Jobs::token`] is cancelled.
@@ -79,9 +79,9 @@ impl Jobs {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let present = self.running.enter(name);
+        let guard = self.running.enter(name);
         self.tracker.spawn(async move {
-            let _present = present;
+            let _guard = guard;
             if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
                 stop_process(name, &panic_message(&*panic));
             }
@@ -104,9 +104,9 @@ impl Jobs {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let present = self.running.enter(name);
+        let guard = self.running.enter(name);
         let handle = self.tracker.spawn_blocking(move || {
-            let _present = present;
+            let _guard = guard;
             work()
         });
         async move {
@@ -138,7 +138,7 @@ impl Jobs {
     }
 }
 
-/// How many jobs of each name are running.
+/// The number of running jobs with each name.
 #[derive(Clone, Debug, Default)]
 struct Running(Arc<Mutex<BTreeMap<&'static str, usize>>>);
 
@@ -181,9 +181,9 @@ impl Drop for RunningGuard {
 /// Stops the process. It aborts, because exit handlers would run while other threads still write.
 fn stop_process(name: &'static str, message: &str) -> ! {
     tracing::error!(job = name, "core job panicked, the process stops: {message}");
-    // The log may be filtered, so the last word goes past it.
-    let words = format!("nexus stops: core job {name} panicked: {message}\n");
-    console::stderr().send(words.as_bytes());
+    // The log may be filtered, so this also goes directly to standard error.
+    let line = format!("nexus stops: core job {name} panicked: {message}\n");
+    console::stderr().send(line.as_bytes());
     console::stderr().finish();
     std::process::abort()
 }

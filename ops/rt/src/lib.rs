@@ -1,5 +1,4 @@
-//! What every running part of nexus is built on: a clock, jobs, a backoff, unique bytes, locks,
-//! error texts, and a console that keeps nobody waiting.
+//! The runtime foundation of nexus: clocks, jobs, backoff, files, and platform-specific code.
 //!
 //! Only this crate asks the operating system for the time, and starts tasks on the runtime, so that
 //! a test can control both. It depends on no other crate of ours.
@@ -8,19 +7,19 @@
 //!   [`ManualClock`] in a test.
 //! - [`Jobs`]: named tasks with one token that stops them, and a shutdown that reports which of
 //!   them did not end in time.
-//! - [`Backoff`]: growing pauses with jitter between attempts.
+//! - [`Backoff`]: exponential backoff with jitter.
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
-//! - [`console`]: standard error and output, which take lines whether anybody reads them or not.
+//! - [`console`]: non-blocking standard error and standard output.
 //! - `http` (a feature): builders for HTTP clients.
-//! - [`write_atomic`]: replaces a file as a whole.
+//! - [`write_atomic`]: replaces a file atomically.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`JsonFile`]: a state file with a typed JSON value.
 //! - [`process_table`]: the processes of this user.
 //! - [`platform`]: everything else that differs between Linux and macOS.
-//! - [`terminal`]: other people's text without anything that a terminal takes as a command.
+//! - [`terminal`]: escapes control sequences in untrusted text.
 
 mod aligned_ticks;
 mod atomic_file;

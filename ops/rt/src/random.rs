@@ -1,9 +1,9 @@
-//! Randomness that cannot be repeated, for names that must be unique.
+//! Unseeded randomness, for ids that must be unique.
 //!
-//! Whatever a test should be able to repeat takes a seeded generator as an argument instead.
-//! Secrets come from ring, in `raft/`.
+//! Code that tests must be able to reproduce takes a seeded generator as an argument instead. The
+//! cluster's keys and invite secrets come from ring, in `raft/`.
 
-/// Returns bytes that no other process and no other call will get.
+/// Returns random bytes from a cryptographically secure generator.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "this is the one place without a seed")]
 pub fn unique_bytes<const N: usize>() -> [u8; N] {

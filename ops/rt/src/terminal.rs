@@ -1,27 +1,28 @@
-//! Other people's text on a terminal: nothing in it reaches the terminal as a command.
+//! Sanitizes untrusted text for a terminal, so that it cannot inject control sequences.
 
 use std::borrow::Cow;
 
-/// Returns a text on one line, without anything that a terminal takes as a command.
+/// Replaces control characters, including newlines and bidirectional controls, with spaces.
 pub fn plain(text: &str) -> String {
-    let is_command = |letter: char| letter.is_control() || turns_text(letter);
-    text.chars().map(|letter| if is_command(letter) { ' ' } else { letter }).collect()
+    let is_unsafe = |character: char| character.is_control() || is_bidi_control(character);
+    text.chars().map(|character| if is_unsafe(character) { ' ' } else { character }).collect()
 }
 
-/// Returns a text with escapes for what a terminal takes as a command. They are those of JSON, so
-/// that JSON stays what it is.
+/// Escapes control characters other than newlines and tabs. The escapes are those of JSON, so that
+/// JSON keeps its meaning.
 pub fn escaped(text: &str) -> Cow<'_, str> {
-    let is_command =
-        |letter: char| (letter.is_control() && !"\n\t".contains(letter)) || turns_text(letter);
-    if !text.contains(is_command) {
+    let is_unsafe = |character: char| {
+        (character.is_control() && !"\n\t".contains(character)) || is_bidi_control(character)
+    };
+    if !text.contains(is_unsafe) {
         return Cow::Borrowed(text);
     }
     let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if is_command(letter) {
-            escaped.push_str(&format!("\\u{:04x}", u32::from(letter)));
+    for character in text.chars() {
+        if is_unsafe(character) {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
         } else {
-            escaped.push(letter);
+            escaped.push(character);
         }
     }
     Cow::Owned(escaped)
@@ -31,23 +32,23 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
 /// newlines and tabs. For text that the reader must see exactly, such as a command to approve.
 pub fn revealed(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
-    for letter in text.chars() {
-        let is_filler = matches!(letter, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}');
+    for character in text.chars() {
+        let is_filler = matches!(character, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}');
         // The standard library escapes control, format, separator and combining characters.
-        let is_hidden = !"\n\t\\'\"".contains(letter) && letter.escape_debug().len() > 1;
+        let is_hidden = !"\n\t\\'\"".contains(character) && character.escape_debug().len() > 1;
         if is_hidden || is_filler {
-            shown.extend(letter.escape_unicode());
+            shown.extend(character.escape_unicode());
         } else {
-            shown.push(letter);
+            shown.push(character);
         }
     }
     shown
 }
 
-/// Returns whether a character makes the text after it run the other way, so that it can look like
-/// another one.
-fn turns_text(letter: char) -> bool {
-    matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+/// Returns whether a character changes the direction of the text after it, which can disguise that
+/// text.
+fn is_bidi_control(character: char) -> bool {
+    matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_is_told_nothing_by_a_text() {
+    fn control_characters_are_escaped_or_replaced() {
         let text = "a\u{1b}[2J\u{7}\r\u{7f}\u{9b}31m\u{202e}ü\n\tb";
         let shown = escaped(text);
         assert_eq!(shown, "a\\u001b[2J\\u0007\\u000d\\u007f\\u009b31m\\u202eü\n\tb");

@@ -1,18 +1,18 @@
-//! What tidy has to say about a place.
+//! A violation of a tidy rule.
 
 use std::fmt;
 
-/// One broken rule at one place, with the way out.
+/// A rule violation, with its location and its fix.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Finding {
     /// The file, from the root of the checkout.
     pub path: String,
-    /// The line, from 1; 1 also where the whole file is meant.
+    /// The line number, from 1. It is 1 for a finding about the whole file.
     pub line: usize,
-    /// What is wrong.
-    pub wrong: String,
-    /// What to do instead.
-    pub instead: String,
+    /// The description of the violation.
+    pub problem: String,
+    /// The suggested fix.
+    pub remedy: String,
 }
 
 impl Finding {
@@ -20,15 +20,15 @@ impl Finding {
     pub fn new(
         path: &str,
         line: usize,
-        wrong: impl Into<String>,
-        instead: impl Into<String>,
+        problem: impl Into<String>,
+        remedy: impl Into<String>,
     ) -> Self {
-        Self { path: path.to_owned(), line, wrong: wrong.into(), instead: instead.into() }
+        Self { path: path.to_owned(), line, problem: problem.into(), remedy: remedy.into() }
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}: {}: {}", self.path, self.line, self.wrong, self.instead)
+        write!(f, "{}:{}: {}: {}", self.path, self.line, self.problem, self.remedy)
     }
 }

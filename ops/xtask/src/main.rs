@@ -1,4 +1,4 @@
-//! `cargo run -p nexus-xtask -- verify|fix`: checks the house, or puts right what a tool can.
+//! `cargo run -p nexus-xtask -- verify|fix`: checks the style rules, or applies automatic fixes.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "its output is what it is for")]
 
 use std::path::{Path, PathBuf};
@@ -88,7 +88,7 @@ fn cargo(args: &[&str], update: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The root of the checkout that cargo runs this for; else the folder that it is run in.
+/// Returns the root of the checkout when run by cargo, or else the working directory.
 fn root() -> PathBuf {
     let package = std::env::var_os("CARGO_MANIFEST_DIR");
     package.map_or_else(|| PathBuf::from("."), |package| Path::new(&package).join("../.."))

@@ -1,4 +1,4 @@
-//! All rules, one after the other.
+//! The list of tidy rules.
 
 mod contract;
 mod data;
@@ -12,10 +12,10 @@ mod text;
 
 use crate::{Finding, Tree};
 
-/// The widest line. What rustfmt is told too, but it leaves comments and strings alone.
+/// The maximum line width. rustfmt has the same limit, but leaves comments and strings alone.
 pub(crate) const COLUMNS_MAX: usize = 100;
 
-/// Returns what is not in order, by path and line.
+/// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
     let rules: [fn(&Tree) -> Vec<Finding>; 14] = [

@@ -12,7 +12,7 @@ const SKIPPED_NAMES: [&str; 3] = [".git", "target", "node_modules"];
 /// A folder whose files break the rules on purpose.
 const SKIPPED_PATH: &str = "ops/xtask/fixtures";
 
-/// The largest file that is read: what is bigger is data, not text that somebody wrote.
+/// The largest file that is read. Larger files are data, not hand-written text.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The text files of a checkout, by their path from its root with `/` between the parts.
@@ -36,11 +36,11 @@ impl Tree {
     }
 
     fn read_folder(&mut self, root: &Path, folder: &str) -> anyhow::Result<()> {
-        let place = root.join(folder);
-        let entries =
-            fs::read_dir(&place).with_context(|| format!("cannot list {}", place.display()))?;
+        let absolute = root.join(folder);
+        let entries = fs::read_dir(&absolute)
+            .with_context(|| format!("cannot list {}", absolute.display()))?;
         for entry in entries {
-            let entry = entry.with_context(|| format!("cannot list {}", place.display()))?;
+            let entry = entry.with_context(|| format!("cannot list {}", absolute.display()))?;
             let name = entry.file_name();
             let Some(name) = name.to_str() else { continue };
             let path = if folder.is_empty() { name.to_owned() } else { format!("{folder}/{name}") };
@@ -86,7 +86,7 @@ impl Tree {
         self.files.keys().filter_map(|path| path.strip_suffix("/Cargo.toml"))
     }
 
-    /// Returns the innermost crate that a file stands in.
+    /// Returns the innermost crate that contains a file.
     #[must_use]
     pub fn crate_of(&self, path: &str) -> Option<&str> {
         self.crates()

@@ -2,8 +2,8 @@ use std::process::Command;
 
 use super::*;
 
-/// No test here should take long; after this time it has failed.
-const LIMIT: Duration = Duration::from_secs(10);
+/// A wait that takes this long has failed.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn shutdown_cancels_and_waits_for_all() {
@@ -12,12 +12,12 @@ async fn shutdown_cancels_and_waits_for_all() {
         let token = jobs.token();
         jobs.spawn("waiter", async move { token.cancelled().await });
     }
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
     assert!(jobs.token().is_cancelled());
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_names_the_jobs_that_stay() {
+async fn shutdown_returns_the_jobs_that_are_still_running() {
     let jobs = Jobs::new();
     let token = jobs.token();
     jobs.spawn("polite", async move { token.cancelled().await });
@@ -25,7 +25,7 @@ async fn shutdown_names_the_jobs_that_stay() {
         jobs.spawn("deaf", std::future::pending());
     }
     jobs.spawn("also deaf", std::future::pending());
-    assert_eq!(jobs.shutdown(LIMIT).await, ["also deaf", "deaf", "deaf"]);
+    assert_eq!(jobs.shutdown(TIMEOUT).await, ["also deaf", "deaf", "deaf"]);
 }
 
 #[tokio::test]
@@ -34,8 +34,8 @@ async fn a_panic_ends_only_its_own_job() {
     let (send, receive) = tokio::sync::oneshot::channel();
     jobs.spawn("breaks", async { panic!("on purpose") });
     jobs.spawn("goes on", async move { send.send(7).expect("the test still waits") });
-    assert_eq!(tokio::time::timeout(LIMIT, receive).await.expect("in time"), Ok(7));
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(tokio::time::timeout(TIMEOUT, receive).await.expect("in time"), Ok(7));
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
 }
 
 #[tokio::test]
@@ -53,19 +53,19 @@ async fn shutdown_waits_for_blocking_work_whose_caller_left() {
     drop(jobs.blocking("slow", move || gate.recv().ok()));
     assert_eq!(jobs.shutdown(Duration::from_millis(1)).await, ["slow"]);
     go.send(()).expect("the work waits for it");
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
 }
 
 #[test]
 fn a_panic_in_a_core_job_stops_the_process() {
-    let me = std::env::current_exe().expect("a test has a path");
-    let output = Command::new(me)
+    let binary = std::env::current_exe().expect("a test has a path");
+    let output = Command::new(binary)
         .args(["--exact", "jobs::tests::core_job_that_panics", "--ignored", "--nocapture"])
         .output()
         .expect("the test binary runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success(), "the process lived on: {said}");
-    assert!(said.contains("nexus stops: core job heart panicked: on purpose"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success(), "the process lived on: {stderr}");
+    assert!(stderr.contains("nexus stops: core job heart panicked: on purpose"), "{stderr}");
 }
 
 #[tokio::test]
@@ -73,5 +73,5 @@ fn a_panic_in_a_core_job_stops_the_process() {
 async fn core_job_that_panics() {
     let jobs = Jobs::new();
     jobs.spawn_core("heart", async { panic!("on purpose") });
-    jobs.shutdown(LIMIT).await;
+    jobs.shutdown(TIMEOUT).await;
 }

@@ -1,4 +1,4 @@
-//! The page of decisions about the contract: what it names must be there.
+//! Checks that the files and tests named in `ops/docs/contract.md` exist.
 
 use std::collections::BTreeSet;
 
@@ -6,61 +6,60 @@ use crate::{Finding, Tree};
 
 /// The page. Its entries are numbered from 1 in each section, as `**1.** …`.
 const PAGE: &str = "ops/docs/contract.md";
-/// Where golden scripts stand, which are tests too.
+/// The folder of the golden scripts, which count as tests.
 const SCRIPTS: &str = "raft/domain/tests/scripts/";
-/// How far above a function the attribute may stand that makes it a test: others stand between.
+/// The maximum distance from a test attribute to its function. Other attributes may come between.
 const ATTRIBUTE_LINES: usize = 4;
 
-/// Names of files and tests that are not there, entries without them, and numbers that are left
-/// out.
+/// Finds missing files and tests, entries that name none, and gaps in the numbering.
 ///
-/// What follows `Where: ` at the begin of a line names files, and what follows `Tests: ` tests,
-/// each between backquotes, up to the end of the paragraph.
+/// A line that starts with `Where: ` lists files, and one that starts with `Tests: ` lists tests.
+/// Each name is in backticks, and a list continues to the end of the paragraph.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let Some(page) = tree.get(PAGE) else { return Vec::new() };
     let tests = tests(tree);
     let mut findings = Vec::new();
     let mut entry = Entry::default();
-    let mut names = Names::None;
+    let mut listing = Listing::None;
     for (line, at) in page.lines().zip(1..) {
         if line.starts_with("## ") {
             entry.end(&mut findings);
-            (entry, names) = (Entry::default(), Names::None);
+            (entry, listing) = (Entry::default(), Listing::None);
         } else if let Some(number) = number(line) {
             entry.end(&mut findings);
             if number != entry.number.saturating_add(1) {
-                let wrong = format!("entry {number} follows entry {}", entry.number);
-                findings.push(Finding::new(PAGE, at, wrong, "number them from 1, without a gap"));
+                let problem = format!("entry {number} follows entry {}", entry.number);
+                findings.push(Finding::new(PAGE, at, problem, "number them from 1, without a gap"));
             }
             entry = Entry { number, line: at, ..Entry::default() };
-            names = Names::None;
+            listing = Listing::None;
         } else if line.is_empty() {
-            names = Names::None;
+            listing = Listing::None;
         } else if line.starts_with("Where: ") {
-            names = Names::Files;
+            listing = Listing::Files;
         } else if line.starts_with("Tests: ") {
-            names = Names::Tests;
+            listing = Listing::Tests;
         }
-        match names {
-            Names::None => {}
-            Names::Files => {
+        match listing {
+            Listing::None => {}
+            Listing::Files => {
                 for file in quoted(line) {
                     entry.has_files = true;
                     if tree.get(file).is_none() {
-                        let wrong = format!("there is no file {file}");
-                        let instead = "name the file as it is called now";
-                        findings.push(Finding::new(PAGE, at, wrong, instead));
+                        let problem = format!("there is no file {file}");
+                        let remedy = "name the file as it is called now";
+                        findings.push(Finding::new(PAGE, at, problem, remedy));
                     }
                 }
             }
-            Names::Tests => {
+            Listing::Tests => {
                 for name in quoted(line) {
                     entry.has_tests = true;
                     let is_script = tree.get(&format!("{SCRIPTS}{name}")).is_some();
                     if !is_script && !tests.contains(name) {
-                        let wrong = format!("there is no test {name}");
-                        let instead = "name a test or a golden script that shows it, or write one";
-                        findings.push(Finding::new(PAGE, at, wrong, instead));
+                        let problem = format!("there is no test {name}");
+                        let remedy = "name a test or a golden script that shows it, or write one";
+                        findings.push(Finding::new(PAGE, at, problem, remedy));
                     }
                 }
             }
@@ -70,9 +69,9 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// What a line names.
+/// The kind of list that a line belongs to.
 #[derive(Clone, Copy)]
-enum Names {
+enum Listing {
     None,
     Files,
     Tests,
@@ -95,12 +94,12 @@ struct Entry {
 
 impl Entry {
     fn end(&self, findings: &mut Vec<Finding>) {
-        let is_whole = self.has_files && self.has_tests;
-        if self.number > 0 && !is_whole {
-            let wrong =
+        let is_complete = self.has_files && self.has_tests;
+        if self.number > 0 && !is_complete {
+            let problem =
                 format!("entry {} does not say where it lives and what shows it", self.number);
-            let instead = "add a line `Where: ` and a line `Tests: `";
-            findings.push(Finding::new(PAGE, self.line, wrong, instead));
+            let remedy = "add a line `Where: ` and a line `Tests: `";
+            findings.push(Finding::new(PAGE, self.line, problem, remedy));
         }
     }
 }
@@ -126,7 +125,7 @@ pub(super) fn tests(tree: &Tree) -> BTreeSet<&str> {
     found
 }
 
-/// Returns what stands between backquotes.
+/// Returns the parts of a line that are in backticks.
 pub(super) fn quoted(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }

@@ -1,14 +1,14 @@
-//! Scripts and goldens that no test reads: they look like coverage and are none.
+//! Finds scripts and goldens that no test reads. They look like coverage, but are not.
 
 use std::collections::BTreeMap;
 
 use crate::{Finding, Tree};
 
-/// Folders whose files are there to be read by a test.
+/// The names of folders that hold test data.
 const DATA_FOLDERS: [&str; 6] =
     ["scripts", "testscripts", "golden", "goldens", "fixtures", "snapshots"];
 
-/// Finds them.
+/// Finds unread test data.
 ///
 /// A file counts as read when a source file of its crate has a string that names it or a folder
 /// above it, no higher than the data folder itself.
@@ -28,7 +28,7 @@ pub(super) fn unread(tree: &Tree) -> Vec<Finding> {
             continue;
         };
         let known = strings.get(folder).map(Vec::as_slice).unwrap_or_default();
-        if !known.iter().any(|string| names(string, &parts, own + data)) {
+        if !known.iter().any(|string| matches_path(string, &parts, own + data)) {
             findings.push(Finding::new(
                 path,
                 1,
@@ -40,17 +40,20 @@ pub(super) fn unread(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// Whether `string` stands in `path` in one piece that ends at its part `data` or below.
-fn names(string: &[&str], path: &[&str], data: usize) -> bool {
+/// Returns whether `string` is a contiguous part of `path` that ends at index `data` or later.
+fn matches_path(string: &[&str], path: &[&str], data: usize) -> bool {
     !string.is_empty()
         && path.windows(string.len()).enumerate().any(|(at, window)| {
             at + string.len() > data
-                && window.iter().zip(string).all(|(part, word)| word == part || fits(word, part))
+                && window
+                    .iter()
+                    .zip(string)
+                    .all(|(part, word)| word == part || matches_template(word, part))
         })
 }
 
-/// Whether a word with a `{name}` in it could become this part.
-fn fits(word: &str, part: &str) -> bool {
+/// Returns whether a word with a `{name}` placeholder can expand to this path segment.
+fn matches_template(word: &str, part: &str) -> bool {
     match (word.split_once('{'), word.rsplit_once('}')) {
         (Some((start, _)), Some((_, end))) if !(start.is_empty() && end.is_empty()) => {
             part.len() >= start.len() + end.len() && part.starts_with(start) && part.ends_with(end)
@@ -63,7 +66,7 @@ fn path_parts(path: &str) -> Vec<&str> {
     path.split('/').filter(|part| !matches!(*part, "" | "." | "..")).collect()
 }
 
-/// Returns what stands between quotes on one line.
+/// Returns the contents of single-line string literals.
 fn quoted(text: &str) -> impl Iterator<Item = &str> {
     text.lines().flat_map(|line| line.split('"').skip(1).step_by(2))
 }

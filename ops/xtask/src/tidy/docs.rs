@@ -1,8 +1,8 @@
-//! What must be said in words.
+//! Rules about documentation.
 
 use crate::{Finding, Tree};
 
-/// Modules that do not say what they are for.
+/// Finds modules without a header comment.
 ///
 /// Unit tests in `foo/tests.rs` need not: they are about `foo`.
 pub(super) fn modules(tree: &Tree) -> Vec<Finding> {
@@ -26,7 +26,7 @@ pub(super) fn modules(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// Pages without exactly one title, and bounds without a reason.
+/// Finds Markdown pages without exactly one title, and undocumented constants in `limits.rs`.
 pub(super) fn pages_and_limits(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in tree.iter() {

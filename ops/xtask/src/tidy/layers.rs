@@ -10,11 +10,11 @@ use crate::{Finding, Tree};
 
 /// Finds modules that use one in their own layer or a higher one.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    tree.rust().flat_map(|(path, text)| of_crate(tree, path, text)).collect()
+    tree.rust().flat_map(|(path, text)| check_crate(tree, path, text)).collect()
 }
 
-/// Checks the crate whose root this file is, if it is one that has layers.
-fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
+/// Checks a crate, if this file is its `lib.rs` and declares layers.
+fn check_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
     let Some(sources) = root.strip_suffix("lib.rs") else { return Vec::new() };
     let Some(layers) = layers(text) else { return Vec::new() };
     let mut findings = Vec::new();
@@ -55,7 +55,7 @@ fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
                     "move the method to this module, or to a lower layer",
                 ));
             }
-            for other in named(text).filter(|other| *other != module) {
+            for other in used_modules(text).filter(|other| *other != module) {
                 if layers.get(other).is_some_and(|other| other <= layer) {
                     findings.push(Finding::new(
                         path,
@@ -77,21 +77,21 @@ fn join(names: &BTreeSet<&str>) -> String {
 /// Returns the name of the function that a line of code defines.
 fn defined_function(line: &str) -> Option<&str> {
     let (before, after) = line.split_once("fn ")?;
-    let is_code = !before.trim_start().starts_with("//") && !before.ends_with(is_part);
-    is_code.then(|| after.split(|letter| !is_part(letter)).next()).flatten()
+    let is_code = !before.trim_start().starts_with("//") && !before.ends_with(is_identifier_char);
+    is_code.then(|| after.split(|character| !is_identifier_char(character)).next()).flatten()
 }
 
-/// Returns the methods that a line of code calls on its own value.
+/// Returns the methods that a line of code calls on `self`.
 fn called_on_self(line: &str) -> impl Iterator<Item = &str> {
     let code = if line.trim_start().starts_with("//") { "" } else { line };
     code.split("self.").skip(1).filter_map(|rest| {
         let (name, _) = rest.split_once('(')?;
-        name.chars().all(is_part).then_some(name)
+        name.chars().all(is_identifier_char).then_some(name)
     })
 }
 
-fn is_part(letter: char) -> bool {
-    letter == '_' || letter.is_alphanumeric()
+fn is_identifier_char(character: char) -> bool {
+    character == '_' || character.is_alphanumeric()
 }
 
 /// Returns the layer of each module, from the crate's documentation.
@@ -101,26 +101,25 @@ fn layers(text: &str) -> Option<BTreeMap<&str, usize>> {
     let layers = layers.split('→').enumerate();
     Some(
         layers
-            .flat_map(|(depth, layer)| layer.split(',').map(move |name| (bare(name), depth)))
+            .flat_map(|(depth, layer)| layer.split(',').map(move |name| (trim_name(name), depth)))
             .collect(),
     )
 }
 
-/// Returns a name without what is around it: the sentence may go on in the next line of the
-/// comment.
-fn bare(name: &str) -> &str {
-    name.trim_matches(|letter: char| letter.is_whitespace() || "/!`".contains(letter))
+/// Strips whitespace, backticks and comment markers: the list may continue on the next line.
+fn trim_name(name: &str) -> &str {
+    name.trim_matches(|character: char| character.is_whitespace() || "/!`".contains(character))
 }
 
 /// Returns the modules of its own crate that a line of code names.
-fn named(line: &str) -> impl Iterator<Item = &str> {
+fn used_modules(line: &str) -> impl Iterator<Item = &str> {
     let code = if line.trim_start().starts_with("//") { "" } else { line };
     code.split("crate::").skip(1).flat_map(|rest| {
         let listed = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap_or(list));
         listed.unwrap_or(rest).split(',').take(if listed.is_some() { usize::MAX } else { 1 }).map(
             move |name| {
                 let name = name.trim_start();
-                name.split(|letter| !is_part(letter)).next().unwrap_or_default()
+                name.split(|character| !is_identifier_char(character)).next().unwrap_or_default()
             },
         )
     })

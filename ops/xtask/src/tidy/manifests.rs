@@ -1,4 +1,4 @@
-//! Rules about manifests: who may know whom, and where a dependency comes from.
+//! Rules about Cargo manifests: the allowed dependencies, and where their versions are set.
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -8,7 +8,7 @@ use crate::{Finding, Tree};
 /// The allowed dependencies between our crates. A crate in `node/` may also use everything that
 /// the `node/` crates in its row may use.
 ///
-/// A new arrow is a decision and gets an entry in `ops/docs/decisions`.
+/// A new dependency between our crates needs an entry in `ops/docs/decisions`.
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-domain", &["nexus-domain"]),
     ("nexus-rt", &[]),
@@ -51,10 +51,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The one crate with `unsafe` code, which the lints of the house forbid.
+/// The one crate with `unsafe` code, which the workspace lints forbid.
 const UNSAFE: &str = "nexus-sleep";
 
-/// Where the root says how our own crates are built.
+/// The section of the root manifest that has the build settings of our crates.
 const PROFILES: &str = "[profile.dev.package]";
 
 const KINDS: [&str; 3] = ["dependencies", "dev-dependencies", "build-dependencies"];

@@ -1,24 +1,24 @@
-//! Source files that no `mod` reaches: the compiler never sees them, so nothing keeps them true.
+//! Finds source files that no `mod` declares, which the compiler never checks.
 
 use std::collections::BTreeSet;
 
 use crate::{Finding, Tree};
 
-/// Finds them.
+/// Finds unreachable source files.
 pub(super) fn unreached(tree: &Tree) -> Vec<Finding> {
     let mut reached = BTreeSet::new();
-    let mut open: Vec<String> = tree
+    let mut pending: Vec<String> = tree
         .rust()
         .map(|(path, _)| path)
         .filter(|path| is_root(tree, path))
         .map(Into::into)
         .collect();
-    while let Some(path) = open.pop() {
+    while let Some(path) = pending.pop() {
         if let Some(text) = tree.get(&path) {
-            open.extend(children(tree, &path, text));
+            pending.extend(children(tree, &path, text));
             reached.insert(path);
         }
-        open.retain(|path| !reached.contains(path));
+        pending.retain(|path| !reached.contains(path));
     }
     tree.rust()
         .filter(|(path, _)| tree.crate_of(path).is_some() && !reached.contains(*path))
@@ -33,14 +33,14 @@ pub(super) fn unreached(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// Whether cargo starts a target with this file.
+/// Returns whether a file is the root of a Cargo target.
 fn is_root(tree: &Tree, path: &str) -> bool {
     let Some(folder) = tree.crate_of(path) else { return false };
     let Some(inside) = path.strip_prefix(folder).and_then(|rest| rest.strip_prefix('/')) else {
         return false;
     };
     let parts: Vec<&str> = inside.split('/').collect();
-    let by_place = matches!(
+    let by_convention = matches!(
         parts.as_slice(),
         ["build.rs"]
             | ["src", "lib.rs" | "main.rs"]
@@ -50,7 +50,7 @@ fn is_root(tree: &Tree, path: &str) -> bool {
             | ["tests" | "benches" | "examples", _, "main.rs"]
     );
     let manifest = tree.get(&format!("{folder}/Cargo.toml")).unwrap_or_default();
-    by_place || manifest.contains(&format!("path = \"{inside}\""))
+    by_convention || manifest.contains(&format!("path = \"{inside}\""))
 }
 
 /// The files that a source file declares as its modules, or includes.

@@ -3,7 +3,7 @@
 use super::COLUMNS_MAX;
 use crate::{Finding, Tree};
 
-/// A file longer than this is two files.
+/// The maximum length of a source file.
 const LINES_MAX: usize = 600;
 
 // Words that the rules look for are put together here, so that this file does not break them.
@@ -17,7 +17,7 @@ const EXTERN_STD: &str = concat!("extern crate ", "std");
 /// Compiler settings that a script must not make: they override `.cargo/config.toml`.
 const COMPILER_SETTINGS: [&str; 5] = ["RUSTFLAGS", "CFLAGS", "CXXFLAGS", "CC", "CXX"];
 
-/// Files too long, lines too wide, blanks at the end of a line.
+/// Finds long files, wide lines and trailing whitespace.
 pub(super) fn sizes(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in tree.iter().filter(|(path, text)| is_source(path, text)) {
@@ -55,7 +55,7 @@ pub(super) fn sizes(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// What somebody meant to come back to.
+/// Finds leftover markers, debug prints and compiled-in checkout paths.
 pub(super) fn leftovers(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in tree.iter().filter(|(path, text)| is_source(path, text)) {
@@ -97,7 +97,7 @@ pub(super) fn leftovers(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// Tests switched off without a word.
+/// Finds tests that are ignored without a reason.
 pub(super) fn ignored_tests(tree: &Tree) -> Vec<Finding> {
     lines_with(tree, is_rust, IGNORE)
         .map(|(path, number)| {
@@ -111,7 +111,7 @@ pub(super) fn ignored_tests(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// The state machine must not reach the world.
+/// Finds uses of `std` in the state machine, which must stay deterministic.
 pub(super) fn no_std_domain(tree: &Tree) -> Vec<Finding> {
     lines_with(tree, |path| path.starts_with("raft/domain/src/"), EXTERN_STD)
         .map(|(path, number)| {
@@ -125,7 +125,7 @@ pub(super) fn no_std_domain(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// Scripts that override how RocksDB is compiled, and so build it again for ten minutes.
+/// Finds scripts that override the compiler settings, which rebuilds RocksDB for ten minutes.
 pub(super) fn compiler_settings(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in tree.iter().filter(|(path, text)| is_script(path, text)) {
@@ -153,12 +153,12 @@ fn is_script(path: &str, text: &str) -> bool {
     path.ends_with(".sh") || text.starts_with("#!") && !is_rust(path)
 }
 
-/// Whether people write this file by hand.
+/// Returns whether a file is hand-written source or documentation.
 fn is_source(path: &str, text: &str) -> bool {
     [".rs", ".toml", ".md", ".py"].iter().any(|end| path.ends_with(end)) || is_script(path, text)
 }
 
-/// Whether `word` stands in the line by itself and not as a part of another.
+/// Returns whether a line contains `word` as a whole word.
 fn has_word(line: &str, word: &str) -> bool {
     line.match_indices(word).any(|(at, _)| {
         let before = line.get(..at).and_then(|text| text.chars().next_back());
@@ -168,12 +168,12 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
-/// Whether the line holds `#` and a digit.
+/// Returns whether a line has an issue number: `#` and a digit.
 fn names_issue(line: &str) -> bool {
     line.split('#').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
-/// Whether a line of shell assigns to exactly this variable.
+/// Returns whether a line of shell assigns to exactly this variable.
 fn sets_variable(line: &str, name: &str) -> bool {
     let line = line.trim_start();
     !line.starts_with('#')

@@ -1,7 +1,7 @@
 //! Each rule of tidy, shown on a small tree of files.
 //!
-//! A fixture is one situation. Its first line says what should be seen; `-- PATH --` begins a
-//! file, `-- findings --` what tidy says about them. `UPDATE_GOLDENFILES=1` rewrites that part.
+//! A fixture's first line describes the expected result. `-- PATH --` begins a file, and `--
+//! findings --` begins the expected findings, which `UPDATE_GOLDENFILES=1` rewrites.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -48,8 +48,8 @@ fn findings(files: &str) -> String {
         if let Some(path) = path {
             tree.push((path.to_owned(), String::new()));
         } else if let Some((_, text)) = tree.last_mut() {
-            // Editors take out blanks at the end of a line, so a fixture writes `␠` for one. A
-            // long file is one line with a count: `=600 text`.
+            // Editors remove trailing spaces, so a fixture writes `␠` for one. A long file is one
+            // line with a count: `=600 text`.
             let line = line.replace('␠', " ");
             let (count, line) = repeated(&line).unwrap_or((1, &line));
             for _ in 0..count {

@@ -1,4 +1,4 @@
-//! The house is in order.
+//! Runs tidy on this repository.
 
 mod fixtures;
 
@@ -7,7 +7,7 @@ use std::path::Path;
 use nexus_xtask::{Finding, Tree, tidy};
 
 #[test]
-fn the_house_is_tidy() {
+fn repository_has_no_findings() {
     let root =
         Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs this")).join("../..");
     let tree = Tree::read(&root).expect("the checkout can be read");
