@@ -9,32 +9,33 @@
 //! The benchmarks only report: the numbers depend on the machine and on its other load, so the load
 //! average is part of the report.
 
+mod cluster;
+mod failover;
 mod file;
+mod full_node;
 mod http;
 mod latency;
-mod lids;
 mod load;
 mod members;
 mod node;
-mod order;
 mod process;
+mod protocol;
 mod report;
 mod scale;
 mod start;
-mod trio;
 mod usage;
 mod wake;
-mod whole;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
 
-pub use file::{FileOptions, FileReport, Stretch, run_file};
+pub use file::{FileOptions, FileReport, Phase, run_file};
 pub use http::ToolCalls;
 
-pub use lids::{IdleUse, LidOptions, LidReport, run_lids};
+pub use cluster::{BenchCluster, Placement, Round, Workload};
+pub use failover::{FailoverOptions, FailoverReport, IdleUse, run_failover};
 pub use node::node_main;
 pub use process::Program;
 pub use report::{Report, StartReport, ToolReport, WriteReport};
@@ -42,8 +43,7 @@ pub use scale::{
     Amounts, CallReport, MemoryReport, RESIDENT_BYTES_MAX, ScaleOptions, ScaleReport, SideReport,
     Target, run_scale,
 };
-pub use trio::{Place, Round, Shape, Trio};
-pub use wake::{IdleReport, Spread, WakeOptions, WakeReport, run_wake};
+pub use wake::{IdleReport, Percentiles, WakeOptions, WakeReport, run_wake};
 
 /// Bytes of one message.
 pub const MESSAGE_BYTES: usize = 256;
@@ -61,7 +61,7 @@ pub struct Options {
     /// The client counts, each run as a separate load.
     pub clients: Vec<usize>,
     /// The placements of the clients.
-    pub places: Vec<Place>,
+    pub places: Vec<Placement>,
     /// The number of repetitions of each load.
     pub rounds: usize,
     /// The warm-up time, which is not counted.
@@ -85,7 +85,7 @@ impl Options {
             node,
             up: None,
             clients: vec![1, 64, 256],
-            places: vec![Place::Leader],
+            places: vec![Placement::Leader],
             rounds: 3,
             warm: Duration::from_secs(1),
             run: Duration::from_secs(5),
@@ -96,9 +96,9 @@ impl Options {
     }
 
     /// Returns the loads, in order.
-    pub fn shapes(&self) -> impl Iterator<Item = Shape> + '_ {
+    pub fn workloads(&self) -> impl Iterator<Item = Workload> + '_ {
         self.places.iter().flat_map(move |place| {
-            self.clients.iter().map(move |clients| Shape {
+            self.clients.iter().map(move |clients| Workload {
                 clients: *clients,
                 place: *place,
                 bytes: MESSAGE_BYTES,
@@ -133,15 +133,15 @@ pub async fn run(options: Options) -> anyhow::Result<Report> {
 async fn writes(options: &Options) -> anyhow::Result<Vec<WriteReport>> {
     let root = options.folder.join(format!("nexus-bench-{}", std::process::id()));
     std::fs::create_dir_all(&root).with_context(|| root.display().to_string())?;
-    let mut trio = Trio::start(&options.node, &root).await?;
-    let mut writes: Vec<WriteReport> = options.shapes().map(WriteReport::new).collect();
+    let mut cluster = BenchCluster::start(&options.node, &root).await?;
+    let mut writes: Vec<WriteReport> = options.workloads().map(WriteReport::new).collect();
     // Round by round, not load by load, so that background activity affects all loads alike.
     for _ in 0..options.rounds {
-        for (write, shape) in writes.iter_mut().zip(options.shapes()) {
-            write.rounds.push(trio.load(shape).await?);
+        for (write, workload) in writes.iter_mut().zip(options.workloads()) {
+            write.rounds.push(cluster.load(workload).await?);
         }
     }
-    trio.stop().await?;
+    cluster.stop().await?;
     std::fs::remove_dir_all(&root).with_context(|| root.display().to_string())?;
     Ok(writes)
 }

@@ -1,3 +1,3 @@
-//! Operating nexus.
+//! The benchmarks behind `nexus bench`.
 
 pub mod bench;

@@ -8,8 +8,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, LocalArgs};
 use nexus_node_config::value;
 use nexus_ops::bench::{
-    self, Amounts, FileOptions, LidOptions, Options, Place, Program, ScaleOptions, ToolCalls,
-    WakeOptions,
+    self, Amounts, FailoverOptions, FileOptions, Options, Placement, Program, ScaleOptions,
+    ToolCalls, WakeOptions,
 };
 
 /// The hidden command with which a benchmark starts its nodes.
@@ -44,7 +44,7 @@ Examples:
 #[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
 pub(crate) struct BenchArgs {
     #[command(subcommand)]
-    other: Option<Other>,
+    benchmark: Option<Benchmark>,
     /// How many clients to measure with, one number after the other
     #[arg(long, value_name = "N,N", value_delimiter = ',', default_value = "1,64,256")]
     clients: Vec<String>,
@@ -81,9 +81,9 @@ pub(crate) struct BenchArgs {
     json: bool,
 }
 
-/// What all measurements with targets take.
+/// The options of all benchmarks that have targets.
 #[derive(Debug, clap::Args)]
-struct Judged {
+struct TargetArgs {
     /// Where to put the nodes' folders [default: the working directory]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
@@ -95,20 +95,20 @@ struct Judged {
     json: bool,
 }
 
-impl Judged {
+impl TargetArgs {
     /// Prints a report, and returns the exit code.
-    fn show<T>(&self, report: &T, holds: bool, out: &mut Out) -> Exit
+    fn show<T>(&self, report: &T, meets_targets: bool, out: &mut Out) -> Exit
     where
         T: serde::Serialize + std::fmt::Display,
     {
         show(report, out);
-        if self.strict && !holds { Exit::Failed } else { Exit::Done }
+        if self.strict && !meets_targets { Exit::Failed } else { Exit::Done }
     }
 }
 
-/// What else can be measured.
+/// The benchmarks other than write throughput.
 #[derive(Debug, clap::Subcommand)]
-enum Other {
+enum Benchmark {
     /// Measure reads on a full and a near-empty node
     Scale(ScaleArgs),
     /// Measure how fast a large file is sent and fetched, and how much that slows a chat
@@ -116,17 +116,17 @@ enum Other {
     /// Measure hooks, how soon a message wakes a conversation, and what idle ones cost
     Wake(WakeArgs),
     /// Measure how long nobody writes when the leader goes, and what idle nodes use
-    Lids(LidsArgs),
+    Lids(FailoverArgs),
 }
 
 impl BenchArgs {
     /// Returns whether the answer is JSON.
     pub(crate) fn json(&self) -> bool {
-        match &self.other {
-            Some(Other::Scale(args)) => args.judged.json,
-            Some(Other::File(args)) => args.judged.json,
-            Some(Other::Wake(args)) => args.judged.json,
-            Some(Other::Lids(args)) => args.judged.json,
+        match &self.benchmark {
+            Some(Benchmark::Scale(args)) => args.targets.json,
+            Some(Benchmark::File(args)) => args.targets.json,
+            Some(Benchmark::Wake(args)) => args.targets.json,
+            Some(Benchmark::Lids(args)) => args.targets.json,
             None => self.json,
         }
     }
@@ -144,11 +144,11 @@ pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure>
 
 async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
     out.note("This takes a minute or more. Other work on this machine falsifies it.");
-    match args.other {
-        Some(Other::Scale(args)) => return scale(args, out).await,
-        Some(Other::File(args)) => return file(args, out).await,
-        Some(Other::Wake(args)) => return wake(args, out).await,
-        Some(Other::Lids(args)) => return lids(args, out).await,
+    match args.benchmark {
+        Some(Benchmark::Scale(args)) => return scale(args, out).await,
+        Some(Benchmark::File(args)) => return file(args, out).await,
+        Some(Benchmark::Wake(args)) => return wake(args, out).await,
+        Some(Benchmark::Lids(args)) => return failover(args, out).await,
         None => {}
     }
     let options = options(&args)?;
@@ -171,7 +171,7 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
     options.up = Some(program("up")?);
     options.clients = clients;
     if args.spread {
-        options.places.push(Place::Spread);
+        options.places.push(Placement::Spread);
     }
     options.rounds = args.rounds.max(1);
     options.run = Duration::from_secs(args.seconds.max(1));
@@ -213,7 +213,7 @@ fn hook() -> anyhow::Result<Program> {
 #[command(after_help = SCALE_AFTER_HELP)]
 pub(crate) struct ScaleArgs {
     /// Messages on the full node
-    #[arg(long, value_name = "N", default_value_t = Amounts::MUCH.messages,
+    #[arg(long, value_name = "N", default_value_t = Amounts::FULL.messages,
           value_parser = value::whole_number, allow_negative_numbers = true)]
     messages: u64,
     /// How often to go through all calls
@@ -229,21 +229,21 @@ pub(crate) struct ScaleArgs {
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]
-    judged: Judged,
+    targets: TargetArgs,
 }
 
 async fn scale(args: ScaleArgs, out: &mut Out) -> Result<Exit, Failure> {
     let options = ScaleOptions {
-        folder: folder(args.judged.folder.as_ref())?,
+        folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
-        much: Amounts { messages: args.messages, ..Amounts::MUCH },
+        full: Amounts { messages: args.messages, ..Amounts::FULL },
         rounds: args.rounds,
         calls: args.calls.max(1),
         idle: Duration::from_secs(args.idle),
         progress: |text| Out::new(false).note(text),
     };
     let report = bench::run_scale(&options).await?;
-    Ok(args.judged.show(&report, report.holds(), out))
+    Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
 /// Arguments of `nexus bench file`.
@@ -261,12 +261,12 @@ pub(crate) struct FileArgs {
           allow_negative_numbers = true)]
     seconds: u64,
     #[command(flatten)]
-    judged: Judged,
+    targets: TargetArgs,
 }
 
 async fn file(args: FileArgs, out: &mut Out) -> Result<Exit, Failure> {
     let options = FileOptions {
-        folder: folder(args.judged.folder.as_ref())?,
+        folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
         nodes: if args.three { 3 } else { 1 },
         bytes: args.mib.clamp(1, 256) << 20,
@@ -274,7 +274,7 @@ async fn file(args: FileArgs, out: &mut Out) -> Result<Exit, Failure> {
         progress: |text| Out::new(false).note(text),
     };
     let report = bench::run_file(&options).await?;
-    Ok(args.judged.show(&report, report.holds(), out))
+    Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
 /// Arguments of `nexus bench wake`.
@@ -289,12 +289,12 @@ pub(crate) struct WakeArgs {
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]
-    judged: Judged,
+    targets: TargetArgs,
 }
 
 async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let options = WakeOptions {
-        folder: folder(args.judged.folder.as_ref())?,
+        folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
         hook: hook()?,
         rounds: args.rounds.max(1),
@@ -302,12 +302,12 @@ async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
         progress: |text| Out::new(false).note(text),
     };
     let report = bench::run_wake(&options).await?;
-    Ok(args.judged.show(&report, report.holds(), out))
+    Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
 /// Arguments of `nexus bench lids`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct LidsArgs {
+pub(crate) struct FailoverArgs {
     /// How often to kill the leader
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value::whole_number,
           allow_negative_numbers = true)]
@@ -325,12 +325,12 @@ pub(crate) struct LidsArgs {
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]
-    judged: Judged,
+    targets: TargetArgs,
 }
 
-async fn lids(args: LidsArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let options = LidOptions {
-        folder: folder(args.judged.folder.as_ref())?,
+async fn failover(args: FailoverArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let options = FailoverOptions {
+        folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
         kills: usize::try_from(args.kills).unwrap_or(usize::MAX),
         stops: usize::try_from(args.stops).unwrap_or(usize::MAX),
@@ -338,8 +338,8 @@ async fn lids(args: LidsArgs, out: &mut Out) -> Result<Exit, Failure> {
         idle: Duration::from_secs(args.idle),
         progress: |text| Out::new(false).note(text),
     };
-    let report = bench::run_lids(&options).await?;
-    Ok(args.judged.show(&report, report.holds(), out))
+    let report = bench::run_failover(&options).await?;
+    Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
 fn show<T: serde::Serialize + std::fmt::Display>(report: &T, out: &mut Out) {

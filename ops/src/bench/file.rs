@@ -16,12 +16,12 @@ use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::MESSAGE_BYTES;
+use super::full_node::{Caller, Identity, body};
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
 use super::scale::RESIDENT_BYTES_MAX;
 use super::usage::{micros, resident_bytes};
-use super::whole::{Caller, Who, body};
 
 /// The maximum factor by which a transfer may slow down a message.
 const SLOWDOWN_MAX: u64 = 10;
@@ -64,13 +64,13 @@ pub struct FileReport {
     pub nodes: usize,
     /// The file's bytes.
     pub bytes: usize,
-    /// Without a file; then while it is sent; then while it is fetched four times.
-    pub stretches: Vec<Stretch>,
+    /// The phases: without a transfer, during the upload, and during four downloads.
+    pub stretches: Vec<Phase>,
 }
 
 /// The chat latency during one phase of the benchmark.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Stretch {
+pub struct Phase {
     /// The name of the phase.
     pub name: String,
     /// Seconds that it took.
@@ -83,24 +83,22 @@ pub struct Stretch {
     pub p99_micros: u64,
     /// The longest, microseconds.
     pub most_micros: u64,
-    /// The most resident bytes of each node.
+    /// The peak resident bytes of each node.
     pub resident_most: Vec<u64>,
 }
 
 impl FileReport {
-    /// Returns whether the chat went on and memory stayed within its bound.
+    /// Returns whether chat latency and memory stayed within their bounds.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn meets_targets(&self) -> bool {
         let Some(quiet) = self.stretches.first() else { return false };
-        let flows = |stretch: &Stretch| {
+        let is_responsive = |phase: &Phase| {
             let within = |took: u64, quiet: u64| took <= quiet.max(1).saturating_mul(SLOWDOWN_MAX);
-            within(stretch.p50_micros, quiet.p50_micros)
-                && within(stretch.p99_micros, quiet.p99_micros)
+            within(phase.p50_micros, quiet.p50_micros) && within(phase.p99_micros, quiet.p99_micros)
         };
-        let fits = |stretch: &Stretch| {
-            stretch.resident_most.iter().all(|bytes| *bytes < RESIDENT_BYTES_MAX)
-        };
-        self.stretches.iter().all(|stretch| flows(stretch) && fits(stretch))
+        let fits =
+            |phase: &Phase| phase.resident_most.iter().all(|bytes| *bytes < RESIDENT_BYTES_MAX);
+        self.stretches.iter().all(|phase| is_responsive(phase) && fits(phase))
     }
 }
 
@@ -117,7 +115,7 @@ pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
         ..FileReport::default()
     };
     let members = members::start(&options.up, &root, options.nodes).await?;
-    // It does not lead, unless it is alone.
+    // The last node is a follower, unless it is the only one.
     let caller = members.last().context("no node")?.caller.clone();
     let chat = Chat { caller: &caller, members: &members };
     let project = json!({"manifest": {
@@ -125,15 +123,15 @@ pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
         "repositoryUrl": "", "localPath": "", "endpoints": [], "apiSpec": [],
     }, "internalDocs": ""});
     caller.tool("bench", "sync_project_assets", &project).await?;
-    let file = noise(options.bytes);
+    let file = random_bytes(options.bytes);
     (options.progress)("without a file");
     let quiet = async {
         tokio::time::sleep(options.quiet).await;
         Ok(())
     };
-    report.stretches.push(chat.beside("quiet", quiet).await?);
+    report.stretches.push(chat.during("quiet", quiet).await?);
     (options.progress)("sending");
-    report.stretches.push(chat.beside("PUT", put(&caller, &file)).await?);
+    report.stretches.push(chat.during("PUT", put(&caller, &file)).await?);
     (options.progress)("fetching");
     let fetches = async {
         for _ in 0..FETCHES {
@@ -141,7 +139,7 @@ pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
         }
         Ok(())
     };
-    report.stretches.push(chat.beside(&format!("GET x {FETCHES}"), fetches).await?);
+    report.stretches.push(chat.during(&format!("GET x {FETCHES}"), fetches).await?);
     for mut member in members {
         member.node.kill().await?;
     }
@@ -150,8 +148,8 @@ pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
     Ok(report)
 }
 
-/// Returns bytes that nothing makes shorter.
-fn noise(bytes: usize) -> Bytes {
+/// Returns pseudo-random bytes, which do not compress.
+fn random_bytes(bytes: usize) -> Bytes {
     let mut state: u64 = 0x9e37_79b9_7f4a_7c15;
     let mut all = Vec::with_capacity(bytes.saturating_add(8));
     while all.len() < bytes {
@@ -198,18 +196,18 @@ struct Chat<'a> {
 
 impl Chat<'_> {
     /// Sends messages until another future completes.
-    async fn beside(
+    async fn during(
         &self,
         name: &str,
         other: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<Stretch> {
+    ) -> anyhow::Result<Phase> {
         let begun = Instant::now();
-        let mut stretch = Stretch { name: name.to_owned(), ..Stretch::default() };
+        let mut phase = Phase { name: name.to_owned(), ..Phase::default() };
         let mut latency = Latency::new();
         let mut resident = vec![0; self.members.len()];
         {
             let mut other = pin!(other);
-            let mut talk = pin!(self.talk(&mut stretch, &mut latency));
+            let mut talk = pin!(self.talk(&mut phase, &mut latency));
             let mut watch = pin!(self.watch(&mut resident));
             tokio::select! {
                 done = &mut other => done?,
@@ -217,34 +215,34 @@ impl Chat<'_> {
                 failed = &mut watch => failed?,
             }
         }
-        stretch.seconds = begun.elapsed().as_secs_f64();
-        stretch.p50_micros = latency.percentile(50.0);
-        stretch.p99_micros = latency.percentile(99.0);
-        stretch.resident_most = resident;
-        Ok(stretch)
+        phase.seconds = begun.elapsed().as_secs_f64();
+        phase.p50_micros = latency.percentile(50.0);
+        phase.p99_micros = latency.percentile(99.0);
+        phase.resident_most = resident;
+        Ok(phase)
     }
 
-    /// Sends a message now and then, for ever.
-    async fn talk(&self, stretch: &mut Stretch, latency: &mut Latency) -> anyhow::Result<()> {
+    /// Sends messages at intervals, until one fails.
+    async fn talk(&self, phase: &mut Phase, latency: &mut Latency) -> anyhow::Result<()> {
         let args = json!({"message": "m".repeat(MESSAGE_BYTES)});
-        let message = body(Who::Instance("bench-talk"), "send_message", &args);
+        let message = body(Identity::Instance("bench-talk"), "send_message", &args);
         loop {
             let begun = Instant::now();
             self.caller.send(&message).await?;
             let took = micros(begun.elapsed());
             latency.add(took, 1);
-            stretch.messages = stretch.messages.saturating_add(1);
-            stretch.most_micros = stretch.most_micros.max(took);
+            phase.messages = phase.messages.saturating_add(1);
+            phase.most_micros = phase.most_micros.max(took);
             tokio::time::sleep(MESSAGE_INTERVAL).await;
         }
     }
 
-    /// Notes the most memory of each node, for ever.
+    /// Samples the peak memory of each node, until that fails.
     async fn watch(&self, most: &mut [u64]) -> anyhow::Result<()> {
-        let mut looks = tokio::time::interval(SAMPLE_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
+        samples.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            looks.tick().await;
+            samples.tick().await;
             for (member, most) in self.members.iter().zip(most.iter_mut()) {
                 *most = resident_bytes(member.node.id()?)?.max(*most);
             }
@@ -259,13 +257,13 @@ impl fmt::Display for FileReport {
         let mebibytes = self.bytes >> 20;
         writeln!(f, "load average {before} before, {after} after")?;
         writeln!(f, "A file of {mebibytes} MiB on {} nodes, send_message beside it:", self.nodes)?;
-        self.stretches.iter().try_for_each(|stretch| writeln!(f, "{stretch}"))?;
-        let word = if self.holds() { "holds" } else { "FAILS" };
+        self.stretches.iter().try_for_each(|phase| writeln!(f, "{phase}"))?;
+        let word = if self.meets_targets() { "holds" } else { "FAILS" };
         writeln!(f, "At most {SLOWDOWN_MAX} times the quiet p50 and p99, and 150 MB: {word}")
     }
 }
 
-impl fmt::Display for Stretch {
+impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = |micros: u64| format!("{}.{:02}", micros / 1_000, micros % 1_000 / 10);
         let mega: Vec<String> =
@@ -286,30 +284,30 @@ impl fmt::Display for Stretch {
 
 #[cfg(test)]
 mod tests {
-    use super::{FileReport, RESIDENT_BYTES_MAX, Stretch, noise};
+    use super::{FileReport, Phase, RESIDENT_BYTES_MAX, random_bytes};
 
     #[test]
     fn stalled_chat_and_memory_growth_are_reported() {
-        let stretch = |p50_micros, p99_micros, resident| Stretch {
+        let phase = |p50_micros, p99_micros, resident| Phase {
             p50_micros,
             p99_micros,
             resident_most: vec![1, resident],
-            ..Stretch::default()
+            ..Phase::default()
         };
-        let holds = |other| {
-            let stretches = vec![stretch(100, 200, 1), other];
-            FileReport { stretches, ..FileReport::default() }.holds()
+        let meets_targets = |other| {
+            let stretches = vec![phase(100, 200, 1), other];
+            FileReport { stretches, ..FileReport::default() }.meets_targets()
         };
-        assert!(holds(stretch(1_000, 2_000, RESIDENT_BYTES_MAX - 1)));
-        assert!(!holds(stretch(1_001, 2_000, 1)));
-        assert!(!holds(stretch(1_000, 2_001, 1)));
-        assert!(!holds(stretch(1_000, 2_000, RESIDENT_BYTES_MAX)));
-        assert!(!FileReport::default().holds());
+        assert!(meets_targets(phase(1_000, 2_000, RESIDENT_BYTES_MAX - 1)));
+        assert!(!meets_targets(phase(1_001, 2_000, 1)));
+        assert!(!meets_targets(phase(1_000, 2_001, 1)));
+        assert!(!meets_targets(phase(1_000, 2_000, RESIDENT_BYTES_MAX)));
+        assert!(!FileReport::default().meets_targets());
     }
 
     #[test]
     fn generated_file_has_requested_size_and_does_not_repeat() {
-        let bytes = noise(20_001);
+        let bytes = random_bytes(20_001);
         assert_eq!(bytes.len(), 20_001);
         assert_ne!(bytes.slice(0..8), bytes.slice(8..16));
     }

@@ -50,7 +50,7 @@ pub(crate) async fn measure(
 }
 
 #[derive(Debug, Default)]
-struct Called {
+struct ClientResult {
     micros: Vec<u64>,
     failed: u64,
     failure: Option<String>,
@@ -61,7 +61,7 @@ async fn client(
     number: usize,
     from: Instant,
     end: Instant,
-) -> anyhow::Result<Called> {
+) -> anyhow::Result<ClientResult> {
     let http = nexus_rt::http::plain_client().build()?;
     let url = format!("{}/api/tools/call", tools.url.trim_end_matches('/'));
     let body = serde_json::json!({
@@ -70,11 +70,11 @@ async fn client(
         "instanceId": format!("bench-http-{number}"),
     })
     .to_string();
-    let mut called = Called::default();
+    let mut result = ClientResult::default();
     loop {
         let begun = Instant::now();
         if begun >= end {
-            return Ok(called);
+            return Ok(result);
         }
         let request = http
             .post(&url)
@@ -86,10 +86,10 @@ async fn client(
         let text = answer.text().await?;
         let now = Instant::now();
         if !good {
-            called.failed = called.failed.saturating_add(1);
-            called.failure = Some(text);
+            result.failed = result.failed.saturating_add(1);
+            result.failure = Some(text);
         } else if begun >= from && now < end {
-            called.micros.push(micros(now - begun));
+            result.micros.push(micros(now - begun));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use hdrhistogram::Histogram;
 
-/// Microseconds that nothing measured here passes: beyond a minute it is a failure.
+/// The upper bound of the histogram. An operation that takes over a minute has failed.
 const MICROS_MAX: u64 = 60_000_000;
 
 /// A collection of latencies.
@@ -16,25 +16,25 @@ impl Default for Latency {
 }
 
 impl Latency {
-    /// Makes an empty one.
+    /// Creates an empty histogram.
     pub(crate) fn new() -> Self {
         // These bounds are within the histogram's range. Without a histogram, percentiles are 0.
         Self(Histogram::new_with_bounds(1, MICROS_MAX, 2).ok())
     }
 
-    /// Adds `count` times so many microseconds.
+    /// Records a latency `count` times.
     pub(crate) fn add(&mut self, micros: u64, count: u64) {
         if let Some(histogram) = &mut self.0 {
             histogram.saturating_record_n(micros, count);
         }
     }
 
-    /// Returns the microseconds within which a share of all stayed, in percent.
+    /// Returns a percentile, in microseconds.
     pub(crate) fn percentile(&self, percent: f64) -> u64 {
         self.0.as_ref().map_or(0, |histogram| histogram.value_at_percentile(percent))
     }
 
-    /// Returns microseconds and how many took that long, in order.
+    /// Returns pairs of microseconds and count, in ascending order.
     pub(crate) fn counts(&self) -> Vec<(u64, u64)> {
         let recorded = self.0.iter().flat_map(Histogram::iter_recorded);
         recorded.map(|item| (item.value_iterated_to(), item.count_at_value())).collect()

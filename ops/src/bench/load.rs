@@ -11,12 +11,12 @@ use tokio::sync::{Barrier, mpsc};
 use tokio::time::Instant;
 
 use super::latency::Latency;
-use super::order::{Load, Loaded};
+use super::protocol::{Load, LoadResult};
 use super::usage::micros;
 
 /// The results of one client.
 #[derive(Debug, Default)]
-struct Done {
+struct ClientResult {
     micros: Vec<u64>,
     sent: u64,
     failed: u64,
@@ -24,7 +24,7 @@ struct Done {
 }
 
 /// Runs the clients and returns their combined results.
-pub(crate) async fn run(cluster: &Cluster, jobs: &Jobs, load: Load) -> Loaded {
+pub(crate) async fn run(cluster: &Cluster, jobs: &Jobs, load: Load) -> LoadResult {
     let (results, mut incoming) = mpsc::unbounded_channel();
     let barrier = Arc::new(Barrier::new(load.clients));
     for number in 0..load.clients {
@@ -36,13 +36,13 @@ pub(crate) async fn run(cluster: &Cluster, jobs: &Jobs, load: Load) -> Loaded {
         };
         let results = results.clone();
         jobs.spawn("bench client", async move {
-            // The other side waits for all clients.
+            // The receiver outlives all clients.
             drop(results.send(client.run().await));
         });
     }
     drop(results);
     let begun = Instant::now();
-    let mut loaded = Loaded::default();
+    let mut loaded = LoadResult::default();
     let mut latency = Latency::new();
     while let Some(done) = incoming.recv().await {
         loaded.done = loaded.done.saturating_add(u64::try_from(done.micros.len()).unwrap_or(0));
@@ -65,8 +65,8 @@ struct BenchClient {
 }
 
 impl BenchClient {
-    async fn run(&self) -> Done {
-        let mut done = Done::default();
+    async fn run(&self) -> ClientResult {
+        let mut done = ClientResult::default();
         let register = ConversationCommand::Register {
             client: Client::Instance,
             cwd: "/tmp".to_owned(),

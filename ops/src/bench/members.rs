@@ -8,8 +8,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::full_node::{Caller, FullNode};
 use super::process::Program;
-use super::whole::{Caller, Whole};
 
 /// The timeout for all three nodes to become voters.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,10 +20,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct Member {
     /// The running node.
-    pub(crate) node: Whole,
+    pub(crate) node: FullNode,
     /// Its data folder.
     pub(crate) data: PathBuf,
-    /// Calls it.
+    /// The node's HTTP client.
     pub(crate) caller: Caller,
 }
 
@@ -48,19 +48,19 @@ pub(crate) async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Re
         members.push(member(up, root.join(format!("more-{number}")), &arguments).await?);
     }
     if let Some(first) = members.first() {
-        formed(&first.caller, count).await?;
+        wait_for_voters(&first.caller, count).await?;
     }
     Ok(members)
 }
 
 async fn member(up: &Program, data: PathBuf, arguments: &[String]) -> anyhow::Result<Member> {
-    let node = Whole::new(up, &data, arguments).await?;
+    let node = FullNode::new(up, &data, arguments).await?;
     let caller = node.caller(&data)?;
     Ok(Member { node, data, caller })
 }
 
 /// Waits until all nodes vote.
-async fn formed(caller: &Caller, nodes: usize) -> anyhow::Result<()> {
+async fn wait_for_voters(caller: &Caller, nodes: usize) -> anyhow::Result<()> {
     let deadline = Instant::now() + FORMING_TIMEOUT;
     loop {
         let request = caller.request(Method::GET, "/api/cluster");

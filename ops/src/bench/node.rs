@@ -1,4 +1,4 @@
-//! A node of the benchmark: a `Cluster` in a process of its own, told what to do by lines of JSON.
+//! A benchmark node: a `Cluster` in its own process, controlled by lines of JSON.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use nexus_rt::{Jobs, SystemClock};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Stdout};
 
 use super::load;
-use super::order::{Answer, NodeStart, Order};
+use super::protocol::{NodeStart, Request, Response};
 use super::usage::usage;
 
 /// The timeout for a node to become ready, and for its jobs to end.
@@ -31,17 +31,18 @@ pub async fn node_main(argument: &str) -> anyhow::Result<()> {
     let cluster = open(&start, &jobs).await?;
     anyhow::ensure!(cluster.ready(TIMEOUT).await, "not ready: {:?}", cluster.local_status());
     let mut out = tokio::io::stdout();
-    tell(&mut out, &Answer::Ready { address: cluster.address().to_string() }).await?;
-    let mut orders = BufReader::new(tokio::io::stdin()).lines();
-    while let Some(line) = orders.next_line().await? {
-        let order: Order = serde_json::from_str(&line).context("bench node: an order")?;
-        let stops = matches!(order, Order::Stop);
+    respond(&mut out, &Response::Ready { address: cluster.address().to_string() }).await?;
+    let mut requests = BufReader::new(tokio::io::stdin()).lines();
+    while let Some(line) = requests.next_line().await? {
+        let request: Request = serde_json::from_str(&line).context("bench node: an order")?;
+        let stops = matches!(request, Request::Stop);
         if stops {
             cluster.shutdown().await;
         }
-        let answer = obey(&cluster, &jobs, &metrics, order).await;
-        let answer = answer.unwrap_or_else(|error| Answer::Failed { text: format!("{error:#}") });
-        tell(&mut out, &answer).await?;
+        let response = handle(&cluster, &jobs, &metrics, request).await;
+        let response =
+            response.unwrap_or_else(|error| Response::Failed { text: format!("{error:#}") });
+        respond(&mut out, &response).await?;
         if stops {
             break;
         }
@@ -76,33 +77,33 @@ async fn open(start: &NodeStart, jobs: &Jobs) -> anyhow::Result<Cluster> {
     Ok(Cluster::open(config, start).await?)
 }
 
-async fn tell(out: &mut Stdout, answer: &Answer) -> anyhow::Result<()> {
-    let mut line = serde_json::to_vec(answer)?;
+async fn respond(out: &mut Stdout, response: &Response) -> anyhow::Result<()> {
+    let mut line = serde_json::to_vec(response)?;
     line.push(b'\n');
     out.write_all(&line).await?;
     Ok(out.flush().await?)
 }
 
-async fn obey(
+async fn handle(
     cluster: &Cluster,
     jobs: &Jobs,
     metrics: &PrometheusHandle,
-    order: Order,
-) -> anyhow::Result<Answer> {
-    Ok(match order {
-        Order::Invite => {
+    request: Request,
+) -> anyhow::Result<Response> {
+    Ok(match request {
+        Request::Invite => {
             let invitation = cluster.invite(Role::Voter, INVITE_TTL).await?;
-            Answer::Invited { code: invitation.code.encode() }
+            Response::Invited { code: invitation.code.encode() }
         }
-        Order::Look => {
+        Request::Status => {
             let status = cluster.local_status();
             let voter = |role: MemberRole| role == MemberRole::Voter;
             let voters = status.members.iter().filter(|member| voter(member.role)).count();
             let (node, leader, applied) = (status.node, status.leader, status.applied);
-            Answer::Seen { node, leader, voters, applied }
+            Response::Status { node, leader, voters, applied }
         }
-        Order::Usage => Answer::Used(usage(metrics)?),
-        Order::Load(order) => Answer::Loaded(load::run(cluster, jobs, order).await),
-        Order::Stop => Answer::Stopped,
+        Request::Usage => Response::Usage(usage(metrics)?),
+        Request::Load(request) => Response::Load(load::run(cluster, jobs, request).await),
+        Request::Stop => Response::Stopped,
     })
 }

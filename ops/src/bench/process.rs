@@ -1,4 +1,4 @@
-//! The measuring side of a node's process.
+//! The handle with which the measuring process controls a node.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "an answer that was not asked for fails in one way, whichever it is"
@@ -12,10 +12,10 @@ use anyhow::{Context as _, bail};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::order::{Answer, NodeStart, Order};
+use super::protocol::{NodeStart, Request, Response};
 
-/// The timeout for a node's answer, in addition to the duration of the order itself.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for a node's response, in addition to the duration of the request itself.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The command that starts a node.
 #[derive(Clone, Debug)]
@@ -30,8 +30,8 @@ pub struct Program {
 #[derive(Debug)]
 pub(crate) struct Process {
     child: Child,
-    orders: ChildStdin,
-    answers: Lines<BufReader<ChildStdout>>,
+    requests: ChildStdin,
+    responses: Lines<BufReader<ChildStdout>>,
     /// Its QUIC address.
     pub(crate) address: String,
 }
@@ -56,13 +56,13 @@ impl Process {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("{}: cannot be started", program.path.display()))?;
-        let (Some(orders), Some(answers)) = (child.stdin.take(), child.stdout.take()) else {
+        let (Some(requests), Some(responses)) = (child.stdin.take(), child.stdout.take()) else {
             bail!("node {name}: has no pipes");
         };
-        let answers = BufReader::new(answers).lines();
-        let mut process = Self { child, orders, answers, address: String::new() };
+        let responses = BufReader::new(responses).lines();
+        let mut process = Self { child, requests, responses, address: String::new() };
         match process.answer(Duration::ZERO).await.with_context(|| format!("node {name}"))? {
-            Answer::Ready { address } => process.address = address,
+            Response::Ready { address } => process.address = address,
             other => bail!("node {name}: said {other:?} instead of being ready"),
         }
         Ok(process)
@@ -73,45 +73,49 @@ impl Process {
         self.child.id()
     }
 
-    /// Gives an order and waits for the answer; `busy` is how long the order itself takes.
+    /// Sends a request and waits for the response. `busy` is the duration of the request itself.
     ///
     /// # Errors
-    /// When the node says that it failed, says nothing in time, or has ended.
-    pub(crate) async fn ask(&mut self, order: &Order, busy: Duration) -> anyhow::Result<Answer> {
-        let mut line = serde_json::to_vec(order)?;
+    /// If the node reports a failure, times out, or has exited.
+    pub(crate) async fn ask(
+        &mut self,
+        request: &Request,
+        busy: Duration,
+    ) -> anyhow::Result<Response> {
+        let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');
-        self.orders.write_all(&line).await.context("node: takes no order")?;
+        self.requests.write_all(&line).await.context("node: takes no order")?;
         match self.answer(busy).await? {
-            Answer::Failed { text } => bail!("node: {text}"),
+            Response::Failed { text } => bail!("node: {text}"),
             answer => Ok(answer),
         }
     }
 
-    async fn answer(&mut self, busy: Duration) -> anyhow::Result<Answer> {
-        let limit = ANSWER_TIMEOUT.saturating_add(busy);
-        let line = tokio::time::timeout(limit, self.answers.next_line()).await;
+    async fn answer(&mut self, busy: Duration) -> anyhow::Result<Response> {
+        let timeout = RESPONSE_TIMEOUT.saturating_add(busy);
+        let line = tokio::time::timeout(timeout, self.responses.next_line()).await;
         let line =
-            line.with_context(|| format!("node: no answer within {} s", limit.as_secs()))??;
+            line.with_context(|| format!("node: no answer within {} s", timeout.as_secs()))??;
         let line = line.context("node: has ended; its standard error says why")?;
         Ok(serde_json::from_str(&line)?)
     }
 
-    /// Ends it at once.
+    /// Kills the process.
     ///
     /// # Errors
-    /// When it cannot be ended.
+    /// If the process cannot be killed.
     pub(crate) async fn kill(&mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
 
-    /// Stops it in good order.
+    /// Stops the node gracefully.
     ///
     /// # Errors
     /// When it does not stop.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
-        self.ask(&Order::Stop, Duration::ZERO).await?;
-        drop(self.orders);
-        let ended = tokio::time::timeout(ANSWER_TIMEOUT, self.child.wait()).await;
+        self.ask(&Request::Stop, Duration::ZERO).await?;
+        drop(self.requests);
+        let ended = tokio::time::timeout(RESPONSE_TIMEOUT, self.child.wait()).await;
         ended.context("node: does not end")??;
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use nexus_rt::process_table::load_average;
 use serde::{Deserialize, Serialize};
 
-use super::trio::{Place, Round, Shape};
+use super::cluster::{Placement, Round, Workload};
 
 /// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ pub struct Report {
     pub load_before: Option<f64>,
     /// The load average after.
     pub load_after: Option<f64>,
-    /// Writes by clients and their place.
+    /// The write results for each client count and placement.
     pub writes: Vec<WriteReport>,
     /// Tool calls over HTTP.
     pub tools: Vec<ToolReport>,
@@ -30,7 +30,7 @@ pub struct WriteReport {
     /// The number of clients.
     pub clients: usize,
     /// The placement of the clients.
-    pub place: Place,
+    pub place: Placement,
     /// The rounds.
     pub rounds: Vec<Round>,
 }
@@ -40,7 +40,7 @@ pub struct WriteReport {
 pub struct ToolReport {
     /// The number of clients.
     pub clients: usize,
-    /// Calls that were done, a second.
+    /// Completed calls per second.
     pub per_second: f64,
     /// The median, microseconds.
     pub p50_micros: u64,
@@ -55,7 +55,7 @@ pub struct ToolReport {
 /// The start of a node that has messages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StartReport {
-    /// Messages that it has.
+    /// The number of messages on the node.
     pub messages: u64,
     /// Milliseconds to the ready line, for each start.
     pub ready_millis: Vec<f64>,
@@ -79,10 +79,10 @@ impl Report {
 }
 
 impl WriteReport {
-    /// Makes one without rounds.
+    /// Creates a report without rounds.
     #[must_use]
-    pub fn new(shape: Shape) -> Self {
-        Self { clients: shape.clients, place: shape.place, rounds: Vec::new() }
+    pub fn new(workload: Workload) -> Self {
+        Self { clients: workload.clients, place: workload.place, rounds: Vec::new() }
     }
 
     /// Returns the round whose rate is the median.
@@ -94,7 +94,7 @@ impl WriteReport {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Placement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Self::Leader => "leader",

@@ -1,10 +1,9 @@
 //! Read latency at scale: the same calls on a node that holds one page of everything, and on one
 //! that holds a hundred thousand messages and related data.
 //!
-//! Both nodes run at the same time and are called in turn, one call here and one there, so that
-//! whatever else the machine does falls on both alike. The near-empty one holds as many rows of
-//! each kind as the largest page has: both answer with the same number of rows, and what differs is
-//! finding them.
+//! Both nodes run at the same time and are called alternately, so that background activity affects
+//! both alike. The near-empty node holds as many rows of each kind as the largest page has, so both
+//! return the same number of rows, and only the lookup differs.
 
 mod calls;
 mod fill;
@@ -19,12 +18,12 @@ use serde::{Deserialize, Serialize};
 
 pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
 
+use super::full_node::{Caller, FullNode};
 use super::process::Program;
 use super::usage::resident_bytes;
-use super::whole::{Caller, Whole};
 use fill::Filled;
 
-/// Resident bytes that a node may have.
+/// The maximum resident memory of a node.
 pub const RESIDENT_BYTES_MAX: u64 = 150_000_000;
 
 /// The amount of data on a node.
@@ -40,14 +39,14 @@ pub struct Amounts {
     pub projects: u64,
     /// Documents.
     pub documents: u64,
-    /// Conversations that are there.
+    /// Online conversations.
     pub conversations: u64,
     /// Instances that wrote all of it.
     pub instances: u64,
 }
 
 impl Amounts {
-    /// One page of everything, as long as pages may be; peers are not paged.
+    /// One page of everything, at the maximum page size. Peers are not paged.
     pub const PAGE: Self = Self {
         messages: 500,
         meetings: 200,
@@ -59,7 +58,7 @@ impl Amounts {
     };
 
     /// The data that a team accumulates in months.
-    pub const MUCH: Self = Self {
+    pub const FULL: Self = Self {
         messages: 100_000,
         meetings: 1_000,
         tasks: 10_000,
@@ -78,7 +77,7 @@ pub struct ScaleOptions {
     /// The command that starts a full node: `nexus up`.
     pub up: Program,
     /// The amount of data on the full node.
-    pub much: Amounts,
+    pub full: Amounts,
     /// The number of rounds over all calls.
     pub rounds: usize,
     /// The repetitions of each call per node and round.
@@ -89,27 +88,27 @@ pub struct ScaleOptions {
     pub progress: fn(&str),
 }
 
-/// A node with what it holds.
-struct Side {
-    node: Whole,
+/// A running node, with the ids of its data.
+struct FilledNode {
+    node: FullNode,
     caller: Caller,
     /// Gives the caller access to the web UI.
-    session: super::whole::WebSession,
+    session: super::full_node::WebSession,
     filled: Filled,
 }
 
-impl Side {
+impl FilledNode {
     async fn new(
         options: &ScaleOptions,
         data: &Path,
         amounts: Amounts,
         name: &str,
     ) -> anyhow::Result<Self> {
-        let node = Whole::new(&options.up, data, &[]).await?;
+        let node = FullNode::new(&options.up, data, &[]).await?;
         let caller = node.caller(data)?;
         let say = |text: &str| (options.progress)(&format!("{name}: {text}"));
         let filled = fill::fill(&caller, amounts, &say).await.with_context(|| name.to_owned())?;
-        let session = caller.let_in().await?;
+        let session = caller.sign_in().await?;
         Ok(Self { node, caller, session, filled })
     }
 
@@ -125,23 +124,24 @@ impl Side {
 pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
     let root = options.folder.join(format!("nexus-bench-scale-{}", std::process::id()));
     let load_before = load_average();
-    let mut page = Side::new(options, &root.join("page"), Amounts::PAGE, "near-empty").await?;
-    let mut much = Side::new(options, &root.join("much"), options.much, "full").await?;
-    let mut memory = MemoryReport { filled: much.resident()?, ..MemoryReport::default() };
+    let mut near_empty =
+        FilledNode::new(options, &root.join("page"), Amounts::PAGE, "near-empty").await?;
+    let mut full = FilledNode::new(options, &root.join("much"), options.full, "full").await?;
+    let mut memory = MemoryReport { filled: full.resident()?, ..MemoryReport::default() };
     (options.progress)(&format!("idle for {} s", options.idle.as_secs()));
     tokio::time::sleep(options.idle).await;
-    memory.idle = much.resident()?;
-    memory.near_empty_idle = page.resident()?;
-    let calls = calls::measure(options, &page, &much).await?;
-    memory.called = much.resident()?;
-    page.node.kill().await?;
-    much.node.kill().await?;
+    memory.idle = full.resident()?;
+    memory.near_empty_idle = near_empty.resident()?;
+    let calls = calls::measure(options, &near_empty, &full).await?;
+    memory.called = full.resident()?;
+    near_empty.node.kill().await?;
+    full.node.kill().await?;
     std::fs::remove_dir_all(&root).with_context(|| root.display().to_string())?;
     Ok(ScaleReport {
         load_before,
         load_after: load_average(),
         near_empty: Amounts::PAGE,
-        full: options.much,
+        full: options.full,
         idle_seconds: options.idle.as_secs(),
         calls,
         memory,

@@ -11,11 +11,11 @@ use anyhow::{Context as _, bail};
 use tokio::time::Instant;
 
 use super::Options;
-use super::order::{Answer, Load, Order};
+use super::full_node::FullNode;
 use super::process::Process;
+use super::protocol::{Load, Request, Response};
 use super::report::StartReport;
 use super::usage::resident_bytes;
-use super::whole::Whole;
 
 /// The timeout for writing the messages.
 const FILL_TIMEOUT: Duration = Duration::from_secs(900);
@@ -38,7 +38,7 @@ pub(crate) async fn measure(options: &Options) -> anyhow::Result<StartReport> {
     for round in 1..=options.rounds.max(1) {
         let begun = Instant::now();
         let mut running = match &options.up {
-            Some(up) => Running::Whole(Whole::start(up, &data, &[]).await?),
+            Some(up) => Running::FullNode(FullNode::start(up, &data, &[]).await?),
             None => {
                 Running::Log(Box::new(Process::start(&options.node, &data, "one", None).await?))
             }
@@ -63,21 +63,21 @@ async fn fill(options: &Options, data: &Path) -> anyhow::Result<()> {
         run_millis: u64::try_from(FILL_TIMEOUT.as_millis())?,
         messages: options.messages,
     };
-    match node.ask(&Order::Load(load), FILL_TIMEOUT).await? {
-        Answer::Loaded(loaded) if loaded.sent >= options.messages => node.stop().await,
+    match node.ask(&Request::Load(load), FILL_TIMEOUT).await? {
+        Response::Load(loaded) if loaded.sent >= options.messages => node.stop().await,
         other => bail!("filling the folder: {other:?}"),
     }
 }
 
 enum Running {
-    Whole(Whole),
+    FullNode(FullNode),
     Log(Box<Process>),
 }
 
 impl Running {
     fn id(&self) -> anyhow::Result<u32> {
         match self {
-            Self::Whole(node) => node.id(),
+            Self::FullNode(node) => node.id(),
             Self::Log(process) => process.id().context("node: has ended"),
         }
     }
@@ -85,7 +85,7 @@ impl Running {
     async fn stop(&mut self) -> anyhow::Result<()> {
         // A start after a kill is the harder case, since nothing was cleaned up before.
         match self {
-            Self::Whole(node) => node.kill().await?,
+            Self::FullNode(node) => node.kill().await?,
             Self::Log(process) => process.kill().await?,
         }
         Ok(())

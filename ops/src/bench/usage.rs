@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_rt::process_table;
 
-use super::order::Usage;
+use super::protocol::Usage;
 
 /// Returns this process's resource use since its start.
 ///

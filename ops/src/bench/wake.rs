@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::full_node::{Caller, Identity, body};
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
 use super::usage::micros;
-use super::whole::{Caller, Who, body};
 
 /// The maximum median overhead of a hook over an empty program.
 const HOOK_MICROS_MAX: u64 = 2_000;
@@ -69,32 +69,32 @@ pub struct WakeReport {
     /// The load average after.
     pub load_after: Option<f64>,
     /// An empty program, `/bin/true`.
-    pub empty: Spread,
+    pub empty: Percentiles,
     /// `nexus hook claude` after the use of a tool, with nothing new.
-    pub hook: Spread,
+    pub hook: Percentiles,
     /// The empty program beside many writes.
-    pub empty_busy: Spread,
+    pub empty_busy: Percentiles,
     /// The hook beside many writes.
-    pub hook_busy: Spread,
+    pub hook_busy: Percentiles,
     /// The background writes per second.
     pub writes: f64,
-    /// From `send` on one node to the end of the program that waits beside another one.
-    pub wake: Spread,
+    /// From `send` on one node to the exit of the waiting hook on another.
+    pub wake: Percentiles,
     /// The cost of idle conversations, if it was measured.
     pub idle: Option<IdleReport>,
 }
 
 /// Latency percentiles, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spread {
+pub struct Percentiles {
     /// The median.
     pub p50_micros: u64,
     /// The 99th percentile.
     pub p99_micros: u64,
 }
 
-impl Spread {
-    /// Returns that of some latencies.
+impl Percentiles {
+    /// Returns the percentiles of a histogram.
     pub(crate) fn of(latency: &Latency) -> Self {
         Self { p50_micros: latency.percentile(50.0), p99_micros: latency.percentile(99.0) }
     }
@@ -116,7 +116,7 @@ pub struct IdleReport {
 impl WakeReport {
     /// Returns whether all targets are met.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn meets_targets(&self) -> bool {
         let hook = self.hook.p50_micros <= self.empty.p50_micros.saturating_add(HOOK_MICROS_MAX)
             && self.hook_busy.p99_micros <= BUSY_MICROS_MAX;
         let (median, most) = WAKE_MICROS_MAX;
@@ -136,7 +136,7 @@ pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     let members = members::start(&options.up, &root, 3).await?;
     let [first, .., last] = members.as_slice() else { anyhow::bail!("three nodes are needed") };
     let bench = Bench { hook: &options.hook, sender: &first.caller, woken: last };
-    bench.tell("SessionStart").await?;
+    bench.send_event("SessionStart").await?;
     (options.progress)("hooks");
     let event = event_file(&root, "PostToolUse")?;
     (report.empty, report.hook) = bench.hooks(&event, options.rounds).await?;
@@ -177,13 +177,13 @@ struct Bench<'a> {
     hook: &'a Program,
     /// Calls the node from which messages come.
     sender: &'a Caller,
-    /// The node beside the conversation that is woken.
+    /// The node of the conversation that is woken.
     woken: &'a Member,
 }
 
 impl Bench<'_> {
     /// Sends a hook event to the node.
-    async fn tell(&self, name: &str) -> anyhow::Result<()> {
+    async fn send_event(&self, name: &str) -> anyhow::Result<()> {
         post(
             &self.woken.caller,
             "/api/hook",
@@ -199,35 +199,39 @@ impl Bench<'_> {
     fn hook(&self, event: &Path, mode: Option<&str>) -> anyhow::Result<Command> {
         let mut command = Command::new(&self.hook.path);
         command.args(&self.hook.arguments).args(mode).arg("--data").arg(&self.woken.data);
-        plain(&mut command, event)?;
+        isolate(&mut command, event)?;
         Ok(command)
     }
 
     /// Runs an empty program and a hook in turn.
-    async fn hooks(&self, event: &Path, rounds: usize) -> anyhow::Result<(Spread, Spread)> {
+    async fn hooks(
+        &self,
+        event: &Path,
+        rounds: usize,
+    ) -> anyhow::Result<(Percentiles, Percentiles)> {
         let (mut empty, mut hook) = (Latency::new(), Latency::new());
         // macOS has only the second path.
         let program = if Path::new("/bin/true").exists() { "/bin/true" } else { "/usr/bin/true" };
         for _ in 0..rounds {
             let mut command = Command::new(program);
-            plain(&mut command, event)?;
+            isolate(&mut command, event)?;
             empty.add(time(command).await?, 1);
             hook.add(time(self.hook(event, None)?).await?, 1);
         }
-        Ok((Spread::of(&empty), Spread::of(&hook)))
+        Ok((Percentiles::of(&empty), Percentiles::of(&hook)))
     }
 
-    /// Does the same beside many writes; returns how many there were a second, too.
+    /// Runs [`Self::hooks`] under write load. Also returns the writes per second.
     async fn busy_hooks(
         &self,
         event: &Path,
         rounds: usize,
-    ) -> anyhow::Result<((Spread, Spread), f64)> {
+    ) -> anyhow::Result<((Percentiles, Percentiles), f64)> {
         let written = AtomicU64::new(0);
         let writers = (0..WRITERS.0).map(|number| Box::pin(self.write(number, &written)));
         let count = || u32::try_from(written.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
         let measure = async {
-            // A hook is over before the first write, which registers its writer.
+            // Waits for the first write, which registers its writer and takes longer than a hook.
             while count() == 0 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
@@ -242,14 +246,14 @@ impl Bench<'_> {
         }
     }
 
-    /// Writes now and then, until that fails.
+    /// Writes at intervals, until a write fails.
     async fn write(&self, number: usize, written: &AtomicU64) -> anyhow::Error {
         let args = json!({"message": "m".repeat(super::MESSAGE_BYTES)});
-        let message = body(Who::Instance(&format!("bench-{number}")), "send_message", &args);
-        let mut beats = tokio::time::interval(WRITERS.1);
-        beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let message = body(Identity::Instance(&format!("bench-{number}")), "send_message", &args);
+        let mut interval = tokio::time::interval(WRITERS.1);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            beats.tick().await;
+            interval.tick().await;
             if let Err(error) = self.sender.send(&message).await {
                 return error;
             }
@@ -257,38 +261,38 @@ impl Bench<'_> {
         }
     }
 
-    /// Sends messages to a conversation that waits beside another node.
-    async fn wakes(&self, event: &Path, rounds: usize) -> anyhow::Result<Spread> {
+    /// Measures the wake latency of a conversation on another node.
+    async fn wakes(&self, event: &Path, rounds: usize) -> anyhow::Result<Percentiles> {
         let mut latency = Latency::new();
         for _ in 0..rounds {
             // The turn that the last message opened has ended.
-            self.tell("UserPromptSubmit").await?;
-            self.tell("Stop").await?;
+            self.send_event("UserPromptSubmit").await?;
+            self.send_event("Stop").await?;
             let mut command = self.hook(event, Some("--wait"))?;
             let mut waiting = command.stderr(Stdio::null()).kill_on_drop(true).spawn()?;
-            self.until_waited_for().await?;
+            self.wait_for_waiter().await?;
             let args = json!({"to": format!("claude:{SESSION}"), "text": "wake up"});
             let begun = Instant::now();
-            let message = body(Who::Codex("bench-sender"), "send", &args);
+            let message = body(Identity::Codex("bench-sender"), "send", &args);
             let (sent, ended) = tokio::join!(self.sender.send(&message), waiting.wait());
             latency.add(micros(begun.elapsed()), 1);
             sent?;
             ensure!(ended?.code() == Some(2), "the program that waited was not told to wake");
         }
-        Ok(Spread::of(&latency))
+        Ok(Percentiles::of(&latency))
     }
 
     /// Waits until the conversation has a waiter for its news.
-    async fn until_waited_for(&self) -> anyhow::Result<()> {
+    async fn wait_for_waiter(&self) -> anyhow::Result<()> {
         let deadline = Instant::now() + POLL_TIMEOUT;
         loop {
-            let heard = get(&self.woken.caller, "/api/hook").await?;
-            let all = heard.get("conversations").and_then(Value::as_array);
+            let status = get(&self.woken.caller, "/api/hook").await?;
+            let all = status.get("conversations").and_then(Value::as_array);
             if all.is_some_and(|all| all.iter().any(|one| one.get("waits") == Some(&json!("idle"))))
             {
                 return Ok(());
             }
-            ensure!(Instant::now() < deadline, "nothing waits for the conversation: {heard}");
+            ensure!(Instant::now() < deadline, "nothing waits for the conversation: {status}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -346,7 +350,7 @@ fn session(number: usize) -> String {
 }
 
 /// Gives a program the event as its only input, and discards its output.
-fn plain(command: &mut Command, event: &Path) -> anyhow::Result<()> {
+fn isolate(command: &mut Command, event: &Path) -> anyhow::Result<()> {
     command.stdin(File::open(event)?).stdout(Stdio::null());
     for other in ["CLAUDE_PID", "CLAUDE_CODE_SESSION_ATTENDED", "NEXUS_ENDPOINT", "NEXUS_TOKEN"] {
         command.env_remove(other);
@@ -397,7 +401,7 @@ impl fmt::Display for WakeReport {
                 idle.conversations, idle.seconds, idle.told, idle.entries
             )?;
         }
-        let word = if self.holds() { "hold" } else { "FAIL" };
+        let word = if self.meets_targets() { "hold" } else { "FAIL" };
         writeln!(
             f,
             "Targets (hook: p50 of /bin/true + 2 ms, p99 15 ms beside writes; wake: 9 and 20 ms; \
@@ -408,11 +412,11 @@ impl fmt::Display for WakeReport {
 
 #[cfg(test)]
 mod tests {
-    use super::{IdleReport, Spread, WakeReport};
+    use super::{IdleReport, Percentiles, WakeReport};
 
     #[test]
     fn every_missed_target_is_reported() {
-        let spread = |p50_micros, p99_micros| Spread { p50_micros, p99_micros };
+        let spread = |p50_micros, p99_micros| Percentiles { p50_micros, p99_micros };
         let good = WakeReport {
             empty: spread(600, 900),
             hook: spread(2_600, 9_000),
@@ -421,7 +425,7 @@ mod tests {
             idle: Some(IdleReport::default()),
             ..WakeReport::default()
         };
-        assert!(good.holds());
+        assert!(good.meets_targets());
         let told = IdleReport { told: 1, ..IdleReport::default() };
         let logged = IdleReport { entries: 1, ..IdleReport::default() };
         for bad in [
@@ -432,7 +436,7 @@ mod tests {
             WakeReport { idle: Some(told), ..good.clone() },
             WakeReport { idle: Some(logged), ..good },
         ] {
-            assert!(!bad.holds(), "{bad}");
+            assert!(!bad.meets_targets(), "{bad}");
         }
     }
 }

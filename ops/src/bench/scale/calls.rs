@@ -6,47 +6,47 @@ use tokio::time::Instant;
 
 use super::fill::{Filled, session};
 use super::report::{CallReport, SideReport, Target};
-use super::{ScaleOptions, Side};
+use super::{FilledNode, ScaleOptions};
+use crate::bench::full_node::{Identity, body};
 use crate::bench::usage::micros;
-use crate::bench::whole::{Who, body};
 
 /// The maximum ratio of a call's latency on the full node to that on the near-empty one.
 const RATIO_MAX: f64 = 1.5;
-/// Microseconds of a search.
+/// The maximum latency of a search.
 const SEARCH_MICROS_MAX: u64 = 5_000;
-/// Microseconds that the topology of all projects may take for each of them.
+/// The maximum latency of the full topology, per project.
 const TOPOLOGY_MICROS_MAX: u64 = 20;
-/// Microseconds of a page for people.
+/// The maximum latency of a web UI page.
 const PAGE_MICROS_MAX: u64 = 100_000;
 /// The largest pages of the web UI.
 const PAGES: [&str; 6] = ["/", "/chat", "/meetings", "/tasks", "/documents", "/projects"];
 /// The id of the caller that only reads.
 const READER: &str = "bench-reader";
 
-/// One call, as a node is asked it.
-struct Asked {
+/// A measured call.
+struct Call {
     name: String,
     target: Target,
     /// A call that goes before each, and is not counted.
     before: Option<Bytes>,
     body: Bytes,
-    /// The page, if it is one that is asked for.
+    /// The path of a web UI page to request instead of a tool.
     page: Option<&'static str>,
 }
 
-impl Asked {
+impl Call {
     fn new(name: &str, target: Target, tool: &str, args: &Value) -> Self {
-        let body = body(Who::Instance(READER), tool, args);
+        let body = body(Identity::Instance(READER), tool, args);
         Self { name: format!("{tool} {name}"), target, before: None, body, page: None }
     }
 }
 
 /// Returns the calls to a node; the same ones, in the same order, for every node.
-fn all(node: &Filled) -> Vec<Asked> {
+fn all(node: &Filled) -> Vec<Call> {
     let ratio = Target::Ratio(RATIO_MAX);
     let mut all = Vec::new();
     let mut add = |name: &str, tool: &str, args: Value| {
-        all.push(Asked::new(name, ratio, tool, &args));
+        all.push(Call::new(name, ratio, tool, &args));
     };
     let amounts = node.amounts;
     let meeting = &node.meeting;
@@ -78,23 +78,23 @@ fn all(node: &Filled) -> Vec<Asked> {
     add("of a project", "get_global_topology", json!({"projectId": node.project()}));
     let who = session(0);
     for (name, args) in [("", json!({})), ("offline ones too", json!({"includeOffline": true}))] {
-        let mut asked = Asked::new(name, ratio, "peers", &args);
-        asked.body = body(Who::Codex(&who), "peers", &args);
-        all.push(asked);
+        let mut call = Call::new(name, ratio, "peers", &args);
+        call.body = body(Identity::Codex(&who), "peers", &args);
+        all.push(call);
     }
     all.push(unread(node, ratio));
     let search = Target::Micros(SEARCH_MICROS_MAX);
     let mut add = |name: &str, args: Value| {
-        all.push(Asked::new(name, search, "search_projects", &args));
+        all.push(Call::new(name, search, "search_projects", &args));
     };
     add("finds none", json!({"query": "zebra"}));
     add("finds the last", json!({"query": node.last_project()}));
     add("finds 10", json!({"query": "WORDS"}));
     add("finds 200", json!({"query": "words", "limit": 200}));
     let micros = amounts.projects.saturating_mul(TOPOLOGY_MICROS_MAX);
-    let topology = Asked::new("of all", Target::Micros(micros), "get_global_topology", &json!({}));
+    let topology = Call::new("of all", Target::Micros(micros), "get_global_topology", &json!({}));
     all.push(topology);
-    all.extend(PAGES.map(|path| Asked {
+    all.extend(PAGES.map(|path| Call {
         name: format!("page {path}"),
         target: Target::Micros(PAGE_MICROS_MAX),
         before: None,
@@ -105,12 +105,12 @@ fn all(node: &Filled) -> Vec<Asked> {
 }
 
 /// Reads unread messages just after another caller has posted one: a read and a write.
-fn unread(node: &Filled, target: Target) -> Asked {
+fn unread(node: &Filled, target: Target) -> Call {
     let meeting = json!({"meetingId": node.meeting});
-    let mut asked = Asked::new("unread, one new", target, "read_messages", &meeting);
+    let mut call = Call::new("unread, one new", target, "read_messages", &meeting);
     let post = json!({"meetingId": node.meeting, "message": "news"});
-    asked.before = Some(body(Who::Instance(&node.speaker), "send_message", &post));
-    asked
+    call.before = Some(body(Identity::Instance(&node.speaker), "send_message", &post));
+    call
 }
 
 /// Calls both nodes in turn.
@@ -119,18 +119,19 @@ fn unread(node: &Filled, target: Target) -> Asked {
 /// When a call is refused.
 pub(super) async fn measure(
     options: &ScaleOptions,
-    page: &Side,
-    much: &Side,
+    near_node: &FilledNode,
+    full_node: &FilledNode,
 ) -> anyhow::Result<Vec<CallReport>> {
-    let pairs: Vec<(Asked, Asked)> = all(&page.filled).into_iter().zip(all(&much.filled)).collect();
+    let pairs: Vec<(Call, Call)> =
+        all(&near_node.filled).into_iter().zip(all(&full_node.filled)).collect();
     let mut samples = vec![(Samples::default(), Samples::default()); pairs.len()];
     for round in 0..options.rounds.max(1) {
         (options.progress)(&format!("round {} of {}", round + 1, options.rounds.max(1)));
         for ((near, full), (near_samples, full_samples)) in pairs.iter().zip(&mut samples) {
             // The first call of each kind is not counted, since its data was last used a round ago.
             for number in 0..=options.calls {
-                near_samples.add(page, near, number > 0).await?;
-                full_samples.add(much, full, number > 0).await?;
+                near_samples.add(near_node, near, number > 0).await?;
+                full_samples.add(full_node, full, number > 0).await?;
             }
         }
     }
@@ -151,14 +152,14 @@ struct Samples {
 }
 
 impl Samples {
-    async fn add(&mut self, side: &Side, asked: &Asked, counts: bool) -> anyhow::Result<()> {
-        if let Some(before) = &asked.before {
-            side.caller.send(before).await?;
+    async fn add(&mut self, node: &FilledNode, call: &Call, counts: bool) -> anyhow::Result<()> {
+        if let Some(before) = &call.before {
+            node.caller.send(before).await?;
         }
         let begun = Instant::now();
-        let answer = match asked.page {
-            Some(path) => side.caller.page(path, &side.session).await?,
-            None => side.caller.send(&asked.body).await?,
+        let answer = match call.page {
+            Some(path) => node.caller.page(path, &node.session).await?,
+            None => node.caller.send(&call.body).await?,
         };
         let took = micros(begun.elapsed());
         if counts {

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Amounts;
-use crate::bench::whole::{Caller, Who, body};
+use crate::bench::full_node::{Caller, Identity, body};
 
-/// Calls that are under way at a time: enough that each flush of the log has many of them.
+/// The number of concurrent calls: enough that each flush of the log covers many.
 const CONCURRENCY: usize = 64;
 /// The number of calls between progress messages.
 const PROGRESS_STEP: u64 = 25_000;
@@ -17,9 +17,10 @@ const PROGRESS_STEP: u64 = 25_000;
 const MESSAGE_BYTES: usize = 256;
 /// Characters of a project's description and of a task's metadata.
 const DESCRIPTION_CHARS: usize = 200;
-/// Projects that refer to each other: what one depends on is as much on every node.
+/// The size of a group of related projects, so that a project's topology is equally large on both
+/// nodes.
 const GROUP: u64 = 10;
-/// One meeting of so many stays active; every other of the rest is archived.
+/// One in this many meetings stays active. Half of the rest are archived.
 const ACTIVE_EVERY: u64 = 10;
 
 /// The ids that the calls need on a filled node.
@@ -50,7 +51,7 @@ fn project_id(number: u64) -> String {
     format!("web_{number:06}")
 }
 
-/// A writer that its number names.
+/// Returns the id of the instance that makes a numbered call.
 fn writer(number: u64, amounts: Amounts) -> String {
     format!("bench-{:05}", number % amounts.instances.max(1))
 }
@@ -67,18 +68,18 @@ pub(super) fn session(number: u64) -> String {
 pub(super) async fn fill(
     caller: &Caller,
     amounts: Amounts,
-    say: &(dyn Fn(&str) + Sync),
+    progress: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Filled> {
     let begun = Instant::now();
-    let filling = Filling { caller, amounts, say };
+    let filler = Filler { caller, amounts, progress };
     // Before the first meeting: while one is active, messages go there unless they name another.
-    filling.messages().await?;
-    filling.tasks().await?;
-    filling.projects().await?;
-    filling.documents().await?;
-    let meetings = filling.meetings().await?;
-    filling.conversations().await?;
-    say(&format!("filled in {} s", begun.elapsed().as_secs()));
+    filler.messages().await?;
+    filler.tasks().await?;
+    filler.projects().await?;
+    filler.documents().await?;
+    let meetings = filler.meetings().await?;
+    filler.conversations().await?;
+    progress(&format!("filled in {} s", begun.elapsed().as_secs()));
     let middle = amounts.meetings / 2 / ACTIVE_EVERY * ACTIVE_EVERY;
     let meeting = meetings.get(usize::try_from(middle)?).context("a meeting in the middle")?;
     Ok(Filled {
@@ -89,10 +90,10 @@ pub(super) async fn fill(
     })
 }
 
-struct Filling<'a> {
+struct Filler<'a> {
     caller: &'a Caller,
     amounts: Amounts,
-    say: &'a (dyn Fn(&str) + Sync),
+    progress: &'a (dyn Fn(&str) + Sync),
 }
 
 /// Returns the sort key that orders meeting ids as the log does: their last part, the entry's
@@ -102,7 +103,7 @@ fn entry_part(id: &str) -> (usize, &str) {
     (part.len(), part)
 }
 
-impl Filling<'_> {
+impl Filler<'_> {
     async fn messages(&self) -> anyhow::Result<()> {
         let text = "m".repeat(MESSAGE_BYTES);
         let args = json!({"message": text});
@@ -121,7 +122,7 @@ impl Filling<'_> {
             let answer = usize::try_from(number).ok().and_then(|number| made.get(number));
             answer.and_then(|answer| answer.get("task_id").cloned()).unwrap_or_default()
         };
-        // Half of them are under way; the first alone is called off.
+        // Half of the tasks are running, and only the first is cancelled.
         let run = |number: u64| {
             let args = json!({"taskId": id(number * 2 + 1), "status": "running"});
             (writer(number, self.amounts), "update_task", args)
@@ -191,8 +192,8 @@ impl Filling<'_> {
         let ids = made.iter().map(|answer| answer.get("meetingId").and_then(Value::as_str));
         let ids: Option<Vec<String>> = ids.map(|id| id.map(str::to_owned)).collect();
         let mut ids = ids.context("a meeting's id")?;
-        // Many start at a time. In the order of the log, every stretch of the list has as many
-        // active meetings as any other.
+        // Meetings start concurrently. Sorting them in log order spreads the active ones evenly
+        // over the list.
         ids.sort_by(|one, other| entry_part(one).cmp(&entry_part(other)));
         let id = |number: u64| usize::try_from(number).ok().and_then(|at| ids.get(at));
         let text = "m".repeat(MESSAGE_BYTES);
@@ -222,7 +223,7 @@ impl Filling<'_> {
     async fn conversations(&self) -> anyhow::Result<()> {
         for number in 0..self.amounts.conversations {
             let who = session(number);
-            self.caller.send(&body(Who::Codex(&who), "peers", &json!({}))).await?;
+            self.caller.send(&body(Identity::Codex(&who), "peers", &json!({}))).await?;
         }
         Ok(())
     }
@@ -243,7 +244,10 @@ impl Filling<'_> {
             results.push(result.with_context(|| what.to_owned())?);
             done = done.saturating_add(1);
             if done.is_multiple_of(PROGRESS_STEP) || done == amount {
-                (self.say)(&format!("{done} {what} in {:.1} s", begun.elapsed().as_secs_f64()));
+                (self.progress)(&format!(
+                    "{done} {what} in {:.1} s",
+                    begun.elapsed().as_secs_f64()
+                ));
             }
         }
         Ok(results)

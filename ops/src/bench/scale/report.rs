@@ -29,9 +29,9 @@ pub struct ScaleReport {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
-    /// A median of at most so many times the near-empty node's.
+    /// The maximum ratio of the median to that of the near-empty node.
     Ratio(f64),
-    /// A median of at most so many microseconds.
+    /// The maximum median, in microseconds.
     Micros(u64),
 }
 
@@ -73,17 +73,17 @@ pub struct MemoryReport {
 }
 
 impl ScaleReport {
-    /// Returns whether everything is as it is wanted.
+    /// Returns whether all targets are met.
     #[must_use]
-    pub fn holds(&self) -> bool {
-        self.memory.holds() && self.calls.iter().all(CallReport::holds)
+    pub fn meets_targets(&self) -> bool {
+        self.memory.meets_targets() && self.calls.iter().all(CallReport::meets_targets)
     }
 }
 
 impl MemoryReport {
     /// Returns whether the node stayed within its bound.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn meets_targets(&self) -> bool {
         self.filled.max(self.idle).max(self.called) < RESIDENT_BYTES_MAX
     }
 }
@@ -95,9 +95,9 @@ impl CallReport {
         float(self.full.p50_micros) / float(self.near_empty.p50_micros.max(1))
     }
 
-    /// Returns whether it is as wanted.
+    /// Returns whether the call meets its target.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn meets_targets(&self) -> bool {
         match self.target {
             Target::Ratio(most) => self.ratio() <= most,
             Target::Micros(most) => self.full.p50_micros <= most,
@@ -109,8 +109,8 @@ fn float(number: u64) -> f64 {
     f64::from(u32::try_from(number).unwrap_or(u32::MAX))
 }
 
-fn word(holds: bool) -> &'static str {
-    if holds { "holds" } else { "FAILS" }
+fn verdict(meets_targets: bool) -> &'static str {
+    if meets_targets { "holds" } else { "FAILS" }
 }
 
 impl fmt::Display for Amounts {
@@ -156,7 +156,7 @@ impl fmt::Display for CallReport {
         };
         let (near, full) = (times(self.near_empty), times(self.full));
         write!(f, "{:<36} {near:>15} {full:>15} {:>6.2}", self.name, self.ratio())?;
-        write!(f, "  {target:<9} {}", word(self.holds()))?;
+        write!(f, "  {target:<9} {}", verdict(self.meets_targets()))?;
         write!(f, "  {} / {}", self.near_empty.bytes, self.full.bytes)
     }
 }
@@ -172,7 +172,7 @@ impl fmt::Display for MemoryReport {
             mega(self.idle),
             mega(self.called),
             mega(RESIDENT_BYTES_MAX),
-            word(self.holds()),
+            verdict(self.meets_targets()),
             mega(self.near_empty_idle)
         )
     }
@@ -189,17 +189,20 @@ mod tests {
 
     #[test]
     fn targets_are_compared_with_the_right_measurement() {
-        for (target, near, full, holds) in [
+        for (target, near, full, meets_targets) in [
             (Target::Ratio(1.5), 100, 150, true),
             (Target::Ratio(1.5), 100, 151, false),
             (Target::Micros(5_000), 100, 5_000, true),
             (Target::Micros(5_000), 5_001, 5_001, false),
         ] {
             let call = call(target, near, full);
-            assert_eq!(call.holds(), holds, "{call}");
-            assert_eq!(call.to_string().contains("FAILS"), !holds, "{call}");
+            assert_eq!(call.meets_targets(), meets_targets, "{call}");
+            assert_eq!(call.to_string().contains("FAILS"), !meets_targets, "{call}");
         }
         let memory = |called| MemoryReport { filled: 1, idle: 2, called, near_empty_idle: 1 };
-        assert!(memory(RESIDENT_BYTES_MAX - 1).holds() && !memory(RESIDENT_BYTES_MAX).holds());
+        assert!(
+            memory(RESIDENT_BYTES_MAX - 1).meets_targets()
+                && !memory(RESIDENT_BYTES_MAX).meets_targets()
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Three nodes on loopback, one process each, and loads on them.
+//! A cluster of three benchmark nodes on loopback, one process each.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "an answer that was not asked for fails in one way, whichever it is"
@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::latency::Latency;
-use super::order::{Answer, Load, Loaded, Order, Usage};
 use super::process::{Process, Program};
+use super::protocol::{Load, LoadResult, Request, Response, Usage};
 
 /// The timeout for all three nodes to become voters.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The placement of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Place {
+pub enum Placement {
     /// All at the leader.
     Leader,
     /// Spread over the three nodes.
@@ -32,11 +32,11 @@ pub enum Place {
 
 /// The parameters of a load.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct Workload {
     /// The number of clients, each in a closed loop.
     pub clients: usize,
     /// The placement of the clients.
-    pub place: Place,
+    pub place: Placement,
     /// Bytes of one message.
     pub bytes: usize,
     /// The warm-up time, which is not counted.
@@ -48,7 +48,7 @@ pub struct Shape {
 /// One round of load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Round {
-    /// Writes that were done, a second.
+    /// Completed writes per second.
     pub per_second: f64,
     /// The median, microseconds.
     pub p50_micros: u64,
@@ -67,13 +67,13 @@ pub struct Round {
     pub fsync_micros: Vec<f64>,
 }
 
-/// Three nodes.
+/// A running cluster of three nodes.
 #[derive(Debug)]
-pub struct Trio {
+pub struct BenchCluster {
     nodes: Vec<Process>,
 }
 
-impl Trio {
+impl BenchCluster {
     /// Starts three nodes in new folders below `root`, and waits until all are voters.
     ///
     /// # Errors
@@ -82,28 +82,29 @@ impl Trio {
         let mut first = Process::start(program, &root.join("one"), "one", None).await?;
         let mut nodes = Vec::new();
         for name in ["two", "three"] {
-            let code = match first.ask(&Order::Invite, Duration::ZERO).await? {
-                Answer::Invited { code } => code,
+            let code = match first.ask(&Request::Invite, Duration::ZERO).await? {
+                Response::Invited { code } => code,
                 other => bail!("invite: answered {other:?}"),
             };
             let join = Some((code, first.address.clone()));
             nodes.push(Process::start(program, &root.join(name), name, join).await?);
         }
         nodes.insert(0, first);
-        let mut trio = Self { nodes };
-        trio.formed().await?;
-        Ok(trio)
+        let mut cluster = Self { nodes };
+        cluster.wait_for_voters().await?;
+        Ok(cluster)
     }
 
-    async fn formed(&mut self) -> anyhow::Result<()> {
+    async fn wait_for_voters(&mut self) -> anyhow::Result<()> {
         let deadline = Instant::now() + FORMING_TIMEOUT;
         loop {
             let mut seen = Vec::new();
             for node in &mut self.nodes {
-                seen.push(node.ask(&Order::Look, Duration::ZERO).await?);
+                seen.push(node.ask(&Request::Status, Duration::ZERO).await?);
             }
-            let formed =
-                |answer: &Answer| matches!(answer, Answer::Seen { voters: 3, leader: Some(_), .. });
+            let formed = |answer: &Response| {
+                matches!(answer, Response::Status { voters: 3, leader: Some(_), .. })
+            };
             if seen.iter().all(formed) {
                 return Ok(());
             }
@@ -118,12 +119,12 @@ impl Trio {
         self.nodes.iter().filter_map(Process::id).collect()
     }
 
-    /// Brings the node that leads to the front.
+    /// Moves the leader to the front.
     async fn leader_first(&mut self) -> anyhow::Result<()> {
         for place in 0..self.nodes.len() {
             let node = self.nodes.get_mut(place).context("node")?;
-            if let Answer::Seen { node, leader, .. } =
-                node.ask(&Order::Look, Duration::ZERO).await?
+            if let Response::Status { node, leader, .. } =
+                node.ask(&Request::Status, Duration::ZERO).await?
                 && leader == Some(node)
             {
                 self.nodes.swap(0, place);
@@ -136,8 +137,8 @@ impl Trio {
     async fn usage(&mut self) -> anyhow::Result<Vec<Usage>> {
         let mut all = Vec::new();
         for node in &mut self.nodes {
-            match node.ask(&Order::Usage, Duration::ZERO).await? {
-                Answer::Used(usage) => all.push(usage),
+            match node.ask(&Request::Usage, Duration::ZERO).await? {
+                Response::Usage(usage) => all.push(usage),
                 other => bail!("usage: answered {other:?}"),
             }
         }
@@ -148,15 +149,15 @@ impl Trio {
     ///
     /// # Errors
     /// When a node fails, or none leads.
-    pub async fn load(&mut self, shape: Shape) -> anyhow::Result<Round> {
+    pub async fn load(&mut self, workload: Workload) -> anyhow::Result<Round> {
         self.leader_first().await?;
         let before = self.usage().await?;
-        let shares = match shape.place {
-            Place::Leader => vec![shape.clients],
-            Place::Spread => shares(shape.clients, self.nodes.len()),
+        let shares = match workload.place {
+            Placement::Leader => vec![workload.clients],
+            Placement::Spread => shares(workload.clients, self.nodes.len()),
         };
         let loads = self.nodes.iter_mut().zip(shares).filter(|(_, clients)| *clients > 0);
-        let loads = loads.map(|(node, clients)| load_node(node, clients, shape));
+        let loads = loads.map(|(node, clients)| load_node(node, clients, workload));
         let loaded = futures::future::try_join_all(loads).await?;
         let after = self.usage().await?;
         let used = after.iter().zip(&before).map(|(after, before)| after.since(*before));
@@ -180,24 +181,28 @@ fn shares(clients: usize, nodes: usize) -> Vec<usize> {
     (0..nodes).map(|node| (clients + nodes - 1 - node) / nodes.max(1)).collect()
 }
 
-async fn load_node(node: &mut Process, clients: usize, shape: Shape) -> anyhow::Result<Loaded> {
+async fn load_node(
+    node: &mut Process,
+    clients: usize,
+    workload: Workload,
+) -> anyhow::Result<LoadResult> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let load = Load {
         clients,
-        bytes: shape.bytes,
-        warm_millis: millis(shape.warm),
-        run_millis: millis(shape.run),
+        bytes: workload.bytes,
+        warm_millis: millis(workload.warm),
+        run_millis: millis(workload.run),
         messages: u64::MAX,
     };
-    match node.ask(&Order::Load(load), shape.warm + shape.run).await? {
-        Answer::Loaded(loaded) => Ok(loaded),
+    match node.ask(&Request::Load(load), workload.warm + workload.run).await? {
+        Response::Load(loaded) => Ok(loaded),
         other => bail!("load: answered {other:?}"),
     }
 }
 
-/// Puts the shares of a round together.
+/// Combines the nodes' results into one round.
 #[expect(clippy::cast_precision_loss, reason = "counts of a few seconds, far below 2^53")]
-fn round(loaded: &[Loaded], used: &[Usage]) -> Round {
+fn round(loaded: &[LoadResult], used: &[Usage]) -> Round {
     let mut latency = Latency::new();
     let mut per_second = 0.0;
     let mut sent = 0.0;

@@ -15,18 +15,18 @@ pub(crate) struct NodeStart {
     pub(crate) join: Option<(String, String)>,
 }
 
-/// An order to a node.
+/// A request to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Order {
+pub(crate) enum Request {
     /// Open an invite for a voter.
     Invite,
     /// Report this node's view of the cluster.
-    Look,
+    Status,
     /// Report the resource use since the start.
     Usage,
     /// Run clients.
     Load(Load),
-    /// Stop in good order.
+    /// Stop gracefully.
     Stop,
 }
 
@@ -41,26 +41,26 @@ pub(crate) struct Load {
     pub(crate) warm_millis: u64,
     /// The measured time.
     pub(crate) run_millis: u64,
-    /// Ends sooner, after that many messages.
+    /// The number of messages after which the load ends early.
     pub(crate) messages: u64,
 }
 
-/// A node's answer; exactly one to each order, and one when it is ready.
+/// A node's response: exactly one to each request, and one when the node is ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// The node is serving, at this QUIC address.
     Ready { address: String },
     /// An invite code.
     Invited { code: String },
     /// The cluster as seen from here.
-    Seen { node: u64, leader: Option<u64>, voters: usize, applied: u64 },
+    Status { node: u64, leader: Option<u64>, voters: usize, applied: u64 },
     /// The node's resource use.
-    Used(Usage),
+    Usage(Usage),
     /// The clients' results.
-    Loaded(Loaded),
+    Load(LoadResult),
     /// The node has stopped.
     Stopped,
-    /// The order failed.
+    /// The request failed.
     Failed { text: String },
 }
 
@@ -91,8 +91,8 @@ impl Usage {
 
 /// The results of a load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Loaded {
-    /// Messages applied while it was counted.
+pub(crate) struct LoadResult {
+    /// Messages applied during the measured time.
     pub(crate) done: u64,
     /// Messages applied in all.
     pub(crate) sent: u64,
@@ -102,6 +102,6 @@ pub(crate) struct Loaded {
     pub(crate) failure: Option<String>,
     /// The measured time.
     pub(crate) counted_micros: u64,
-    /// Microseconds and how many messages took that long.
+    /// The latency histogram, as pairs of microseconds and count.
     pub(crate) latencies: Vec<(u64, u64)>,
 }

@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::full_node::{Caller, FullNode};
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
 use super::usage::{cpu_millis, micros};
-use super::wake::Spread;
-use super::whole::{Caller, Whole};
+use super::wake::Percentiles;
 
 /// The maximum write outage after a kill: median and 99th percentile.
 const KILL_MICROS_MAX: (u64, u64) = (900_000, 1_300_000);
@@ -34,7 +34,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks of the voters.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A kill comes at any time between two heartbeats: each waits for another part of this span.
+/// The span over which kills are spread, so that they fall at different times between two
+/// heartbeats.
 const PHASES: Duration = Duration::from_millis(500);
 const PHASE_STEP: u32 = 37;
 /// The time that an idle cluster settles before it is measured.
@@ -42,7 +43,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// The benchmark's options.
 #[derive(Clone, Debug)]
-pub struct LidOptions {
+pub struct FailoverOptions {
     /// The parent of the temporary data folders.
     pub folder: PathBuf,
     /// The command that starts a full node: `nexus up`.
@@ -61,22 +62,22 @@ pub struct LidOptions {
 
 /// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct LidReport {
+pub struct FailoverReport {
     /// The load average before.
     pub load_before: Option<f64>,
     /// From the leader's death to the next acknowledged write.
-    pub killed: Spread,
+    pub killed: Percentiles,
     /// The number of times that the leader was killed.
     pub kills: usize,
     /// The longest write during each clean shutdown of the leader.
-    pub stopped: Spread,
+    pub stopped: Percentiles,
     /// The number of clean shutdowns of the leader.
     pub stops: usize,
     /// The number of writes that failed during those shutdowns.
     pub failed: usize,
     /// From a follower's waking to its next acknowledged write.
     #[serde(default)]
-    pub woken: Spread,
+    pub woken: Percentiles,
     /// The number of sleeps.
     #[serde(default)]
     pub sleeps: usize,
@@ -98,10 +99,10 @@ pub struct IdleUse {
     pub packets_per_minute: u64,
 }
 
-impl LidReport {
+impl FailoverReport {
     /// Returns whether all targets are met.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn meets_targets(&self) -> bool {
         let (median, most) = KILL_MICROS_MAX;
         let killed =
             self.kills == 0 || (self.killed.p50_micros <= median && self.killed.p99_micros <= most);
@@ -116,38 +117,39 @@ impl LidReport {
 /// Runs the benchmark.
 ///
 /// # Errors
-/// When a node does not start, or nobody answers for long.
-pub async fn run_lids(options: &LidOptions) -> anyhow::Result<LidReport> {
+/// If a node does not start, or writes do not resume in time.
+pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverReport> {
     let root = options.folder.join(format!("nexus-bench-lids-{}", std::process::id()));
-    let mut report = LidReport { load_before: load_average(), ..LidReport::default() };
-    let mut trio = Trio { members: members::start(&options.up, &root, 3).await?, up: &options.up };
+    let mut report = FailoverReport { load_before: load_average(), ..FailoverReport::default() };
+    let mut nodes =
+        Cluster { members: members::start(&options.up, &root, 3).await?, up: &options.up };
     if !options.idle.is_zero() {
         (options.progress)("an idle cluster");
-        report.idle = Some(trio.idle(options.idle).await?);
+        report.idle = Some(nodes.idle(options.idle).await?);
     }
     let mut killed = Latency::new();
     for number in 1..=options.kills {
         (options.progress)(&format!("kill {number} of {}", options.kills));
-        killed.add(trio.kill(number).await?, 1);
+        killed.add(nodes.kill(number).await?, 1);
     }
-    (report.kills, report.killed) = (options.kills, Spread::of(&killed));
+    (report.kills, report.killed) = (options.kills, Percentiles::of(&killed));
     let mut stopped = Latency::new();
     for number in 1..=options.stops {
         (options.progress)(&format!("stop {number} of {}", options.stops));
-        let (longest, failed) = trio.stop().await?;
+        let (longest, failed) = nodes.stop().await?;
         stopped.add(longest, 1);
         report.failed = report.failed.saturating_add(failed);
     }
-    (report.stops, report.stopped) = (options.stops, Spread::of(&stopped));
+    (report.stops, report.stopped) = (options.stops, Percentiles::of(&stopped));
     let mut woken = Latency::new();
     for number in 1..=options.sleeps {
         (options.progress)(&format!("sleep {number} of {}", options.sleeps));
-        let (took, is_same) = trio.sleep(number).await?;
+        let (took, is_same) = nodes.sleep(number).await?;
         woken.add(took, 1);
         report.elections = report.elections.saturating_add(usize::from(!is_same));
     }
-    (report.sleeps, report.woken) = (options.sleeps, Spread::of(&woken));
-    for mut member in trio.members {
+    (report.sleeps, report.woken) = (options.sleeps, Percentiles::of(&woken));
+    for mut member in nodes.members {
         member.node.kill().await?;
     }
     std::fs::remove_dir_all(&root).with_context(|| root.display().to_string())?;
@@ -155,13 +157,13 @@ pub async fn run_lids(options: &LidOptions) -> anyhow::Result<LidReport> {
 }
 
 /// Three nodes whose leader is taken offline.
-struct Trio<'a> {
+struct Cluster<'a> {
     members: Vec<Member>,
     up: &'a Program,
 }
 
-impl Trio<'_> {
-    /// Kills the leader; returns after how many microseconds the next write was answered.
+impl Cluster<'_> {
+    /// Kills the leader, and returns the microseconds until the next acknowledged write.
     async fn kill(&mut self, number: usize) -> anyhow::Result<u64> {
         let (mut leader, address) = self.take_leader().await?;
         let other = self.members.first().context("two nodes are left")?.caller.clone();
@@ -173,7 +175,7 @@ impl Trio<'_> {
             ensure!(begun.elapsed() < WRITE_TIMEOUT, "no write after a kill: {error:#}");
         }
         let took = micros(begun.elapsed());
-        self.start_again(leader, address).await?;
+        self.restart(leader, address).await?;
         Ok(took)
     }
 
@@ -186,14 +188,14 @@ impl Trio<'_> {
         let request = leader.caller.request(Method::POST, "/api/node/stop");
         request.json(&json!({})).send().await?.error_for_status()?;
         let (mut longest, mut failed) = (0, 0_usize);
-        while leader.node.runs()? {
+        while leader.node.is_running()? {
             let begun = Instant::now();
             if write(&other).await.is_err() {
                 failed = failed.saturating_add(1);
             }
             longest = longest.max(micros(begun.elapsed()));
         }
-        self.start_again(leader, address).await?;
+        self.restart(leader, address).await?;
         Ok((longest, failed))
     }
 
@@ -204,9 +206,9 @@ impl Trio<'_> {
         let followers = self.members.len().max(1);
         let sleeper = self.members.get(number % followers).context("two nodes are left")?;
         let before = cluster(&leader.caller).await?;
-        sleeper.node.freeze()?;
+        sleeper.node.suspend()?;
         tokio::time::sleep(SLEEP).await;
-        sleeper.node.thaw()?;
+        sleeper.node.resume()?;
         let begun = Instant::now();
         while let Err(error) = write(&sleeper.caller).await {
             ensure!(begun.elapsed() < WRITE_TIMEOUT, "no write after a sleep: {error:#}");
@@ -217,19 +219,19 @@ impl Trio<'_> {
         Ok((took, before.get("term") == after.get("term")))
     }
 
-    /// Returns the leader and the address of its cluster port, once it leads three voters that are
-    /// all there.
+    /// Waits until three voters are online, then removes the leader from the list. Returns it with
+    /// the address of its cluster port.
     async fn take_leader(&mut self) -> anyhow::Result<(Member, String)> {
         let deadline = Instant::now() + REJOIN_TIMEOUT;
         loop {
             let mut seen = Value::Null;
-            for place in 0..self.members.len() {
-                let Some(member) = self.members.get(place) else { break };
+            for index in 0..self.members.len() {
+                let Some(member) = self.members.get(index) else { break };
                 seen = cluster(&member.caller).await?;
                 let leads = seen.get("leader") == seen.get("node");
                 if leads && seen.get("tolerance") == Some(&json!(1)) {
                     let address = address_of(&seen).context("the leader has no address")?;
-                    return Ok((self.members.remove(place), address));
+                    return Ok((self.members.remove(index), address));
                 }
             }
             ensure!(Instant::now() < deadline, "no leader of three; last seen: {seen}");
@@ -237,10 +239,10 @@ impl Trio<'_> {
         }
     }
 
-    /// Starts a node again where it was, as a service manager does.
-    async fn start_again(&mut self, gone: Member, address: String) -> anyhow::Result<()> {
+    /// Restarts a node with the same folder and address, as a service manager does.
+    async fn restart(&mut self, gone: Member, address: String) -> anyhow::Result<()> {
         let port = ["--cluster".to_owned(), address];
-        let node = Whole::start(self.up, &gone.data, &port).await?;
+        let node = FullNode::start(self.up, &gone.data, &port).await?;
         let caller = node.caller(&gone.data)?;
         self.members.push(Member { node, caller, ..gone });
         Ok(())
@@ -278,7 +280,7 @@ async fn cluster(caller: &Caller) -> anyhow::Result<Value> {
     Ok(request.send().await?.error_for_status()?.json().await?)
 }
 
-/// Returns where the node that answered has its cluster port.
+/// Returns the cluster address of the node that sent a view.
 fn address_of(view: &Value) -> Option<String> {
     let mut members = view.get("members")?.as_array()?.iter();
     let own = members.find(|member| member.get("name") == view.get("node"))?;
@@ -293,7 +295,7 @@ fn loopback_packets() -> anyhow::Result<u64> {
     received.context("/proc/net/dev: has no loopback")?.parse().context("/proc/net/dev")
 }
 
-impl fmt::Display for LidReport {
+impl fmt::Display for FailoverReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = |micros: u64| format!("{} ms", micros / 1_000);
         let load = self.load_before.map_or("?".to_owned(), |load| format!("{load:.1}"));
@@ -319,7 +321,7 @@ impl fmt::Display for LidReport {
                 idle.packets_per_minute
             )?;
         }
-        let word = if self.holds() { "hold" } else { "FAIL" };
+        let word = if self.meets_targets() { "hold" } else { "FAIL" };
         writeln!(
             f,
             "Targets (kill: 0.9 and 1.3 s; stop: 0.3 s, no failure; sleep: the same term; idle: \
@@ -330,29 +332,29 @@ impl fmt::Display for LidReport {
 
 #[cfg(test)]
 mod tests {
-    use super::{IdleUse, LidReport, Spread};
+    use super::{FailoverReport, IdleUse, Percentiles};
 
     #[test]
     fn every_missed_target_is_reported() {
-        let spread = |p50_micros, p99_micros| Spread { p50_micros, p99_micros };
-        let good = LidReport {
+        let spread = |p50_micros, p99_micros| Percentiles { p50_micros, p99_micros };
+        let good = FailoverReport {
             kills: 9,
             killed: spread(900_000, 1_300_000),
             stopped: spread(300_000, 300_000),
             idle: Some(IdleUse { millicores: 4, ..IdleUse::default() }),
-            ..LidReport::default()
+            ..FailoverReport::default()
         };
-        assert!(good.holds());
+        assert!(good.meets_targets());
         let busy = IdleUse { millicores: 5, ..IdleUse::default() };
         for bad in [
-            LidReport { killed: spread(900_001, 0), ..good.clone() },
-            LidReport { killed: spread(0, 1_300_001), ..good.clone() },
-            LidReport { stopped: spread(0, 300_001), ..good.clone() },
-            LidReport { failed: 1, ..good.clone() },
-            LidReport { elections: 1, ..good.clone() },
-            LidReport { idle: Some(busy), ..good },
+            FailoverReport { killed: spread(900_001, 0), ..good.clone() },
+            FailoverReport { killed: spread(0, 1_300_001), ..good.clone() },
+            FailoverReport { stopped: spread(0, 300_001), ..good.clone() },
+            FailoverReport { failed: 1, ..good.clone() },
+            FailoverReport { elections: 1, ..good.clone() },
+            FailoverReport { idle: Some(busy), ..good },
         ] {
-            assert!(!bad.holds(), "{bad}");
+            assert!(!bad.meets_targets(), "{bad}");
         }
     }
 }

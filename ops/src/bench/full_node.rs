@@ -20,15 +20,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running node.
 #[derive(Debug)]
-pub(crate) struct Whole {
+pub(crate) struct FullNode {
     child: Child,
     /// The node's HTTP address, such as `http://127.0.0.1:40123`.
     url: String,
 }
 
-impl Whole {
-    /// Starts `nexus up` on a folder, with these arguments beside, and waits for its ready line; it
-    /// is killed when this is dropped.
+impl FullNode {
+    /// Starts `nexus up` on a folder with extra arguments, and waits for its ready line. Dropping
+    /// the value kills the node.
     ///
     /// # Errors
     /// When it does not become ready.
@@ -65,7 +65,7 @@ impl Whole {
         Ok(Self { child, url })
     }
 
-    /// Starts one on a new folder, which takes calls at any rate.
+    /// Starts a node in a new folder, without a rate limit or multicast DNS.
     ///
     /// # Errors
     /// When the folder cannot be made, or the node does not become ready.
@@ -88,11 +88,11 @@ impl Whole {
         self.child.id().context("node: has ended; run it by hand to see why")
     }
 
-    /// Stops it where it is, as the sleep of a machine does.
+    /// Suspends the process, which simulates a sleep of its machine.
     ///
     /// # Errors
     /// When it has ended.
-    pub(crate) fn freeze(&self) -> anyhow::Result<()> {
+    pub(crate) fn suspend(&self) -> anyhow::Result<()> {
         self.signal(Signal::STOP)
     }
 
@@ -100,7 +100,7 @@ impl Whole {
     ///
     /// # Errors
     /// When it has ended.
-    pub(crate) fn thaw(&self) -> anyhow::Result<()> {
+    pub(crate) fn resume(&self) -> anyhow::Result<()> {
         self.signal(Signal::CONT)
     }
 
@@ -113,19 +113,19 @@ impl Whole {
     ///
     /// # Errors
     /// When the operating system does not report it.
-    pub(crate) fn runs(&mut self) -> anyhow::Result<bool> {
+    pub(crate) fn is_running(&mut self) -> anyhow::Result<bool> {
         Ok(self.child.try_wait()?.is_none())
     }
 
-    /// Ends it at once.
+    /// Kills the process.
     ///
     /// # Errors
-    /// When it cannot be ended.
+    /// If the process cannot be killed.
     pub(crate) async fn kill(&mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
 
-    /// Returns a caller of it.
+    /// Returns an HTTP client for the node.
     ///
     /// # Errors
     /// When its folder has no token.
@@ -166,7 +166,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the login fails.
-    pub(crate) async fn let_in(&self) -> anyhow::Result<WebSession> {
+    pub(crate) async fn sign_in(&self) -> anyhow::Result<WebSession> {
         let asked = self.request(reqwest::Method::POST, "/api/browsers");
         let link = asked.json(&json!({"person": "person:bench"})).send().await?;
         let link: Value = link.error_for_status()?.json().await?;
@@ -192,7 +192,7 @@ impl Caller {
         Ok(asked.send().await?.error_for_status()?.bytes().await?)
     }
 
-    /// Calls a tool with a whole body; returns the answer's bytes.
+    /// Sends a prepared tool call, and returns the response body.
     ///
     /// # Errors
     /// When the call is refused or not answered.
@@ -202,9 +202,9 @@ impl Caller {
             .header("content-type", "application/json")
             .body(body.clone());
         let answer = request.send().await?;
-        let good = answer.status().is_success();
+        let is_success = answer.status().is_success();
         let bytes = answer.bytes().await?;
-        if !good {
+        if !is_success {
             let called: String = String::from_utf8_lossy(body).chars().take(300).collect();
             bail!("{called}: refused: {}", String::from_utf8_lossy(&bytes));
         }
@@ -221,7 +221,7 @@ impl Caller {
         tool: &str,
         args: &Value,
     ) -> anyhow::Result<Value> {
-        let bytes = self.send(&body(Who::Instance(instance), tool, args)).await?;
+        let bytes = self.send(&body(Identity::Instance(instance), tool, args)).await?;
         let mut answer: Value = serde_json::from_slice(&bytes)?;
         Ok(answer.get_mut("result").map(Value::take).unwrap_or_default())
     }
@@ -229,7 +229,7 @@ impl Caller {
 
 /// The caller's identity.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Who<'a> {
+pub(crate) enum Identity<'a> {
     /// An instance.
     Instance(&'a str),
     /// A conversation of Codex.
@@ -237,10 +237,10 @@ pub(crate) enum Who<'a> {
 }
 
 /// Returns the body of a call of a tool.
-pub(crate) fn body(who: Who<'_>, tool: &str, args: &Value) -> Bytes {
-    let call = match who {
-        Who::Instance(id) => json!({"tool": tool, "args": args, "instanceId": id}),
-        Who::Codex(id) => {
+pub(crate) fn body(identity: Identity<'_>, tool: &str, args: &Value) -> Bytes {
+    let call = match identity {
+        Identity::Instance(id) => json!({"tool": tool, "args": args, "instanceId": id}),
+        Identity::Codex(id) => {
             let caller = json!({"client": "codex", "sessionId": id});
             json!({"tool": tool, "args": args, "caller": caller})
         }
