@@ -150,7 +150,7 @@ impl Directory {
     /// minute.
     ///
     /// This is for a machine that slept or changed networks.
-    pub fn doubt(&mut self, now: u64) {
+    pub fn mark_unconfirmed(&mut self, now: u64) {
         let until = now.saturating_add(RECONFIRM_MILLIS);
         for known in self.announced.values_mut() {
             known.until = known.until.min(until);
@@ -170,13 +170,13 @@ impl Directory {
         changed
     }
 
-    /// Protects the announcements that match the hint from eviction, until [`Directory::unwant`].
-    pub fn want(&mut self, hint: Hint) {
+    /// Protects the announcements that match the hint from eviction, until [`Directory::unpin`].
+    pub fn pin(&mut self, hint: Hint) {
         *self.wanted.entry(hint).or_default() += 1;
     }
 
-    /// Ends one [`Directory::want`].
-    pub fn unwant(&mut self, hint: &Hint) {
+    /// Ends one [`Directory::pin`].
+    pub fn unpin(&mut self, hint: &Hint) {
         if let Some(count) = self.wanted.get_mut(hint) {
             *count = count.saturating_sub(1);
             if *count == 0 {

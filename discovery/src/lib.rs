@@ -146,7 +146,7 @@ impl Discovery {
     pub fn search(&self, hint: Hint) -> Search {
         self.sink.refresh_interfaces();
         self.sink.change(|directory, _| {
-            directory.want(hint.clone());
+            directory.pin(hint.clone());
             false
         });
         self.intent.send_modify(|intent| intent.searches = intent.searches.saturating_add(1));
@@ -263,7 +263,7 @@ impl Search {
 impl Drop for Search {
     fn drop(&mut self) {
         self.discovery.sink.change(|directory, _| {
-            directory.unwant(&self.hint);
+            directory.unpin(&self.hint);
             false
         });
         self.discovery
@@ -289,18 +289,18 @@ async fn follow_seeds(
     let work = async {
         while intent.wait_for(|intent| intent.searches > 0).await.is_ok() {
             let answers = futures::future::join_all(seeds.iter().map(Seed::resolve)).await;
-            let (mut addresses, mut troubles) = (Vec::new(), Vec::new());
+            let (mut addresses, mut errors) = (Vec::new(), Vec::new());
             for answer in answers {
                 match answer {
                     Ok(some) => addresses.extend(some),
-                    Err(error) => troubles.push(error_chain(&error)),
+                    Err(error) => errors.push(error_chain(&error)),
                 }
             }
-            if sink.status.borrow().seed_troubles != troubles {
-                for trouble in &troubles {
-                    tracing::warn!("{trouble}");
+            if sink.status.borrow().seed_errors != errors {
+                for problem in &errors {
+                    tracing::warn!("{problem}");
                 }
-                sink.report(|status| status.seed_troubles = troubles);
+                sink.report(|status| status.seed_errors = errors);
             }
             sink.change(|directory, _| directory.set_seeds(&addresses));
             // The pause ends early when the last search ends, so that the next search begins with a

@@ -169,7 +169,7 @@ impl Driver {
             self.rebuilds = intent.rebuilds;
             self.stop().await;
             self.sink.change(|directory, now| {
-                directory.doubt(now);
+                directory.mark_unconfirmed(now);
                 false
             });
             self.retry_at = None;
@@ -246,9 +246,9 @@ impl Driver {
         tracing::info!(interfaces = names.join(" "), port, "mDNS speaks on the LAN");
         self.sink.report(|status| {
             status.activity = Activity::Live;
-            status.trouble = None;
+            status.problem = None;
             if names.is_empty() {
-                status.trouble = Some("no interface leads to a LAN".to_owned());
+                status.problem = Some("no interface leads to a LAN".to_owned());
             }
             status.interfaces = names;
         });

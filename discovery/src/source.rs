@@ -71,9 +71,9 @@ pub struct Status {
     /// The names of the interfaces that are used.
     pub interfaces: Vec<String>,
     /// The last problem on the LAN, until it is solved.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
     /// The errors of unusable seeds, one sentence each.
-    pub seed_troubles: Vec<String>,
+    pub seed_errors: Vec<String>,
 }
 
 /// The destination of the sources' results; clones share it.
@@ -134,11 +134,11 @@ impl Sink {
     }
 
     /// Warns of a problem, once until there is another one.
-    pub(crate) fn report_problem(&self, trouble: String) {
-        let known = self.status.borrow().trouble.as_ref() == Some(&trouble);
+    pub(crate) fn report_problem(&self, problem: String) {
+        let known = self.status.borrow().problem.as_ref() == Some(&problem);
         if !known {
-            tracing::warn!("discovery: {trouble}");
-            self.report(|status| status.trouble = Some(trouble));
+            tracing::warn!("discovery: {problem}");
+            self.report(|status| status.problem = Some(problem));
         }
     }
 }

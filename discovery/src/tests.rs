@@ -92,8 +92,8 @@ async fn nothing_is_browsed_or_resolved_before_a_search() {
         *slot = Some(found);
     }
     assert_eq!(seed.map(|found| found.provenance), Some(Provenance::Seed));
-    let troubles = silent.status().seed_troubles;
-    assert!(troubles.len() == 1 && troubles[0].contains("nowhere0"), "{troubles:?}");
+    let errors = silent.status().seed_errors;
+    assert!(errors.len() == 1 && errors[0].contains("nowhere0"), "{errors:?}");
 }
 
 #[tokio::test]

@@ -161,7 +161,7 @@ impl Bound {
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
         let node = Node::new(context, &config, (name, lan), metrics, stop);
         let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
-        node.cluster.answer_with(Arc::new(questions));
+        node.cluster.set_ask_handler(Arc::new(questions));
         let shared = share(node, &config, (token.clone(), &url), &jobs);
         let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
         Ok(App { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })

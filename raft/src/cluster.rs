@@ -18,8 +18,8 @@ use tokio::sync::{broadcast, watch};
 
 use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
-use crate::core::answers::{Answers, AskError};
-use crate::core::{CertificateLife, Core};
+use crate::core::ask_handler::{AskError, AskHandler};
+use crate::core::{CertificateStatus, Core};
 use crate::identity::{Fingerprint, InviteCode, InviteRole};
 use crate::jobs::{duties, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, leadership, ticks, timing};
@@ -221,7 +221,7 @@ impl Cluster {
 
     /// Returns the state of this node's certificate.
     #[must_use]
-    pub fn certificate(&self) -> CertificateLife {
+    pub fn certificate(&self) -> CertificateStatus {
         lock(&self.core.certificate).clone()
     }
 
@@ -312,7 +312,7 @@ impl Cluster {
     }
 
     /// Sets the handler for other members' [`Self::ask`] calls. Called once.
-    pub fn answer_with(&self, answers: Arc<dyn Answers>) {
+    pub fn set_ask_handler(&self, answers: Arc<dyn AskHandler>) {
         // The first handler that was set stays in place.
         self.core.answers.set(answers).ok();
     }
@@ -342,7 +342,7 @@ impl Cluster {
     }
 
     /// Adds addresses at which members may be reached, from discovery or the user.
-    pub fn found_addresses(&self, node: Option<NodeId>, addresses: &[SocketAddr]) {
+    pub fn add_addresses(&self, node: Option<NodeId>, addresses: &[SocketAddr]) {
         self.core.peers.add_addresses(node, addresses);
     }
 
@@ -405,7 +405,7 @@ impl Cluster {
 
     /// Prepares for a sleep: hands this node's duties to the other members, and flushes the log.
     /// The node accepts no writes until it wakes, since their answers might not get out.
-    pub async fn fall_asleep(&self, limit: Duration) {
+    pub async fn prepare_for_sleep(&self, limit: Duration) {
         let core = &self.core;
         let begun = tokio::time::Instant::now();
         let ready = async {

@@ -1,6 +1,6 @@
 //! The state shared by all parts of a running node.
 
-pub(crate) mod answers;
+pub(crate) mod ask_handler;
 pub(crate) mod rounds;
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
-use crate::core::answers::Answers;
+use crate::core::ask_handler::AskHandler;
 use crate::core::rounds::Rounds;
 use crate::identity::Authority;
 use crate::machine::Raft;
@@ -91,7 +91,7 @@ pub(crate) struct Core {
     /// The members whose state differs, as this node found as leader.
     pub(crate) difference: Mutex<Option<Difference>>,
     /// The state of this node's certificate.
-    pub(crate) certificate: Mutex<CertificateLife>,
+    pub(crate) certificate: Mutex<CertificateStatus>,
     /// True if this node's disk has blocked the log for as long as a failover takes.
     pub(crate) disk_hangs: watch::Sender<bool>,
     /// Held while a member is removed, or while Raft's membership changes: each must see the result
@@ -103,7 +103,7 @@ pub(crate) struct Core {
     /// This node's latest shutdown or sleep announcement.
     pub(crate) leaving: Mutex<Option<Leave>>,
     /// The handler for application calls from other members, set once the node has started.
-    pub(crate) answers: OnceLock<Arc<dyn Answers>>,
+    pub(crate) answers: OnceLock<Arc<dyn AskHandler>>,
 }
 
 /// Requests of this node's boot that have not been answered yet, and their limits.
@@ -150,11 +150,11 @@ pub(crate) struct Leave {
 
 /// The state of this node's certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CertificateLife {
+pub struct CertificateStatus {
     /// The whole days until expiry, not counting the grace period.
     pub days_left: u64,
     /// The reason why a due renewal has not succeeded.
-    pub trouble: Option<String>,
+    pub renewal_error: Option<String>,
 }
 
 /// The leader's observations of a member.

@@ -40,14 +40,14 @@ mod timing;
 mod types;
 mod wire;
 
-pub use calls::outage::how_to_follow;
+pub use calls::outage::rejoin_instructions;
 pub use calls::propose::{Committed, ProposeError, Request};
 pub use calls::read::{Fresh, ReadError, Stale};
 pub use calls::request_ids::request_id;
 pub use cluster::pace::Slowest;
 pub use cluster::{Cluster, DigestAt, DigestReport, Invitation, Storage};
-pub use core::CertificateLife;
-pub use core::answers::{Answers, AskError};
+pub use core::CertificateStatus;
+pub use core::ask_handler::{AskError, AskHandler};
 pub use identity::{InviteCode, InviteError, InviteRole};
 pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, Status};
 pub use nexus_domain::command::{Role, Timing};
@@ -55,10 +55,10 @@ pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
 pub use recovery::backup::{Backup, BackupError, OpenBackup, open_backup};
 pub use recovery::rebuild::{
-    FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered, Unconfirmed, move_in, recover,
-    restore, survey,
+    FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered, Unconfirmed, install_rebuilt,
+    recover, restore, summarize_folder,
 };
-pub use start::open::{Config, Folder, OpenError, Start, give_up_join, inspect};
+pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;

@@ -61,7 +61,7 @@ fn announcement_ends_on_goodbye_expiry_or_network_change() {
     assert!(directory.expire(NOW + ANNOUNCEMENT_TTL_MILLIS) && !directory.expire(u64::MAX));
 
     directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW);
-    directory.doubt(NOW);
+    directory.mark_unconfirmed(NOW);
     assert_eq!(found(&directory, NOW + RECONFIRM_MILLIS - 1), 1);
     assert_eq!(found(&directory, NOW + RECONFIRM_MILLIS), 0);
     let again = directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW + 5);
@@ -106,7 +106,7 @@ fn a_cluster_is_found_by_every_node_that_is_announced() {
 fn announcement_flood_does_not_evict_search_targets() {
     let mut directory = desk();
     let hint = Hint::Invite("aaaa11".parse().unwrap());
-    directory.want(hint.clone());
+    directory.pin(hint.clone());
     directory.add_announcement("inviter", record(2, &["aaaa11"]), &[at("192.168.1.2:1")], NOW);
     for n in 0..200 {
         directory.add_announcement(
@@ -118,7 +118,7 @@ fn announcement_flood_does_not_evict_search_targets() {
     }
     assert_eq!(directory.announced.len(), INSTANCES_MAX);
     assert_eq!(directory.candidates(&hint, NOW + 200).len(), 1);
-    directory.unwant(&hint);
+    directory.unpin(&hint);
     assert!(directory.wanted.is_empty());
 }
 

@@ -47,9 +47,9 @@ fn failed(error: BackupError) -> ApiError {
         BackupError::Read(error) => errors::read_failed(error),
         error @ (BackupError::Io { .. }
         | BackupError::NoSnapshot
-        | BackupError::NotOne(_)
+        | BackupError::NotABackup(_)
         | BackupError::TooNew { .. }
-        | BackupError::CutShort { .. }
+        | BackupError::Truncated { .. }
         | BackupError::Damaged { .. }) => {
             ApiError::new(ErrorCode::Busy, format!("backup: {error}"))
         }

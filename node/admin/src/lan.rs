@@ -362,7 +362,7 @@ impl Lan {
         let (bound, told) = (self.cluster.address(), self.addresses());
         addresses.retain(|address| !is_own(*address, bound, &told, &here));
         if !addresses.is_empty() {
-            self.cluster.found_addresses(None, &addresses);
+            self.cluster.add_addresses(None, &addresses);
         }
     }
 
@@ -383,7 +383,7 @@ impl Lan {
         for member in members.iter().filter(|member| member.id != own) {
             let announced = self.discovery.addresses(hint, member.id);
             if !announced.is_empty() {
-                self.cluster.found_addresses(Some(member.id), &announced);
+                self.cluster.add_addresses(Some(member.id), &announced);
             }
         }
         if open {

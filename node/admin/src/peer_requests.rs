@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 use nexus_node_coding::{Agents, PeerRequest};
 use nexus_node_config::VERSION;
-use nexus_raft::{Answers, AskError};
+use nexus_raft::{AskError, AskHandler};
 
 use crate::upgrade::{BinaryServer, UpgradeRequest};
 
@@ -29,7 +29,7 @@ impl PeerRequestHandler {
     }
 }
 
-impl Answers for PeerRequestHandler {
+impl AskHandler for PeerRequestHandler {
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
         let (programs, agents) = (self.programs.clone(), self.agents.upgrade());
         Box::pin(async move {

@@ -8,7 +8,7 @@ use nexus_domain::cluster;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::{join_names, time, to_u64, versions};
 use nexus_raft::{
-    CertificateLife, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
+    CertificateStatus, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
 
 use crate::{damaged_files, local_network};
@@ -63,8 +63,9 @@ fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
 
 /// Returns a warning if the certificate could not be renewed and soon expires, which would cut the
 /// node off.
-fn certificate_warning(life: &CertificateLife, node: &str) -> Option<String> {
-    let trouble = life.trouble.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
+fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
+    let trouble =
+        life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
     Some(format!(
         "the certificate of {node} ends in {} days and could not be renewed ({trouble}): start a \
          machine that holds authority.key, or put the copies of authority.key and authority.crt \
@@ -148,7 +149,7 @@ fn warnings(status: &Status) -> Vec<String> {
         warnings.push(format!(
             "{name} has founded another cluster with its copy (nexus recover), and nothing that is \
              written here arrives there: {}{}",
-            nexus_raft::how_to_follow(name),
+            nexus_raft::rejoin_instructions(name),
             if status.stale { "" } else { &stay }
         ));
     }
@@ -435,9 +436,9 @@ mod tests {
 
     #[test]
     fn unrenewed_certificate_warns_near_expiry() {
-        let life = |days_left, trouble: Option<&str>| CertificateLife {
+        let life = |days_left, trouble: Option<&str>| CertificateStatus {
             days_left,
-            trouble: trouble.map(str::to_owned),
+            renewal_error: trouble.map(str::to_owned),
         };
         assert_eq!(certificate_warning(&life(3, None), "alpha"), None);
         assert_eq!(certificate_warning(&life(91, Some("no signer")), "alpha"), None);

@@ -132,7 +132,7 @@ impl Node {
         // Throttled, because any local process can trigger it.
         if looked.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL) {
             *looked = Some(Instant::now());
-            self.cluster.look_for_leader();
+            self.cluster.probe_leader();
         }
     }
 

@@ -311,7 +311,7 @@ impl Parts<'_> {
     async fn join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
         let joined = self.stop.run_until_cancelled(self.ask_to_join(code, out)).await;
         joined.unwrap_or_else(|| {
-            let given_up = nexus_raft::give_up_join(self.config.folder.path());
+            let given_up = nexus_raft::abandon_join(self.config.folder.path());
             let taken_back = given_up.unwrap_or_else(|error| {
                 tracing::warn!("the join could not be undone: {}", nexus_rt::error_chain(&error));
                 false
@@ -420,7 +420,7 @@ impl Parts<'_> {
                  the seeds, or give the address that `nexus invite` printed."
             )
         };
-        let troubles = status.seed_troubles.iter().chain(&status.trouble);
+        let troubles = status.seed_errors.iter().chain(&status.problem);
         for trouble in troubles {
             text.push_str(&format!("\n  {trouble}"));
         }

@@ -204,7 +204,7 @@ impl LockedFolder {
 
     /// Moves the new cluster into the data folder, and saves its id in the settings.
     fn adopt(&self, made: &Path, cluster: &str) -> Result<(), Failure> {
-        nexus_raft::move_in(made, self.folder.path()).map_err(anyhow::Error::new)?;
+        nexus_raft::install_rebuilt(made, self.folder.path()).map_err(anyhow::Error::new)?;
         let expected = [("clusterId", Value::from(cluster))];
         Settings::change(&self.folder.settings(), &expected).map_err(anyhow::Error::new)?;
         Ok(())
@@ -263,9 +263,10 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
 /// Runs `nexus recover`.
 pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut site = LockedFolder::open(&args.here, "stop it first, with nexus down")?;
-    let survey = nexus_raft::survey(site.folder.path()).await.map_err(anyhow::Error::new)?;
+    let survey =
+        nexus_raft::summarize_folder(site.folder.path()).await.map_err(anyhow::Error::new)?;
     let up = site.up(&args.here);
-    if survey.decides_alone() {
+    if survey.is_sole_voter() {
         return Err(Failure::Usage(format!(
             "this machine alone decides in cluster {}, so there is nothing to recover: start it \
              with {up}; machines that are gone are removed with nexus node remove NAME",

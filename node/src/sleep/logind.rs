@@ -44,7 +44,7 @@ async fn hand_over_before_sleep(cluster: &Cluster) -> zbus::Result<()> {
     while let Some(sleep) = sleeps.next().await {
         if sleep.args()?.start {
             tracing::info!("this machine goes to sleep: the others go on");
-            cluster.fall_asleep(LIMIT).await;
+            cluster.prepare_for_sleep(LIMIT).await;
             // The machine sleeps as soon as the file is closed.
             drop(waits.take());
         } else {

@@ -36,7 +36,7 @@ pub(super) async fn follow(cluster: &Cluster) {
         match notice {
             SleepEvent::WillSleep => {
                 tracing::info!("this machine goes to sleep: the others go on");
-                cluster.fall_asleep(LIMIT).await;
+                cluster.prepare_for_sleep(LIMIT).await;
             }
             SleepEvent::Woke => {
                 tracing::info!("this machine is awake again");

@@ -21,7 +21,7 @@ impl Core {
             return format!(
                 "{} has founded another cluster: {}",
                 member.name,
-                how_to_follow(&member.name)
+                rejoin_instructions(&member.name)
             );
         }
         let voters = self.voters();
@@ -58,7 +58,7 @@ impl Core {
 
 /// Returns how a machine gets into the cluster that a member has founded.
 #[must_use]
-pub fn how_to_follow(name: &str) -> String {
+pub fn rejoin_instructions(name: &str) -> String {
     format!(
         "to follow it, type `nexus invite` on {name}; then, here, `nexus down`, and the command \
          that it has printed, with --discard added"

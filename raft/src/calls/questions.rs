@@ -8,7 +8,7 @@ use bytes::Bytes;
 use nexus_domain::NodeId;
 
 use crate::core::Core;
-use crate::core::answers::AskError;
+use crate::core::ask_handler::AskError;
 use crate::messages::{Answer, Call, failed, legacy};
 use crate::transport::{CallError, code};
 

@@ -18,7 +18,7 @@ impl Cluster {
 
     /// Checks in the background whether a leader answers again. Otherwise,
     /// [`Self::unavailable_reason`] would report the old state until the next read or write.
-    pub fn look_for_leader(&self) {
+    pub fn probe_leader(&self) {
         self.core.probe_leader();
     }
 }

@@ -13,7 +13,7 @@ async fn a_machine_that_is_about_to_sleep_takes_no_more_writes() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
-    node.cluster.fall_asleep(Duration::from_millis(200)).await;
+    node.cluster.prepare_for_sleep(Duration::from_millis(200)).await;
     let refused = node.cluster.propose(registration("mcp-a")).await;
     assert!(matches!(refused, Err(ProposeError::Stopping)), "{refused:?}");
     node.cluster.wake_up();

@@ -255,7 +255,7 @@ async fn a_relay_cannot_pose_as_another_node() {
     world.settles(&three).await;
     world.cut(&four, &three);
     let honest = Arc::new(Server { core: two.core.clone() });
-    two.transport.serve(two.detours.pose(honest.clone()));
+    two.transport.serve(two.detours.impersonate(honest.clone()));
     world.cut(&world.one, &three);
     misses(&three, &world.one).await;
     // The node that it reached through the relay was not the leader.
@@ -287,7 +287,7 @@ async fn relayed_circuits_are_limited() {
     let two = world.join("two", Role::Learner).await;
     let three = world.join("three", Role::Learner).await;
     three.register("mcp-three").await.unwrap();
-    let full = two.detours.carry_all().await.unwrap();
+    let full = two.detours.exhaust_relay_capacity().await.unwrap();
     world.cut(&world.one, &three);
     misses(&three, &world.one).await;
     let refused = three.post("mcp-three", "too much").await.unwrap_err();

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use super::{Node, TIMEOUT, config, wait_for};
 use crate::{
     Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start, inspect, recover,
-    restore, survey, wait_until_closed,
+    restore, summarize_folder, wait_until_closed,
 };
 
 fn destination(folder: &Path) -> RebuildTarget {
@@ -168,9 +168,9 @@ async fn recovery_works_after_interrupted_vote_transfer() {
     assert!(changed.is_err(), "nobody is there to agree");
     one.stop().await;
     assert!(wait_until_closed(folders[0].path(), TIMEOUT).await);
-    let survey = survey(folders[0].path()).await.unwrap();
-    assert!(!survey.decides_alone(), "{survey:?}");
-    assert_eq!(survey.voters, ["one", "two"]);
+    let summary = summarize_folder(folders[0].path()).await.unwrap();
+    assert!(!summary.is_sole_voter(), "{summary:?}");
+    assert_eq!(summary.voters, ["one", "two"]);
     let saved = recover(&destination(folders[2].path()), folders[0].path(), false).await.unwrap();
     assert_resumes(&folders[2], &saved.cluster, 10).await;
 }

@@ -45,7 +45,7 @@ async fn nodes_outlive_their_first_certificates() {
         ends.iter().zip(second).all(|(now, before)| *now > before)
     })
     .await;
-    assert_eq!(two.cluster.certificate().trouble, None);
+    assert_eq!(two.cluster.certificate().renewal_error, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -56,14 +56,14 @@ async fn failed_renewal_without_signer_is_reported() {
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
     assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
-    assert_eq!(two.cluster.certificate().trouble, None);
+    assert_eq!(two.cluster.certificate().renewal_error, None);
     let before = ends(&two.config);
     one.stop().await;
     clock.advance(DAY * 300);
     let life = || two.cluster.certificate();
-    let life = wait_for("trouble", life, |life| life.trouble.is_some()).await;
+    let life = wait_for("trouble", life, |life| life.renewal_error.is_some()).await;
     assert_eq!(life.days_left, 64);
-    let text = life.trouble.unwrap();
+    let text = life.renewal_error.unwrap();
     assert!(text.contains("signer") && text.contains("one"), "{text}");
     assert_eq!(ends(&two.config), before);
 }

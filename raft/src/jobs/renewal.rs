@@ -16,7 +16,7 @@ use std::time::Duration;
 use nexus_rt::{error_chain, lock};
 use rustls::pki_types::CertificateDer;
 
-use crate::core::{CertificateLife, Core};
+use crate::core::{CertificateStatus, Core};
 use crate::identity::NodeIdentity;
 use crate::transport::quic::QuicTransport;
 
@@ -39,24 +39,24 @@ pub(crate) async fn run(
 ) {
     let mut warned: Option<u64> = None;
     loop {
-        let mut trouble = None;
+        let mut renewal_error = None;
         let is_due = identity.subject().due_for_renewal(core.clock.wall_millis());
         if is_due || !is_of(&identity, &core.peers.authority()) {
             match core.renew_certificate(&identity, &quic, &data).await {
                 Ok(renewed) => identity = renewed,
-                Err(text) => trouble = Some(text),
+                Err(text) => renewal_error = Some(text),
             }
         }
         let ends_at = identity.subject().not_after.saturating_mul(1000);
         let days_left = ends_at.saturating_sub(core.clock.wall_millis()) / DAY_MILLIS;
-        if let Some(text) = &trouble {
+        if let Some(text) = &renewal_error {
             let now = core.clock.boot_millis();
             if warned.is_none_or(|last| now.saturating_sub(last) >= DAY_MILLIS) {
                 warned = Some(now);
                 tracing::warn!(days_left, "certificate: is due, and cannot be renewed: {text}");
             }
         }
-        *lock(&core.certificate) = CertificateLife { days_left, trouble };
+        *lock(&core.certificate) = CertificateStatus { days_left, renewal_error };
         let is_present = is_of(&identity, &core.peers.authority());
         let pause = if is_present { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
         let replaced = async {

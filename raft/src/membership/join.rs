@@ -14,7 +14,7 @@
 //!    on the LAN and at the seeds → `Cluster::open` → `raft/src/start/open.rs` `join`: writes its
 //!    key and `joining` first, then dials; `joining` notes when the secret is about to leave. If
 //!    the node is told to stop before that (`app/signals.rs`), the join is undone
-//!    (`raft/src/start/open.rs` `give_up_join`).
+//!    (`raft/src/start/open.rs` `abandon_join`).
 //! 3. `transport/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's chain ends
 //!    in the authority of the code *before* it says the secret. Then it sends the secret, its
 //!    public key, a proof bound to this connection, its name, and the addresses at which it

@@ -122,7 +122,7 @@ impl SecondCopy {
     pub(crate) fn is_missing(&self) -> bool {
         let is_missing = self.raft.look(|metrics| {
             let others = metrics.replication.as_ref().is_some_and(|all| all.len() > 1);
-            others && self.decides_alone(metrics) && self.counting(metrics).is_empty()
+            others && self.is_sole_voter(metrics) && self.counting(metrics).is_empty()
         });
         is_missing.unwrap_or(false)
     }
@@ -136,7 +136,7 @@ impl SecondCopy {
     }
 
     /// Returns whether this node's disk alone makes the majority.
-    fn decides_alone(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
+    fn is_sole_voter(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         metrics.current_leader == Some(self.node)
             && metrics.membership_config.voter_ids().eq([self.node])
     }
@@ -144,7 +144,7 @@ impl SecondCopy {
     /// Returns the members that are waited for, each with the last index on its disk.
     fn counting(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<(NodeId, u64)> {
         let mut members = lock(&self.members);
-        let replication = metrics.replication.as_ref().filter(|_| self.decides_alone(metrics));
+        let replication = metrics.replication.as_ref().filter(|_| self.is_sole_voter(metrics));
         let Some(replication) = replication else {
             members.clear();
             return Vec::new();

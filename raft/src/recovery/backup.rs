@@ -54,7 +54,7 @@ pub enum BackupError {
     NoSnapshot,
     /// The file is not a backup.
     #[error("{}: is not a backup of nexus", .0.display())]
-    NotOne(PathBuf),
+    NotABackup(PathBuf),
     /// A newer binary made the backup.
     #[error("{}: was made by a newer nexus ({text}): restore it with that version", path.display())]
     TooNew {
@@ -65,7 +65,7 @@ pub enum BackupError {
     },
     /// The end is missing.
     #[error("{}: is cut short in {name}: copy it again, or take another one", path.display())]
-    CutShort {
+    Truncated {
         /// The backup file.
         path: PathBuf,
         /// The name of the incomplete part.
@@ -237,7 +237,7 @@ struct Unpacking<'a, R: Read> {
 
 impl<R: Read> Unpacking<'_, R> {
     fn manifest(&mut self) -> Result<Manifest, BackupError> {
-        let other = || BackupError::NotOne(self.path.into());
+        let other = || BackupError::NotABackup(self.path.into());
         // A file that is not an archive has no first entry.
         let mut first = self.entries.next().and_then(Result::ok).ok_or_else(other)?;
         if first.path_bytes().as_ref() != MANIFEST.as_bytes() {
@@ -288,7 +288,7 @@ impl<R: Read> Unpacking<'_, R> {
     }
 
     fn cut_short(&self, name: &str) -> BackupError {
-        BackupError::CutShort { path: self.path.into(), name: name.to_owned() }
+        BackupError::Truncated { path: self.path.into(), name: name.to_owned() }
     }
 
     fn damaged(&self, name: &str) -> BackupError {

@@ -111,7 +111,7 @@ pub struct FolderSummary {
 impl FolderSummary {
     /// Returns whether this member needs no other one.
     #[must_use]
-    pub fn decides_alone(&self) -> bool {
+    pub fn is_sole_voter(&self) -> bool {
         self.voters == [self.name.as_str()]
     }
 
@@ -143,7 +143,7 @@ pub enum RebuildError {
 ///
 /// # Errors
 /// When the folder is not a member's, or cannot be read.
-pub async fn survey(data: &Path) -> Result<FolderSummary, RebuildError> {
+pub async fn summarize_folder(data: &Path) -> Result<FolderSummary, RebuildError> {
     let found = summarize(data);
     // The same process may open the folder next.
     wait_until_closed(data, CLOSE_TIMEOUT).await;
@@ -196,7 +196,7 @@ fn member_at(data: &Path) -> Result<MemberFile, RebuildError> {
 ///
 /// # Errors
 /// When disk I/O fails.
-pub fn move_in(made: &Path, data: &Path) -> Result<(), RebuildError> {
+pub fn install_rebuilt(made: &Path, data: &Path) -> Result<(), RebuildError> {
     let unusable = |source| RebuildError::from(StoreError::io(made)(source));
     for entry in fs::read_dir(made).map_err(unusable)? {
         let name = entry.map_err(unusable)?.file_name();

@@ -334,7 +334,7 @@ async fn join(
         Err(OpenError::Refused(_)) => undo_join(&config.data, before).map_err(OpenError::from),
         // Nothing was sent this time, but an earlier try may have sent something.
         Err(OpenError::Unreachable(JoinError::WrongAuthority { .. })) => {
-            give_up_join(&config.data).map(drop)
+            abandon_join(&config.data).map(drop)
         }
         Ok(_) | Err(_) => Ok(()),
     };
@@ -361,7 +361,7 @@ fn joining_file(earlier: Option<JoiningFile>, invite: &str) -> JoiningFile {
 ///
 /// # Errors
 /// When the folder cannot be read or written.
-pub fn give_up_join(data: &Path) -> Result<bool, OpenError> {
+pub fn abandon_join(data: &Path) -> Result<bool, OpenError> {
     if let Some(file) = read_file::<JoiningFile>(&data.join(JOINING))?.filter(|it| it.unsent) {
         undo_join(data, file.before)?;
     }
@@ -466,10 +466,10 @@ mod tests {
         {
             let folder = tempfile::tempdir().unwrap();
             let data = folder.path();
-            assert!(give_up_join(data).unwrap(), "an empty folder stays empty");
+            assert!(abandon_join(data).unwrap(), "an empty folder stays empty");
             let before = before.map(str::to_owned);
             write(data, &JoiningFile { invite: "new".into(), before: before.clone(), unsent });
-            assert_eq!(give_up_join(data).unwrap(), is_empty, "{before:?} {unsent}");
+            assert_eq!(abandon_join(data).unwrap(), is_empty, "{before:?} {unsent}");
             assert_eq!(data.join(KEY_FILE).exists(), !is_empty, "{before:?} {unsent}");
             // The key may belong to a member, through the earlier invite.
             let left = joining(data).map(|file| (file.invite, file.unsent));
@@ -506,7 +506,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let bytes = seal(&Before { invite: "one", before: None });
         write_file(&folder.path().join(JOINING), &bytes).unwrap();
-        assert!(!give_up_join(folder.path()).unwrap());
+        assert!(!abandon_join(folder.path()).unwrap());
         assert!(!joining(folder.path()).unwrap().unsent);
     }
 }

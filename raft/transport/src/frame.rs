@@ -39,7 +39,7 @@ pub enum StreamError {
     Damaged,
     /// The stream ended within a frame.
     #[error("stream ended within a frame")]
-    CutOff,
+    Truncated,
     /// An earlier send was abandoned half-way, so what follows would be read as part of it.
     #[error("stream is not usable: a send was given up half-way")]
     HalfSent,

@@ -37,7 +37,7 @@ async fn read_name(receiver: &mut FrameReceiver) -> Result<NodeId, String> {
     let mut frame = match receiver.recv().await {
         Some(Ok(frame)) => frame,
         Some(Err(error)) => return Err(error.to_string()),
-        None => return Err(StreamError::CutOff.to_string()),
+        None => return Err(StreamError::Truncated.to_string()),
     };
     frame.try_get_u64().map_err(|_short| "names no node".to_owned())
 }

@@ -31,24 +31,24 @@ impl Detours {
 
     /// Takes all the room for circuits of others, as soon as it is free: on a busy machine, members
     /// may have looked for a way around each other for a moment.
-    pub async fn carry_all(&self) -> Option<OwnedSemaphorePermit> {
+    pub async fn exhaust_relay_capacity(&self) -> Option<OwnedSemaphorePermit> {
         let all = u32::try_from(RELAYED_MAX).ok()?;
         Arc::clone(&self.shared.relaying).acquire_many_owned(all).await.ok()
     }
 
     /// Returns a handler that terminates every circuit itself, and so poses as the requested node.
-    pub fn pose(&self, handler: Arc<dyn Handler>) -> Arc<dyn Handler> {
+    pub fn impersonate(&self, handler: Arc<dyn Handler>) -> Arc<dyn Handler> {
         self.shared.tunnel.serve(Arc::clone(&handler));
-        Arc::new(Posing { shared: Arc::clone(&self.shared), handler })
+        Arc::new(Impersonator { shared: Arc::clone(&self.shared), handler })
     }
 }
 
-struct Posing {
+struct Impersonator {
     shared: Arc<Shared>,
     handler: Arc<dyn Handler>,
 }
 
-impl Handler for Posing {
+impl Handler for Impersonator {
     fn call(
         &self,
         from: &Peer,

@@ -16,7 +16,7 @@ fn decode(bytes: &[u8], size: usize, limit: usize) -> Result<Vec<Bytes>, StreamE
             frames.push(frame);
         }
     }
-    if decoder.is_within_frame() { Err(StreamError::CutOff) } else { Ok(frames) }
+    if decoder.is_within_frame() { Err(StreamError::Truncated) } else { Ok(frames) }
 }
 
 #[test]
@@ -67,8 +67,8 @@ fn a_length_above_the_limit_takes_no_memory() {
 #[test]
 fn damage_and_a_cut_are_noticed() {
     let mut bytes = bytes_of(&[Bytes::from_static(b"frame")]);
-    assert_eq!(decode(&bytes[..bytes.len() - 1], 4, 100), Err(StreamError::CutOff));
-    assert_eq!(decode(&bytes[..3], 4, 100), Err(StreamError::CutOff));
+    assert_eq!(decode(&bytes[..bytes.len() - 1], 4, 100), Err(StreamError::Truncated));
+    assert_eq!(decode(&bytes[..3], 4, 100), Err(StreamError::Truncated));
     if let Some(last) = bytes.last_mut() {
         *last ^= 1;
     }

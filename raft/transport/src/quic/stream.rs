@@ -70,7 +70,7 @@ impl QuicReceiver {
     pub(super) async fn read_byte(&mut self) -> Result<u8, StreamError> {
         let mut byte = [0];
         self.stream.read_exact(&mut byte).await.map_err(|error| match error {
-            quinn::ReadExactError::FinishedEarly(_) => StreamError::CutOff,
+            quinn::ReadExactError::FinishedEarly(_) => StreamError::Truncated,
             quinn::ReadExactError::ReadError(error) => broken(&error),
         })?;
         let [byte] = byte;
@@ -94,7 +94,7 @@ impl QuicReceiver {
 
     /// Returns the only frame, which must be there.
     pub(super) async fn only_frame(&mut self) -> Result<Bytes, StreamError> {
-        let frame = self.recv().await?.ok_or(StreamError::CutOff)?;
+        let frame = self.recv().await?.ok_or(StreamError::Truncated)?;
         // Its end has usually come with it. If that is not read, the other side is told to stop
         // sending, which costs three packets more for each call.
         let _end = self.stream.read_chunk(1, true).now_or_never();
@@ -108,7 +108,7 @@ impl QuicReceiver {
             }
             match self.stream.read_chunk(READ_BYTES, true).await {
                 Ok(Some(chunk)) => self.decoder.push(chunk.bytes),
-                Ok(None) if self.decoder.is_within_frame() => return Err(StreamError::CutOff),
+                Ok(None) if self.decoder.is_within_frame() => return Err(StreamError::Truncated),
                 Ok(None) => return Ok(None),
                 Err(error) => return Err(broken(&error)),
             }

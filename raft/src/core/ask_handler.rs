@@ -27,7 +27,7 @@ impl AskError {
 }
 
 /// Answers the questions of other members.
-pub trait Answers: Debug + Send + Sync {
+pub trait AskHandler: Debug + Send + Sync {
     /// Answers a member's call, or returns the error that the member gets.
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>>;
 }
