@@ -1,4 +1,4 @@
-//! Who calls, and under which request id.
+//! Identifies the caller of an MCP request, and chooses the request id.
 //!
 //! None of this comes from the model's arguments: the conversation is in the request's `_meta`,
 //! which the client writes, and the instance follows from the process that the client started.
@@ -14,7 +14,8 @@ use nexus_vendors::hooks::{CallIdentity, CallOrigin};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-/// Programs without hooks that name their conversation in `_meta`: the key, and the program.
+/// The `_meta` keys under which clients without hooks name their conversation, each with the
+/// client's id prefix.
 const OTHERS: [(&str, &str); 3] = [
     ("ai.opencode/sessionID", "opencode"),
     ("sessionID", "opencode"),
@@ -25,7 +26,7 @@ pub(crate) const IDEMPOTENCY_KEY: &str = "idempotencyKey";
 /// The key under which any client may give its instance id, over HTTP.
 pub(crate) const INSTANCE_ID: &str = "instanceId";
 
-/// What a request's `_meta` says about who calls.
+/// The caller's identity, as claimed in a request's `_meta`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
     /// The tool use or the session, if the API has a [`Caller`] for it.
@@ -36,7 +37,7 @@ pub struct Claim {
     pub call_id: Option<String>,
 }
 
-/// Returns what a request's `_meta` says about who calls.
+/// Reads the caller's identity from a request's `_meta`.
 pub fn claim(meta: &Map<String, Value>) -> Claim {
     // No known client makes longer ids, and the node would refuse them.
     let text = |key: &str| {
@@ -75,23 +76,23 @@ fn other_conversation(meta: &Map<String, Value>) -> Option<String> {
     let named = |(key, program): (&str, &str)| {
         let given = meta.get(key)?.as_str().filter(|given| !given.is_empty())?;
         let id = format!("{program}:{given}");
-        // Some of VS Code's are addresses, which are no ids.
+        // VS Code sometimes sends a URI, which is not a valid id.
         let is_id = ids::check_session(key, &id).is_ok();
         Some(if is_id { id } else { format!("{program}:{}", short_hash(given.as_bytes(), 16)) })
     };
     OTHERS.into_iter().find_map(named)
 }
 
-/// Returns what stands for a text that is too long or has the wrong characters.
+/// Returns the first `digits` hex digits of a text's SHA-256.
 fn short_hash(text: &[u8], digits: usize) -> String {
     data_encoding::HEXLOWER.encode(&Sha256::digest(text)).chars().take(digits).collect()
 }
 
-/// Returns the request id of a call: the one that was chosen for it in `_meta`, or else the one
-/// that the client gives each call, if it does.
+/// Returns the request id of a call: the idempotency key in `_meta`, or else the client's call id,
+/// if there is one.
 ///
 /// # Errors
-/// `invalid_arguments`, if the chosen one cannot be an id.
+/// Returns `invalid_arguments` if the idempotency key is not a valid id.
 pub(crate) fn request_id(
     tool: &str,
     meta: &Map<String, Value>,
@@ -167,9 +168,9 @@ pub fn http_instance_id(from: IpAddr, client: Option<&str>) -> String {
     }
 }
 
-/// How [`http_instance_id`] begins for clients on the node's own machine.
+/// The prefix of [`http_instance_id`] for clients on the node's own machine.
 const LOOPBACK_PREFIX: &str = "mcp-http-";
-/// How [`http_instance_id`] begins for clients on other machines.
+/// The prefix of [`http_instance_id`] for clients on other machines.
 const ADDRESS_PREFIX: &str = "http-";
 
 /// Returns whether [`http_instance_id`] made an instance id. Several clients may share such an id.

@@ -5,7 +5,8 @@
 //! the error also says whether the request may have reached a node, because only then may it have
 //! been executed.
 //!
-//! Nothing is sent on a connection before the node has proved itself on it.
+//! Nothing is sent on a connection before the node has authenticated itself on it
+//! ([`crate::proof`]).
 
 mod connect;
 
@@ -27,27 +28,27 @@ use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::Unproved;
 use connect::Proved;
 
-/// How long a response may take. The node itself gives up on a write after ten seconds.
+/// The default timeout for a response. The node itself gives up on a write after ten seconds.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(15);
-/// How long a download may take to begin: a node first makes the snapshot for a backup.
+/// The timeout for the start of a download: for a backup, the node first takes a snapshot.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(150);
-/// How long a call is retried while the node is away, counted from the first failure: long enough
-/// for a killed node to come back, and less than any client's own limit.
+/// The time for which a call is retried while the node is down, counted from the first failure:
+/// long enough for a killed node to restart, and less than any client's own timeout.
 pub const RETRY_FOR: Duration = Duration::from_secs(10);
 
-/// Why a request has no result.
+/// A failed request to the local node.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// No node answered.
     #[error("the local node is not reachable ({place}): {reason}")]
     NotReachable {
-        /// Where the client looked for the node.
+        /// The address or endpoint file that the client tried.
         place: String,
-        /// What happened, in words.
+        /// A description of the failure.
         reason: String,
-        /// Whether a node may have executed the request. Always false for a read.
+        /// True if a node may have executed the request. Always false for a read.
         maybe_executed: bool,
-        /// Whether the user gave the address, so that it may not be the node of this folder.
+        /// True if the user gave the address, so that it may not belong to this data folder's node.
         address_given: bool,
         /// The command that starts the node.
         up: String,
@@ -58,7 +59,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Returns the error as callers see it, with what to do. `request_id` is that of the call.
+    /// Converts the error for callers, and adds a hint. `request_id` is the call's request id.
     pub fn into_api_error(self, request_id: Option<&str>) -> ApiError {
         self.into_api_error_with("nothing was done", request_id)
     }
@@ -98,7 +99,7 @@ impl ClientError {
     /// a call was certainly not executed.
     pub fn is_out_of_request_ids(&self) -> bool {
         match self {
-            // A caller that only calls too fast is told when to call again.
+            // An ordinary rate limit has the same code, but includes a retry delay.
             ClientError::Refused(error) => {
                 error.code == ErrorCode::RateLimited && !error.is_rate_limit()
             }
@@ -151,17 +152,17 @@ fn unknown_outcome(message: &str, request_id: Option<&str>) -> ApiError {
     }
 }
 
-/// The client of the local node, wherever that is at the moment.
+/// The HTTP client of the local node. It resolves the node's address for every request.
 #[derive(Debug, Clone)]
 pub struct LocalNode {
     source: EndpointSource,
     line: Arc<Mutex<Option<Line>>>,
-    /// How long an answer may take.
+    /// The timeout for a response.
     limit: Duration,
 }
 
-/// The connections to one endpoint. A node that starts again has another one, or proves itself
-/// again.
+/// The connection pool for one endpoint. A restarted node has another endpoint, or has to
+/// authenticate its new connections.
 #[derive(Debug, Clone)]
 struct Line {
     endpoint: Endpoint,
@@ -175,13 +176,13 @@ impl LocalNode {
         Self { source, line: Arc::default(), limit: RESPONSE_LIMIT }
     }
 
-    /// Returns the client for work that takes longer than a call.
+    /// Returns the client with another response timeout, for slow requests.
     #[must_use]
     pub fn with_timeout(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
-    /// Returns the connections to where the node is now.
+    /// Returns the connection pool for the node's current endpoint.
     fn line(&self) -> Result<Line, ClientError> {
         let failed = |error: &dyn Error| {
             self.not_reachable(self.source.location(), with_causes(error), false)
@@ -201,7 +202,7 @@ impl LocalNode {
         Ok(line.insert(Line { endpoint, http }).clone())
     }
 
-    /// Returns where the client looks for the node.
+    /// Returns the source of the node's endpoint.
     pub fn source(&self) -> &EndpointSource {
         &self.source
     }
@@ -209,13 +210,13 @@ impl LocalNode {
     /// Calls a tool, once.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn call(&self, call: &ToolCall) -> Result<Map<String, Value>, ClientError> {
         let answer: Result<ToolAnswer, ClientError> = self.post(http::PATH_CALL, call).await;
         match answer {
             Ok(answer) => Ok(answer.result),
             Err(mut error) => {
-                // A tool that changes nothing leaves nothing in doubt.
+                // The outcome of a read-only tool is never in doubt.
                 let is_read = catalog::find(&call.tool).is_some_and(|spec| spec.hints.read_only);
                 if let ClientError::NotReachable { maybe_executed, .. } = &mut error {
                     *maybe_executed &= !is_read;
@@ -225,14 +226,14 @@ impl LocalNode {
         }
     }
 
-    /// Calls a tool, and retries under the same request id while the node is away or starting, or
-    /// does not know how the call ended.
+    /// Calls a tool, and retries under the same request id while the node is down or starting, or
+    /// does not know the call's outcome.
     ///
     /// A call without a request id is not retried once it may have reached the node.
     ///
     /// # Errors
-    /// When the node refuses the call, or is away for longer than `retry_for`. The outcome is
-    /// unknown if an attempt may have been executed and the log has answered none.
+    /// Fails if the node refuses the call, or is down for longer than `retry_for`. The outcome is
+    /// unknown if an attempt may have been executed and no response came from the log.
     pub async fn call_with_retries(
         &self,
         call: &ToolCall,
@@ -247,7 +248,7 @@ impl LocalNode {
                 Err(error) => error,
             };
             match &mut error {
-                // An earlier attempt may have been executed, even if the last one reached nobody.
+                // An earlier attempt may have been executed, even if the last one reached no node.
                 ClientError::NotReachable { maybe_executed: now, .. } => {
                     maybe_executed |= *now;
                     *now = maybe_executed;
@@ -281,7 +282,7 @@ impl LocalNode {
     /// Sends a `GET` for a path that answers in JSON.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.send_typed(Method::GET, path, None).await
     }
@@ -289,7 +290,7 @@ impl LocalNode {
     /// Sends a `GET` for a path that answers in text.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn get_text(&self, path: &str) -> Result<String, ClientError> {
         let (_, bytes) = self.send(Method::GET, path, None).await?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -298,7 +299,7 @@ impl LocalNode {
     /// Sends a `POST` with a body.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn post<B: Serialize + Sync, T: DeserializeOwned>(
         &self,
         path: &str,
@@ -310,7 +311,7 @@ impl LocalNode {
     /// Sends a `PUT` with a body.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn put<B: Serialize + Sync, T: DeserializeOwned>(
         &self,
         path: &str,
@@ -334,7 +335,7 @@ impl LocalNode {
     /// Sends a `DELETE`.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.send_typed(Method::DELETE, path, None).await
     }
@@ -363,7 +364,7 @@ impl LocalNode {
     /// Sends a `GET` for a path that answers with a file, which may be long.
     ///
     /// # Errors
-    /// When the node is not reachable, or refuses the request.
+    /// Fails if the node is not reachable, or refuses the request.
     pub async fn download(&self, path: &str) -> Result<Download, ClientError> {
         let Line { endpoint: Endpoint { url, token, .. }, http } = self.line()?;
         let mut request = http.get(format!("{url}{path}"));
@@ -428,7 +429,7 @@ impl LocalNode {
         self.not_reachable(url.into(), reason, was_sent && is_write)
     }
 
-    /// Returns the error for a response that is none of success.
+    /// Returns the error for a response with an error status.
     fn refused(&self, url: String, status: StatusCode, bytes: &[u8]) -> ClientError {
         if let Some(refusal) = ApiError::from_json(bytes) {
             return ClientError::Refused(refusal);
@@ -449,7 +450,7 @@ impl LocalNode {
     }
 }
 
-/// A file that a node sends.
+/// A streaming download from the node.
 #[derive(Debug)]
 pub struct Download {
     node: LocalNode,
@@ -468,10 +469,10 @@ impl Download {
         self.response.content_length()
     }
 
-    /// Returns the next part; `None` after the last one.
+    /// Returns the next chunk; `None` after the last one.
     ///
     /// # Errors
-    /// When the node breaks off, or is silent for too long.
+    /// Fails if the connection breaks, or no data arrives within the timeout.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         match tokio::time::timeout(RESPONSE_LIMIT, self.response.chunk()).await {
             Ok(Ok(part)) => Ok(part),
@@ -484,7 +485,7 @@ impl Download {
     }
 }
 
-/// Returns why the connection was not used, if that is why there is no response.
+/// Returns the failed proof among an error's causes, if there is one.
 fn unproved(error: &reqwest::Error) -> Option<&Unproved> {
     let mut cause = error.source()?;
     loop {

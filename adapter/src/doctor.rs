@@ -21,9 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub enum Severity {
     /// No problem.
     Good,
-    /// It works, and could be better.
+    /// The setup works, but could be improved.
     Warning,
-    /// It does not work.
+    /// The setup does not work.
     Bad,
 }
 

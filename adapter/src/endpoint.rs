@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use nexus_contract::http::EndpointFile;
 use serde::Deserialize;
 
-/// The file in the data folder where a running node says at which address it listens.
+/// The file in the data folder that holds a running node's address.
 pub const ENDPOINT_FILE: &str = "endpoint.json";
 /// The file in the data folder with the token of this machine.
 pub const TOKEN_FILE: &str = "token";
 /// The file in the data folder that a node holds locked as long as it runs.
 pub const LOCK_FILE: &str = "lock";
 
-/// How to find the node. It is resolved again for every attempt, since a restarted node may listen
-/// on another port.
+/// The settings for finding the node. They are resolved again for every attempt, since a restarted
+/// node may listen on another port.
 #[derive(Clone)]
 pub struct EndpointSource {
     /// The data folder.
@@ -35,7 +35,7 @@ impl std::fmt::Debug for EndpointSource {
     }
 }
 
-/// Where the node is at the moment.
+/// The node's current address and token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Endpoint {
     /// `http://ADDRESS:PORT`, without a slash at the end.
@@ -55,7 +55,7 @@ impl std::fmt::Debug for Endpoint {
     }
 }
 
-/// Why the node cannot be found.
+/// A failure to find the node.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     /// No node has written its address.
@@ -69,7 +69,7 @@ pub enum EndpointError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The file exists but is not valid.
@@ -77,13 +77,13 @@ pub enum EndpointError {
     Undecodable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: serde_json::Error,
     },
-    /// The token file holds something else than a token.
+    /// The token file does not contain a valid token.
     #[error("token file {} does not hold a token: delete it and restart the node", .0.display())]
     Token(PathBuf),
-    /// The given address is not one at which a node can be reached.
+    /// The given address is not a valid node address.
     #[error("endpoint {0:?} cannot be used: give http://ADDRESS:PORT")]
     Unusable(String),
 }
@@ -102,10 +102,10 @@ impl EndpointSource {
         Self { data: data.into(), endpoint: None, token: None }
     }
 
-    /// Returns where the node should be. It may not be running any more.
+    /// Returns the node's last known endpoint. The node may have exited since.
     ///
     /// # Errors
-    /// When no address is known, or a file cannot be read.
+    /// Fails if no address is known, or a file cannot be read.
     pub fn resolve(&self) -> Result<Endpoint, EndpointError> {
         let (address, pid) = match &self.endpoint {
             Some(given) => (given.clone(), None),
@@ -123,8 +123,8 @@ impl EndpointSource {
 
     /// Returns whether the process that wrote the endpoint file still runs, and serves at this URL.
     ///
-    /// This is how a node is recognised that is too old to prove itself ([`crate::proof`]): nobody
-    /// else has its port while it runs. Only the node of this data folder can be recognised so.
+    /// This identifies a node that is too old to prove itself ([`crate::proof`]): no other process
+    /// has its port while it runs. It works only for the node of this data folder.
     #[must_use]
     pub fn is_served_by_lock_holder(&self, url: &str) -> bool {
         let Ok(file) = read_endpoint(&self.data.join(ENDPOINT_FILE)) else { return false };
@@ -133,14 +133,14 @@ impl EndpointSource {
         is_there && holder(&self.data).is_some_and(is_writer)
     }
 
-    /// Returns whether the node of this data folder serves at this URL right now, by the file that
-    /// it holds locked. Nobody else has its port then, so it need not prove itself.
+    /// Returns whether this data folder's node currently serves at this URL, according to its lock
+    /// file. No other process has the port then, so the node need not prove itself.
     #[must_use]
     pub(crate) fn is_served_now(&self, url: &str) -> bool {
         holder(&self.data).is_some_and(|holder| holder.http.as_deref() == Some(url))
     }
 
-    /// Returns where this source looks, for messages.
+    /// Returns the address or endpoint file of this source, for messages.
     pub fn location(&self) -> String {
         match &self.endpoint {
             Some(given) => given.clone(),
@@ -149,17 +149,17 @@ impl EndpointSource {
     }
 }
 
-/// What a node writes into the file that it holds locked.
+/// The contents of a node's lock file.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 struct Holder {
     pid: u32,
     since: u64,
-    /// Where it serves; none before it does, and once it stops.
+    /// The node's URL; `None` before it serves, and once it is stopping.
     #[serde(default)]
     http: Option<String>,
 }
 
-/// Returns which process holds the data folder, if one does.
+/// Returns the process that has locked the data folder, if there is one.
 fn holder(data: &Path) -> Option<Holder> {
     let mut file = std::fs::File::open(data.join(LOCK_FILE)).ok()?;
     match file.try_lock_shared() {
@@ -168,7 +168,7 @@ fn holder(data: &Path) -> Option<Holder> {
             file.read_to_end(&mut text).ok()?;
             serde_json::from_slice(&text).ok()
         }
-        // The lock ends with the file, which is closed here.
+        // Closing the file releases the shared lock.
         Ok(()) | Err(std::fs::TryLockError::Error(_)) => None,
     }
 }
@@ -201,7 +201,7 @@ pub fn is_token(text: &str) -> bool {
     text.chars().all(|letter| letter.is_ascii_graphic())
 }
 
-/// Returns the data folder of a user who chose none; `None` where the system knows no place for it.
+/// Returns the default data folder; `None` if the system has no location for it.
 pub fn default_data() -> Option<PathBuf> {
     Some(directories::BaseDirs::new()?.data_local_dir().join("n2n-nexus"))
 }
@@ -209,7 +209,7 @@ pub fn default_data() -> Option<PathBuf> {
 /// Checks an address that a user gave.
 ///
 /// # Errors
-/// When no node can be reached at such an address.
+/// Fails if the address is not `HOST:PORT` or `http://HOST:PORT`.
 pub fn check_address(address: &str) -> Result<(), EndpointError> {
     normalize(address).map(drop)
 }

@@ -133,15 +133,15 @@ fn roots() -> Value {
     json!({"method": "roots/list"})
 }
 
-/// What a tool or prompt asks of the client before it gives its result.
+/// The input that a tool or prompt requests from the client before it returns its result.
 struct InputRounds {
     /// The requests of each round, by name.
     requests: Vec<Value>,
-    /// Whether the client gets a signed state to send back.
+    /// True if the client gets a signed state to send back.
     with_state: bool,
 }
 
-/// Returns what a tool or prompt asks of the client, if it asks for anything.
+/// Returns the input that a tool or prompt requests, if any.
 fn input_rounds(name: &str) -> Option<InputRounds> {
     let user_name = || elicitation("name", "string");
     let all = || json!({"user_name": user_name(), "greeting": sampling(), "client_roots": roots()});

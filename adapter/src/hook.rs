@@ -1,5 +1,5 @@
 //! `nexus hook`: reports an agent's events to the local node, prints the node's answers, and waits
-//! for news.
+//! for notifications.
 //!
 //! An agent runs it at every step of a turn, so it must be fast and must never block the agent. It
 //! has no async runtime, every wait has a deadline, and after any failure the agent continues as if
@@ -31,7 +31,7 @@ pub const NOTICE: &str = "[nexus]";
 
 /// Timeout for the node's answer to an event.
 const LIMIT: Duration = Duration::from_secs(2);
-/// The same at the end of a conversation: Claude Code gives all of its hooks 1.5 s together.
+/// Timeout at the end of a conversation: Claude Code gives all of its hooks 1.5 s together.
 const END_LIMIT: Duration = Duration::from_millis(1_200);
 
 /// The task of a hook process.
@@ -39,15 +39,15 @@ const END_LIMIT: Duration = Duration::from_millis(1_200);
 pub enum Mode {
     /// Report the event on standard input.
     Event,
-    /// Wait for news after the end of a turn, and have them open the next one.
+    /// Wait for a notification after the end of a turn, and start the next turn with it.
     Wait,
-    /// Print news for as long as the client runs.
+    /// Print notifications for as long as the client runs.
     Monitor,
     /// Wait for an answer to the dialog that the client shows.
     Ask,
 }
 
-/// How a client wants to be told that its hook has news: see [`wait::Outcome`].
+/// The hook's result, which determines its exit code.
 pub use wait::Outcome;
 
 /// A run of `nexus hook`.
@@ -86,7 +86,7 @@ impl Hook {
             return Outcome::Done;
         };
         if let Some(text) = answer.output {
-            // A client that has gone needs no answer.
+            // A write fails only if the client has exited.
             writeln!(output, "{text}").and_then(|()| output.flush()).ok();
         }
         match answer.wait {

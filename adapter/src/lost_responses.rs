@@ -6,7 +6,8 @@
 //! twice, and the client gets the first call's response. That uses the lost response up, unless the
 //! new call fails with an error that a retry may resolve, such as a missing quorum.
 //!
-//! A lost response with messages is told to the node, which offers them again with any next call.
+//! A lost response with messages is reported to the node, which delivers them again with any later
+//! call.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,14 +18,14 @@ use nexus_contract::http::{Caller, ToolCall};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-/// How long a lost response is kept: longer than any client takes to retry by itself, and too short
-/// for somebody to mean a second call.
+/// The retention of a lost response: longer than any client takes to retry by itself, and too short
+/// for an identical call to be a deliberate second one.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// How many lost responses are kept; beyond that, the oldest is dropped. More are lost in a minute
-/// only if something cuts connections on purpose.
+/// The maximum number of lost responses; beyond it, the oldest is dropped. More are lost in a
+/// minute only if connections are cut on purpose.
 const LOST_MAX: usize = 1_024;
 
-/// What identical calls have in common.
+/// A hash of a call's caller, tool and arguments.
 pub(crate) type CallKey = [u8; 32];
 
 /// Returns the key of a call.
@@ -47,7 +48,7 @@ struct LostResponse {
     request_id: String,
 }
 
-/// Tells the node about a call whose messages did not reach their reader.
+/// The callback for a call whose messages did not reach their reader.
 type TellNode = Box<dyn Fn(ToolCall) + Send + Sync>;
 
 /// The lost responses of a node, oldest first.
@@ -64,7 +65,7 @@ impl fmt::Debug for LostResponses {
 }
 
 impl LostResponses {
-    /// Creates it for a node that is told about lost messages.
+    /// Creates an empty store, with the callback for undelivered messages.
     pub(crate) fn new(tell_node: impl Fn(ToolCall) + Send + Sync + 'static) -> Self {
         Self { kept: Mutex::default(), tell_node: Some(Box::new(tell_node)) }
     }
@@ -93,7 +94,7 @@ impl LostResponses {
     }
 }
 
-/// What would be lost if the client disappeared now.
+/// The data that would be lost if the client disconnected.
 #[derive(Debug, Default)]
 enum DeliveryState {
     /// Nothing: the call is not read yet, or has a request id of its own, or is answered.
@@ -103,7 +104,7 @@ enum DeliveryState {
     Pending {
         key: CallKey,
         request_id: String,
-        /// If the id was taken over from a lost response: since when that one was lost.
+        /// The time of the original loss, if the id was taken over from a lost response.
         lost_since: Option<Instant>,
     },
     /// The messages that this call was given.

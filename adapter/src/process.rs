@@ -1,10 +1,10 @@
-//! Processes of this machine: the program that runs a conversation, and whether it still does.
+//! Identifies processes on this machine, and checks whether they still run.
 
 use nexus_contract::hook::Process;
 use nexus_rt::platform;
 
-/// Returns a running process, as a program that sees the same numbers can name it. `None` if there
-/// is none, or if this system does not tell.
+/// Returns the identity of a running process. `None` if there is no such process, or if the system
+/// does not provide its namespace and start time.
 pub fn find(id: u32) -> Option<Process> {
     Some(Process { namespace: platform::pid_namespace()?, id, start: platform::process_start(id)? })
 }
@@ -33,7 +33,7 @@ mod tests {
 
         let mut child = std::process::Command::new("true").spawn().unwrap();
         let id = child.id();
-        // It has ended, or will in a moment; until it is waited for, its number stays taken.
+        // The child exits at once, but its id stays in use until it is reaped.
         let left = find(id);
         child.wait().unwrap();
         assert_eq!(find(id), None, "{left:?}");

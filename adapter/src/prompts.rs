@@ -15,7 +15,7 @@ pub(crate) fn list() -> ListPromptsResult {
 /// Returns the prompt with that name, with advice on the tools that the client sees.
 ///
 /// # Errors
-/// When there is no such prompt.
+/// Fails if there is no such prompt.
 pub(crate) fn get(name: &str, tool_set: ToolSet) -> Result<GetPromptResult, ErrorData> {
     if name != NAME {
         let shown: String = name.chars().take(64).collect();

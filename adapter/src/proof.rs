@@ -1,7 +1,7 @@
-//! How a node proves that it is the right one, before it is given the token.
+//! Challenge-response authentication of the node, before a client sends its token.
 //!
-//! After a crash another program may have the port that `endpoint.json` names. So a client asks
-//! first, on each connection, and sends nothing else on it until the answer is right:
+//! After a crash another program may have the port that `endpoint.json` names. So a client starts
+//! each connection with a challenge, and sends nothing else until the answer is verified:
 //!
 //! 1. It makes a nonce: 32 characters of hex from the system's randomness, never used before.
 //! 2. It sends `GET` [`PATH`]`?nonce=NONCE`, without the token. The answer is an [`Answer`].
@@ -10,9 +10,9 @@
 //!    which may lead through a port forward, does the one in the answer count.
 //! 4. If the proof is right, the token may be sent on this connection.
 //!
-//! An answer is of no use to anybody else: it holds for one nonce, and for the address at which the
-//! node serves, so a program on another port cannot pass it on. Older nodes do not know the path,
-//! and refuse it as `unauthorized`; [`crate::endpoint`] says how they are recognised.
+//! An answer cannot be replayed or relayed: it is valid for one nonce, and for the address at which
+//! the node serves. Older nodes do not know the path, and refuse it as `unauthorized`;
+//! [`crate::endpoint`] says how they are recognised.
 //!
 //! Nothing here needs a runtime, since hooks have no time to start one (decision 74).
 
@@ -27,25 +27,25 @@ pub(crate) use question::{Question, Unproved};
 /// `GET` an [`Answer`] to the nonce in the query, without a token.
 pub const PATH: &str = "/api/proof";
 
-/// What the token proves here, so that no other use of it can ever give the same bytes.
+/// The domain separator, so that no other use of the token can produce the same HMAC.
 const LABEL: &str = "nexus node proof 1";
 
-/// What a node answers.
+/// A node's answer to a challenge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// Where the node serves, as in its `endpoint.json`.
+    /// The node's address, as in its `endpoint.json`.
     pub address: String,
     /// The result of [`proof`].
     pub proof: String,
 }
 
-/// Returns what only those who know the token can say about this nonce and address, in hex.
+/// Returns the HMAC of the nonce and address under the token, in hex.
 #[must_use]
 pub fn proof(token: &str, nonce: &str, address: &str) -> String {
     HEXLOWER.encode(hmac::sign(&key(token), &statement(nonce, address)).as_ref())
 }
 
-/// Returns whether a proof is right. The time that this takes says nothing about the right one.
+/// Verifies a proof in constant time.
 #[must_use]
 pub fn verify(token: &str, nonce: &str, address: &str, given: &str) -> bool {
     let given = HEXLOWER.decode(given.as_bytes());
@@ -56,8 +56,8 @@ fn key(token: &str) -> Key {
     Key::new(HMAC_SHA256, token.as_bytes())
 }
 
-/// Returns what is proved. The nonce comes last, since a stranger may choose it: no nonce can make
-/// one address look like another.
+/// Returns the signed message. The nonce comes last, because an attacker may choose it: no nonce
+/// can make one address look like another.
 fn statement(nonce: &str, address: &str) -> Vec<u8> {
     format!("{LABEL}\n{address}\n{nonce}").into_bytes()
 }

@@ -39,7 +39,7 @@ const MEETINGS_CURSOR: &str = "meetings";
 /// The prefix of the cursor for older meetings. The id of the last listed one follows.
 const OLDER_MEETINGS: &str = "meetings/";
 
-/// What follows the URI of a long resource, before the place where it is continued.
+/// The separator between a long resource's URI and the offset at which reading continues.
 const CONTINUED_AT: &str = "?offset=";
 
 /// The tool and arguments that a resource is read with.
@@ -73,7 +73,7 @@ impl Page {
     /// Returns the page that a cursor stands for. Without a cursor, that is the first one.
     ///
     /// # Errors
-    /// When the cursor is not from this list.
+    /// Fails if the cursor is not from this list.
     pub(crate) fn from_cursor(cursor: Option<&str>) -> Result<Self, ErrorData> {
         match cursor {
             None => Ok(Self::Documents(None)),
@@ -114,7 +114,7 @@ impl Page {
     /// Turns the result of the request into a list of resources.
     ///
     /// # Errors
-    /// When the result does not have the expected fields.
+    /// Fails if the result does not have the expected fields.
     pub(crate) fn list(
         &self,
         result: Map<String, Value>,
@@ -183,7 +183,7 @@ impl Page {
 }
 
 impl Page {
-    /// Returns what the cursor for more of the same begins with.
+    /// Returns the cursor prefix for the next page of the same kind.
     fn prefix(&self) -> &'static str {
         match self {
             Self::Documents(_) => MORE_DOCUMENTS,
@@ -193,7 +193,7 @@ impl Page {
     }
 }
 
-/// Returns how many resources one page has, so that a model can take it in.
+/// Returns the number of resources that fit into one result for a model.
 fn fitting(resources: &[Resource]) -> usize {
     let bytes_max = usize::try_from(limits::MODEL_RESULT_BYTES_MAX).unwrap_or(usize::MAX);
     let mut bytes: usize = 0;
@@ -204,8 +204,8 @@ fn fitting(resources: &[Resource]) -> usize {
     resources.iter().take_while(fits).count()
 }
 
-/// Returns the list of resources while no node answers: what there always is. The client may ask
-/// again at once.
+/// Returns the fallback list for an unreachable node: only the strategy, which always exists. The
+/// client must not cache it.
 pub(crate) fn without_node() -> ListResourcesResult {
     ListResourcesResult::with_all_items(vec![strategy()]).with_ttl_ms(0)
 }
@@ -249,7 +249,7 @@ pub(crate) fn templates() -> ListResourceTemplatesResult {
 /// Returns the request that reads a resource. [`contents`] takes its result.
 ///
 /// # Errors
-/// When no resource can have such a URI.
+/// Fails if the URI matches no kind of resource.
 pub(crate) fn read_request(uri: &str) -> Result<ToolRequest, ErrorData> {
     if let Some((whole, offset)) = uri.split_once(CONTINUED_AT)
         && let Ok(offset) = offset.parse::<u64>()

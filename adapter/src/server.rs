@@ -27,9 +27,9 @@ use serde_json::{Map, Value};
 use crate::resources::{self, Page, ToolRequest};
 use crate::{caller, prompts};
 
-/// What a model is told about nexus as a whole. Clients show it from the start, and keep the tools
-/// back until the model looks for them, so it says what nexus is for and when to look. Codex shows
-/// the first 240 characters or so, and reads no more than 512.
+/// The server instructions for models. Clients show them from the start, but load tools only on
+/// demand, so they say what nexus is for and when to use it. Codex shows about the first 240
+/// characters, and reads no more than 512.
 const INSTRUCTIONS: &str = "Connects you with the team's other AI conversations in any client, \
     account or machine; built-in messaging does not. peers lists them, send writes to one, read \
     gets your messages, reply answers. Look when you begin, before shared changes and at the end. \
@@ -49,21 +49,22 @@ fn instructions(client: Option<&Implementation>) -> &'static str {
     if has_sessions { INSTRUCTIONS } else { INSTRUCTIONS_WITHOUT_SESSION }
 }
 
-/// What the server calls a tool for.
+/// The purpose of a tool call, which determines its size limit and retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// For a model, which can take in only so much, but can wait for a node that is coming back.
+    /// A call for a model. The result's size is limited, and the call waits for a restarting node.
     Model,
-    /// For a list that the client asks for when it starts. Until it has that, it shows no tools.
+    /// A list that the client requests at its start. The client shows no tools until it has the
+    /// list, so the call is not retried.
     List,
 }
 
-/// How the server reaches the node.
+/// The server's connection to the node.
 pub(crate) trait Backend: Send + Sync + 'static {
-    /// Builds the call of a tool: adds who calls, from where, and under which request id.
+    /// Builds a tool call, with the caller's identity and a request id.
     ///
     /// # Errors
-    /// When the request names an invalid caller or request id.
+    /// Fails if the request names an invalid caller or request id.
     fn build_call(
         &self,
         tool: &str,
@@ -71,10 +72,10 @@ pub(crate) trait Backend: Send + Sync + 'static {
         context: &RequestContext<RoleServer>,
     ) -> Result<ToolCall, ApiError>;
 
-    /// Has the node execute a call.
+    /// Executes a call on the node.
     ///
     /// # Errors
-    /// When the node refuses the call or cannot be reached.
+    /// Fails if the node refuses the call or cannot be reached.
     fn execute(
         &self,
         call: ToolCall,
@@ -82,12 +83,12 @@ pub(crate) trait Backend: Send + Sync + 'static {
         context: &RequestContext<RoleServer>,
     ) -> impl Future<Output = Result<Map<String, Value>, ApiError>> + Send;
 
-    /// Tells the node that the messages that a call was given will not reach their reader, whose
-    /// user has cancelled it.
+    /// Tells the node that a call was cancelled, so that the messages in its result are
+    /// undelivered.
     fn give_up(&self, call: ToolCall) -> impl Future<Output = ()> + Send;
 }
 
-/// Returns whether what a tool returns counts as read afterwards.
+/// Returns whether a tool marks the messages in its result as read.
 pub(crate) fn marks_as_read(tool: &str) -> bool {
     [Read::NAME, ReadMessages::NAME].contains(&tool)
 }
@@ -100,7 +101,7 @@ pub(crate) struct Server<B> {
     tools: Arc<[Tool]>,
 }
 
-// Derived, it would ask for `B: Clone`.
+// A derived implementation would require `B: Clone`.
 impl<B> Clone for Server<B> {
     fn clone(&self) -> Self {
         Self {

@@ -18,10 +18,10 @@ use crate::server::Server;
 use crate::stdio_backend::StdioBackend;
 use crate::wire;
 
-/// What the server needs to know about its surroundings.
+/// The configuration of the server.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// How to find the local node.
+    /// The source of the local node's endpoint.
     pub endpoint: EndpointSource,
     /// The instance id that the user chose with `--id` or `NEXUS_INSTANCE_ID`.
     pub id: Option<String>,
@@ -29,11 +29,11 @@ pub struct Options {
     pub cwd: PathBuf,
     /// The host's name.
     pub hostname: String,
-    /// How long a call is retried while the node is away: [`RETRY_FOR`], except in tests.
+    /// The time for which a call is retried while the node is down: [`RETRY_FOR`], except in tests.
     pub retry_for: Duration,
     /// The tools that are listed and may be called.
     pub tool_set: ToolSet,
-    /// What the client tells by the environment.
+    /// The environment, from which the client's process and session are read.
     pub environment: Environment,
 }
 
@@ -41,7 +41,7 @@ impl Options {
     /// Returns the options for this process, with its working directory and host name.
     ///
     /// # Errors
-    /// When the working directory no longer exists.
+    /// Fails if the working directory does not exist.
     pub fn for_this_process(
         endpoint: EndpointSource,
         id: Option<String>,
@@ -60,7 +60,7 @@ impl Options {
     }
 }
 
-/// Why the server ended before its input did.
+/// A failure that ended the server before the end of its input.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The client did not start the session as MCP requires.
@@ -74,7 +74,7 @@ pub enum ServeError {
 /// Serves on standard input and output until the input ends.
 ///
 /// # Errors
-/// When the client does not speak MCP, or the server fails.
+/// Fails if the client does not speak MCP, or the server's task fails.
 pub async fn serve(options: Options) -> Result<(), ServeError> {
     let (input, output) = rmcp::transport::stdio_pipes();
     serve_on(options, input, output).await

@@ -1,4 +1,4 @@
-//! How `nexus mcp` reaches the node: over HTTP on the same machine, with retries while it is away.
+//! The backend of `nexus mcp`: calls the local node over HTTP, and retries while it is down.
 
 use std::time::Duration;
 
@@ -97,8 +97,8 @@ impl Backend for StdioBackend {
     }
 
     async fn give_up(&self, call: ToolCall) {
-        // To the node, what calls from now on is another process, to which it offers again what may
-        // not have arrived in this one.
+        // With a new process id, the node delivers again the messages that the old process fetched
+        // but may not have shown.
         self.process.renew();
         let call = ToolCall { undelivered: true, ..call };
         if let Err(error) = self.node.call(&call).await {

@@ -1,9 +1,9 @@
 //! MCP over Streamable HTTP: what every node serves at `/mcp`.
 //!
-//! Nothing is kept between requests: no session, no stream, no handshake. Any request may go to any
-//! node, and a restarted node answers as before. rmcp implements both versions of the protocol;
-//! what it cannot read is answered here, with the same texts as over stdio (`wire/jsonrpc.rs`). The
-//! node decides beforehand who may call at all.
+//! The server is stateless: it has no session, stream or handshake. Any request may go to any node,
+//! and a restarted node answers as before. rmcp implements both versions of the protocol; messages
+//! that it cannot parse are answered here, with the same errors as over stdio (`wire/jsonrpc.rs`).
+//! The node checks access before it calls this module.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use crate::wire::jsonrpc::{self, Parsed};
 
 /// The header in which a client of 2026-07-28 names the protocol's version.
 const VERSION_HEADER: &str = "mcp-protocol-version";
-/// What MCP wants every client to accept, and rmcp insists on. Many programs name less.
+/// The `Accept` header that MCP requires and rmcp enforces. Many clients send only one type.
 const ACCEPTED: HeaderValue = HeaderValue::from_static("application/json, text/event-stream");
 const JSON: &str = "application/json";
 const EVENT_STREAM: &str = "text/event-stream";
@@ -53,19 +53,19 @@ pub trait Node: Send + Sync + 'static {
     fn note_undelivered(&self, call: &ToolCall);
 }
 
-/// Who sent a request, as far as HTTP tells.
+/// The origin of an HTTP request.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    /// The address it came from.
+    /// The client's IP address.
     pub address: IpAddr,
     /// The instance that its URL names, if any.
     pub instance: Option<String>,
 }
 
-/// What handles the requests.
+/// The request handler.
 #[cfg(not(feature = "conformance"))]
 type Handler<N> = Server<InProcessBackend<N>>;
-/// What handles the requests. A test build adds the fixtures of the conformance suite.
+/// The request handler, with the fixtures of the conformance suite.
 #[cfg(feature = "conformance")]
 type Handler<N> = crate::fixtures::WithFixtures<Server<InProcessBackend<N>>>;
 
@@ -163,7 +163,7 @@ fn is_stateless(headers: &HeaderMap) -> bool {
     version.is_some_and(|version| version >= ProtocolVersion::V_2026_07_28.as_str())
 }
 
-/// The form of a response.
+/// The format of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
     Json,
@@ -172,7 +172,7 @@ enum Form {
 }
 
 impl Form {
-    /// Returns the form that a client accepts; `None` if it wants neither.
+    /// Returns the format that a client accepts; `None` if it accepts neither.
     fn accepted(headers: &HeaderMap) -> Option<Self> {
         let kinds: Vec<&str> = headers
             .get_all(ACCEPT)
@@ -189,7 +189,7 @@ impl Form {
     }
 }
 
-/// Returns a response in JSON in the form that its client accepts.
+/// Converts a JSON response to the format that its client accepts.
 async fn in_form(form: Option<Form>, response: Response<Body>) -> Response<Body> {
     if form != Some(Form::Events) || !is_json(&response) {
         return response;
@@ -283,14 +283,14 @@ fn empty_response(status: StatusCode) -> Response<Body> {
     response
 }
 
-/// Has the node in this process execute calls.
+/// The backend that executes calls on the node in this process.
 struct InProcessBackend<N> {
     node: Arc<N>,
     process: Process,
 }
 
 impl<N: Node> InProcessBackend<N> {
-    /// Returns the id of the calling instance, and whether somebody chose that id.
+    /// Returns the id of the calling instance, and whether the client chose that id.
     fn instance(
         tool: &str,
         meta: &Map<String, Value>,
@@ -343,7 +343,7 @@ impl<N: Node> Backend for InProcessBackend<N> {
         };
         let tracker = from_request::<DeliveryTracker>(context)?;
         if server::marks_as_read(tool) {
-            // Messages that are lost come again anyway, so the call needs no id.
+            // Lost messages are delivered again anyway, so the call needs no id.
             tracker.expect_messages(&call);
             return Ok(call);
         }

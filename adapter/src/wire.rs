@@ -30,10 +30,10 @@ use jsonrpc::Parsed;
 /// The bytes of one line: more than a node accepts as the body of a call, so that the node reports
 /// what is too large. A longer line is dropped and refused.
 const LINE_BYTES_MAX: usize = limits::CALL_BYTES_MAX + 2 * 1024 * 1024;
-/// How much of the end of a longer line is kept to find its id: far more than an id and the fields
-/// that clients put after it.
+/// The bytes kept from the end of an oversized line, to find its id: far more than an id and the
+/// fields that clients put after it.
 const LINE_END_BYTES: usize = 64 * 1024;
-/// How many lines wait to be written. When the queue is full, nothing more is read from the client.
+/// The capacity of the output queue. While it is full, nothing more is read from the client.
 const QUEUED_LINES_MAX: usize = 64;
 
 /// Creates the transport for rmcp, and the writer of what rmcp and the transport send.
@@ -64,17 +64,17 @@ where
 #[derive(Debug)]
 pub(crate) struct LineTransport<R> {
     input: BufReader<R>,
-    /// What has been read of the current line. rmcp drops the future of `receive` whenever it has
-    /// something to send, so partial input must not live in that future.
+    /// The part of the current line that has been read. rmcp drops the future of `receive` whenever
+    /// it has something to send, so partial input must not live in that future.
     line: Vec<u8>,
-    /// What is known of the current line if it is too long. Then only its end is kept.
+    /// The envelope of the current line, if the line is too long. Only its end is kept then.
     too_long: Option<Envelope>,
-    /// Whether the input has ended.
+    /// True if the input has ended.
     ended: bool,
     /// Replies of the transport itself that are not yet queued for writing.
     replies: VecDeque<Value>,
-    /// Whether the client has chosen a version of the protocol: by `initialize`, or by a request
-    /// that carries all it needs.
+    /// True if the client has chosen a protocol version: by `initialize`, or by a stateless request
+    /// with the required `_meta`.
     negotiated: bool,
     /// The tools that error messages name.
     tool_set: ToolSet,
@@ -92,7 +92,7 @@ impl<W: AsyncWrite + Unpin> LineWriter<W> {
     /// Writes line after line, each in one piece.
     ///
     /// # Errors
-    /// When the client has closed its end.
+    /// Fails if the client has closed its end.
     pub(crate) async fn run(mut self) -> io::Result<()> {
         while let Some(line) = self.lines.recv().await {
             self.output.write_all(&line).await?;

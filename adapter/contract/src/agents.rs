@@ -106,14 +106,14 @@ pub struct Agent {
 pub struct Session {
     /// The agent that owns the session.
     pub agent: AgentKind,
-    /// The endpoint that is its model, if it is not the program's own.
+    /// The name of the added model endpoint, if the session does not use the agent's own model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// The id under which the program knows it.
+    /// The agent's id for the session.
     pub id: String,
     /// The title, or the beginning of the first user message.
     pub title: String,
-    /// The folder that it is about.
+    /// The session's working directory.
     pub workspace: String,
     /// The start time, in seconds since 1970.
     pub created_at: f64,
@@ -135,7 +135,7 @@ pub struct Session {
     /// meanwhile.
     #[serde(default, skip_serializing_if = "is_false")]
     pub open: bool,
-    /// The run of a node that works in it now.
+    /// The id of the run that is in progress in the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
     /// The session from which this one was forked.
@@ -144,7 +144,7 @@ pub struct Session {
     /// True if the session was too long to read completely.
     #[serde(default, skip_serializing_if = "is_false")]
     pub truncated: bool,
-    /// The machine on which it is, if that is another one.
+    /// The session's machine, if it is not the local one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
     /// The machine to which the session has moved, if any.
@@ -160,11 +160,11 @@ pub struct Session {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SessionStatus {
-    /// A turn is going on.
+    /// A turn is in progress.
     Running,
     /// A turn ended a short time ago.
     Active,
-    /// Nothing.
+    /// No turn has run recently.
     Idle,
 }
 
@@ -233,16 +233,16 @@ pub struct Hit {
     pub place: u32,
 }
 
-/// How much an agent may do without asking.
+/// The actions that an agent may take without approval.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum PermissionMode {
-    /// It reads, and changes nothing.
+    /// The agent may only read.
     ReadOnly,
-    /// It changes files of its folder.
+    /// The agent may edit files in its working directory.
     #[default]
     Edit,
-    /// Everything.
+    /// The agent may do anything.
     Full,
 }
 
@@ -253,14 +253,14 @@ pub struct Run {
     pub id: String,
     /// The agent.
     pub agent: AgentKind,
-    /// The endpoint that is its model, if it is not the program's own.
+    /// The name of the added model endpoint, if the run does not use the agent's own model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The run's session, as soon as the agent has reported it.
     pub session_id: String,
     /// The session that was asked for; empty for a new one.
     pub asked_session_id: String,
-    /// The folder in which it works.
+    /// The run's working directory.
     pub workspace: String,
     /// The prompt.
     pub text: String,
@@ -281,10 +281,10 @@ pub struct Run {
     /// The sender of the prompt: a person, a conversation or a machine.
     #[serde(default)]
     pub by: String,
-    /// The id of the member from which they gave it, if that is another one than its own.
+    /// The id of the node that the prompt came from, if it is not the run's own node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_node: Option<u64>,
-    /// The machine on which it runs, if that is another one.
+    /// The run's machine, if it is not the local one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
     /// The latest tool uses, such as `shell: cargo test`.
@@ -304,19 +304,19 @@ pub struct Run {
 /// The usage of a run, as its agent counts it. nexus knows no prices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Usage {
-    /// The tokens that the model has read, those from its cache included.
+    /// The input tokens, including cached ones.
     pub input_tokens: u64,
     /// The input tokens that came from the cache.
     pub cached_input_tokens: u64,
-    /// The tokens that it has written.
+    /// The output tokens.
     pub output_tokens: u64,
-    /// US dollars for the whole session so far, if the program names them.
+    /// The cost of the whole session so far in US dollars, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_cost_usd: Option<f64>,
 }
 
 impl Usage {
-    /// Adds more.
+    /// Adds the tokens of `more`. Its session cost, if any, replaces the current one.
     pub fn add(&mut self, more: Self) {
         self.input_tokens = self.input_tokens.saturating_add(more.input_tokens);
         self.cached_input_tokens =
@@ -385,7 +385,7 @@ pub struct RunEvent {
     /// The session, once the agent has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
-    /// The model, if the program names it.
+    /// The model, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
     /// True if the run ended because it was stopped.
@@ -406,13 +406,13 @@ pub struct RunEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RunEventKind {
-    /// The program has named its session.
+    /// The agent has reported its session id.
     Started,
-    /// The agent speaks.
+    /// The agent has written text.
     Text,
     /// The agent uses a tool.
     Tool,
-    /// The turn ended well.
+    /// The turn ended successfully.
     Done,
     /// An error occurred, or the run was stopped.
     Error,
@@ -426,22 +426,22 @@ pub enum Phase {
     Started,
     /// The tool use has completed.
     Completed,
-    /// A remark of the node.
+    /// A note from the node.
     Note,
 }
 
 /// The changes in a folder since its last commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
-    /// The top of the repository: the files are below it.
+    /// The root of the repository.
     pub folder: String,
-    /// The branch that is checked out; none for a commit by itself.
+    /// The current branch; `None` if `HEAD` is detached.
     pub branch: Option<String>,
     /// The last commit; none before the first one.
     pub commit: Option<String>,
-    /// The files that have changed, by their names.
+    /// The changed files, sorted by name.
     pub files: Vec<ChangedFile>,
-    /// The differences, in the form that `git diff` has.
+    /// The diff, in the format of `git diff`.
     pub diff: String,
     /// True if files beyond 500, or diffs beyond 512 KiB, were omitted.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -451,7 +451,7 @@ pub struct Changes {
 /// A file that has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedFile {
-    /// Its path below the folder.
+    /// The path, relative to the root of the repository.
     pub path: String,
     /// The kind of change.
     pub status: FileStatus,
@@ -471,7 +471,7 @@ pub enum FileStatus {
     Modified,
     /// The file was deleted.
     Deleted,
-    /// Two changes of it wait to be brought together.
+    /// The file has an unresolved merge conflict.
     Conflict,
 }
 

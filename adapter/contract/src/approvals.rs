@@ -11,42 +11,41 @@ use crate::agents::AgentKind;
 use crate::http::Body;
 use crate::schema;
 
-/// `POST` an [`AskCall`]; returns an [`AskAnswer`], at once or when there is an answer. Only the
-/// hooks of clients do that.
+/// `POST` an [`AskCall`]; returns an [`AskAnswer`], at once or when there is an answer. Only hooks
+/// use this path.
 pub const PATH_ASK: &str = "/api/ask";
 /// `GET` the [`ApprovalList`]. `POST` an [`AnswerRequest`]; returns [`crate::http::Done`].
 pub const PATH_APPROVALS: &str = "/api/coding/approvals";
 /// `POST` an [`AwayRequest`]; returns [`crate::http::Done`].
 pub const PATH_AWAY: &str = "/api/coding/away";
 
-/// The tool with which Claude Code asks its user something.
+/// The tool with which Claude Code asks its user a question.
 pub const QUESTION_TOOL: &str = "AskUserQuestion";
 
-/// What a program's hook says while its dialog is on the screen. The node answers within
-/// [`crate::hook::WAIT_SECONDS`], and the hook asks again.
+/// A hook's long poll for the answer to an open permission dialog. The node responds within
+/// [`crate::hook::WAIT_SECONDS`], and the hook polls again.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AskCall {
     /// A random id of this dialog.
     pub id: String,
-    /// Whose it is.
+    /// The agent that shows the dialog.
     pub agent: AgentKind,
-    /// The program's id for the conversation.
+    /// The agent's session id.
     pub session_id: String,
     /// The folder.
     #[serde(default)]
     pub cwd: String,
-    /// The tool that it wants to use.
+    /// The tool that needs approval.
     pub tool: String,
-    /// With what.
+    /// The tool's input.
     #[serde(default)]
     pub input: Value,
-    /// What tells this use of the tool from others, as in
-    /// [`crate::hook::HookInput::tool_input_hash`].
+    /// The hash that identifies this tool use, as in [`crate::hook::HookInput::tool_input_hash`].
     #[serde(default)]
     pub input_hash: String,
-    /// For how long no key was pressed in its terminal. Only a hook says it for which the dialog
-    /// waits; that one is answered within a second.
+    /// The time since the last key press in the agent's terminal. Only a hook that delays the
+    /// dialog sends it, and gets a response within a second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_seconds: Option<u64>,
 }
@@ -82,7 +81,7 @@ pub struct ApprovalView {
     pub agent: String,
     /// The session.
     pub session_id: String,
-    /// The tool that it wants to use.
+    /// The tool that needs approval.
     pub tool: String,
     /// The time of the request.
     pub asked_at: String,
@@ -101,17 +100,17 @@ pub struct ApprovalList {
     pub approvals: Vec<ApprovalView>,
 }
 
-/// An answer.
+/// A request to approve or deny a pending approval.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AnswerRequest {
-    /// What is answered; the beginning of its id is enough.
+    /// The approval's id, or a prefix of it.
     pub id: String,
-    /// Whether the agent may do it.
+    /// True to approve, false to deny.
     pub allow: bool,
-    /// The answers to its questions: what was asked, and what is chosen or said.
+    /// The answers to the agent's questions, keyed by question.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub answers: Map<String, Value>,
-    /// Who answers, as `person:NAME`; without that, whoever the node belongs to.
+    /// The answering person, as `person:NAME`. Default: the node's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -125,10 +124,10 @@ impl Body for AnswerRequest {
     }
 }
 
-/// Says whether the user of this machine is away from its keyboard.
+/// A request to mark this machine's user as away or present.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AwayRequest {
-    /// Whether they are.
+    /// True if the user is away from the keyboard.
     pub away: bool,
 }
 

@@ -8,7 +8,7 @@ pub const PATH_AUDIT: &str = "/api/coding/audit";
 /// The latest audit entries, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audit {
-    /// The notes.
+    /// The entries.
     pub entries: Vec<AuditEntry>,
 }
 

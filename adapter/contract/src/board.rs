@@ -24,7 +24,7 @@ pub enum Stage {
     /// The task can be claimed. With criteria, it is also assigned automatically.
     #[default]
     Ready,
-    /// Its owner works on it.
+    /// The owner is working on the task.
     InProgress,
     /// The task was submitted.
     Review,
@@ -63,7 +63,7 @@ pub enum Risk {
     /// The task needs no confirmation.
     #[default]
     Low,
-    /// A person confirms it first.
+    /// A person has to confirm the task first.
     High,
 }
 
@@ -92,7 +92,7 @@ pub struct Work {
     /// The approver. Without one, any person may accept a task in review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approver: Option<Participant>,
-    /// The tasks that have to be done before.
+    /// The tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<String>,
     /// The risk.
@@ -100,7 +100,7 @@ pub struct Work {
     /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub confirmed: bool,
-    /// The name of the folder in which it is done.
+    /// The name of the project's folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
     /// The number of assignments so far.
@@ -203,15 +203,15 @@ pub enum Action {
 /// Arguments of `board`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BoardInput {
-    /// What to do.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: Action,
-    /// With which task.
+    /// The task.
     #[serde(rename = "taskId")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub task_id: Option<String>,
-    /// The assignment that is meant; refused if it is over.
+    /// The expected assignment. The call is refused if that assignment has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief, transform = no_description)]
     pub epoch: Option<u64>,
@@ -232,11 +232,11 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::OUTPUT_CHARS_MAX), transform = brief)]
     pub output: Option<String>,
-    /// To whom it is assigned, or who is asked to promise.
+    /// The new owner, or the owner who is asked to promise a date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub owner: Option<String>,
-    /// The tasks that have to be done before.
+    /// The tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
     #[schemars(length(max = limits::DEPENDENCIES_MAX))]
@@ -245,7 +245,7 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub at: Option<String>,
-    /// Its new limit.
+    /// The new token budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub max_tokens: Option<u64>,

@@ -17,13 +17,13 @@ pub const PATH_BROWSERS: &str = "/api/browsers";
 /// The prefix of a person's id, as `claude:` is that of a Claude Code conversation.
 pub const PERSON: &str = "person:";
 
-/// Asks for a link.
+/// A request for a login link.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BrowserRequest {
-    /// Who sits at the browser, as `person:NAME`.
+    /// The person to log in, as `person:NAME`.
     pub person: String,
-    /// Whether it is a phone: the pages are then served on the LAN, too, over TLS.
+    /// True for a phone. The web UI is then also served on the LAN, over TLS.
     #[serde(default, skip_serializing_if = "is_false")]
     pub phone: bool,
 }

@@ -12,7 +12,7 @@ use crate::{
     meetings, principles, projects, receipts, reminders, rooms, tasks,
 };
 
-/// The functions that make the tools of a family.
+/// The constructors of a family's tools.
 type Makers = &'static [fn() -> ToolSpec];
 
 /// Every family of tools, in the order in which clients see them. Nothing else affects the order,
@@ -36,7 +36,7 @@ const FAMILIES: [(Kind, Makers); 16] = [
     (Kind::Talk, principles::TOOLS),
 ];
 
-/// The extent to which a tool depends on its caller.
+/// The way in which a tool's effect depends on its caller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// The effect depends on the caller: on a cursor, a membership or a name.
@@ -59,8 +59,8 @@ const CORE: [&str; 10] = [
     "update_task",
 ];
 
-/// The tools that a conversation needs before it can know that it needs any: with these it notices
-/// the others, and hears from them. Every conversation pays for each of them.
+/// The tools that clients load from the start, so that an agent can find other agents and read
+/// their messages. Each one takes up context in every conversation.
 pub(crate) const FIRST: [&str; 4] = ["peers", "send", "read", "reply"];
 
 static ALL: LazyLock<Vec<ToolSpec>> =
@@ -131,7 +131,7 @@ pub fn find(name: &str) -> Option<&'static ToolSpec> {
 pub fn depends_on_caller(tool: &str) -> bool {
     let mut specs = all().iter();
     let family = FAMILIES.iter().find(|(_, tools)| {
-        // All of the family is taken, so that the next one begins after it.
+        // Consumes the whole family, so that the iterator is at the start of the next one.
         specs.by_ref().take(tools.len()).filter(|spec| spec.name == tool).count() > 0
     });
     family.is_some_and(|(kind, _)| *kind == Kind::Talk)

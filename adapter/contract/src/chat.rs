@@ -35,7 +35,7 @@ pub enum Category {
     MeetingStart,
 }
 
-/// Where a message went or came from.
+/// The kind of room that a message went to or came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Room {
@@ -45,7 +45,7 @@ pub enum Room {
     Meeting,
 }
 
-/// How the caller was identified.
+/// The way in which the caller was identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Identity {
@@ -81,7 +81,7 @@ pub struct SendMessageInput {
 pub struct SendMessageOutput {
     /// Always true. A refusal is an error, not a result.
     pub ok: bool,
-    /// Where the message went.
+    /// The kind of room that the message went to.
     pub sent_to: Room,
     /// The meeting, if it went to one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,15 +89,15 @@ pub struct SendMessageOutput {
     /// The number of the message. It can be given as `afterId`. A queued message has none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<u64>,
-    /// `queued-local` if it waits on this machine for a majority of the voters.
+    /// `queued-local` if the message is queued on this machine until there is a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<Receipt>,
-    /// How the caller was identified.
+    /// The way in which the caller was identified.
     pub identity: Identity,
     /// With `draft`: the number of the meeting's current draft, which is this message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_proposal_id: Option<u64>,
-    /// With `draft`: why the meeting cannot decide on it as it is, and what to do.
+    /// With `draft`: the reason why the meeting cannot decide on the draft yet, and the fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
     /// The result in words.
@@ -207,7 +207,7 @@ pub struct Message {
     pub text: String,
     /// The kind; null if the author gave none.
     pub category: Option<Category>,
-    /// When the message was posted (RFC 3339, UTC, milliseconds).
+    /// The time of posting (RFC 3339, UTC, milliseconds).
     pub timestamp: String,
     /// True if the reader was given the message before, but may not have seen it.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -218,11 +218,11 @@ pub struct Message {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadMessagesOutput {
-    /// Where the messages come from.
+    /// The kind of room that the messages come from.
     pub source: Room,
-    /// How they were read.
+    /// The read mode.
     pub mode: ReadMode,
-    /// How the reader was identified. The history needs no reader, so it has none.
+    /// The way in which the reader was identified. Absent for the history, which needs no reader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
     /// The meeting, if they come from one.

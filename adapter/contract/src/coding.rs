@@ -32,9 +32,9 @@ pub const PATH_INTERRUPT: &str = "/api/coding/interrupt";
 /// `GET` a [`RunUpdate`] run at `/api/coding/runs/{run}`: with `after=N`, as soon as there is an
 /// event after that one.
 pub const PATH_RUNS: &str = "/api/coding/runs";
-/// `GET` what happens in the runs of this machine, as a stream of events.
+/// `GET` the events of this machine's runs, as a stream.
 pub const PATH_CODING_EVENTS: &str = "/api/coding/events";
-/// The same over a socket, whose first message is `{"kind": "auth", "token": TOKEN}`.
+/// The same events over a WebSocket, whose first message is `{"kind": "auth", "token": TOKEN}`.
 pub const PATH_SOCKET: &str = "/ws";
 
 /// The maximum length of an agent's name, the same as that of an added model.
@@ -45,13 +45,13 @@ const NAME_CHARS_MAX: u32 = 120;
 /// The coding agents of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AgentsView {
-    /// The programs.
+    /// The agents.
     #[serde(deserialize_with = "newer_agents::known_agents")]
     pub agents: Vec<Agent>,
-    /// The models that were added to it.
+    /// The added model endpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
-    /// The newest runs, newest first; of a long output only the end.
+    /// The latest runs, newest first. Long output is truncated to its end.
     #[serde(deserialize_with = "newer_agents::known_entries")]
     pub runs: Vec<Run>,
     /// The caller's permissions on that machine.
@@ -66,7 +66,7 @@ pub struct AgentsView {
     pub device: Option<String>,
 }
 
-/// Sessions, the one that changed last first.
+/// A list of sessions, most recently changed first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SessionList {
     /// The sessions.
@@ -85,7 +85,7 @@ pub struct SessionList {
 /// The search results from all machines that permit the search.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SearchResult {
-    /// The messages, of the session that changed last first.
+    /// The matching messages, most recently changed session first.
     pub hits: Vec<Hit>,
     /// The status of each queried machine.
     pub machines: Vec<AgentMachine>,
@@ -107,7 +107,7 @@ pub struct AgentMachine {
     pub is_this: bool,
     /// The machine's agents; empty if it has never answered.
     pub agents: Vec<Agent>,
-    /// The models that were added to it.
+    /// The added model endpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
     /// The newest runs there.
@@ -138,14 +138,14 @@ impl AgentMachine {
     }
 }
 
-/// A message for an agent.
+/// A request to send a prompt to an agent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SendRequest {
-    /// Which agent: `claude`, `codex`, `cursor`, or an endpoint of that machine.
+    /// The agent: `claude`, `codex`, `cursor`, or an endpoint of the target machine.
     pub agent: String,
-    /// The message.
+    /// The prompt.
     pub text: String,
-    /// The session that goes on; none for a new one.
+    /// The session to resume; `None` starts a new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
     /// The folder of a new session.
@@ -154,23 +154,23 @@ pub struct SendRequest {
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Whether the message joins the turn that goes on in the session, if the program takes one;
-    /// else it waits until that is over.
+    /// True to add the prompt to the session's current turn, if the agent supports that. Otherwise
+    /// the prompt waits for the end of the turn.
     #[serde(default, skip_serializing_if = "is_false")]
     pub now: bool,
-    /// Whether to answer only when the run has ended.
+    /// True to respond only when the run has ended.
     #[serde(default, skip_serializing_if = "is_false")]
     pub wait: bool,
-    /// What the agent may do without asking.
+    /// The permission mode.
     #[serde(default)]
     pub freedom: PermissionMode,
-    /// Who says it, as `person:NAME`; without that, whoever the node belongs to.
+    /// The sender, as `person:NAME`. Default: the node's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
 
 impl SendRequest {
-    /// Checks that no field is longer than any that could be right.
+    /// Checks the length of each field that names something.
     ///
     /// # Errors
     /// `too_large`, with the field and its limit.
@@ -201,15 +201,15 @@ impl Body for SendRequest {
     }
 }
 
-/// Asks for the end of a run.
+/// A request to stop a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StopRequest {
-    /// Which run.
+    /// The run's id.
     pub run: String,
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Who wants it, as in [`SendRequest::by`].
+    /// The requester, as in [`SendRequest::by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -224,20 +224,21 @@ impl Body for StopRequest {
     }
 }
 
-/// Asks for the end of the turn that goes on in a session, also in one that is open in a terminal.
+/// A request to interrupt a session's current turn, even if the session is open in a terminal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InterruptRequest {
-    /// Which agent.
+    /// The agent.
     pub agent: AgentKind,
-    /// Its session.
+    /// The session's id.
     pub session_id: String,
-    /// Whether the program ends, too, that has the session open: then it can go on elsewhere.
+    /// True to also end the process that has the session open, so that the session can be resumed
+    /// elsewhere.
     #[serde(default, skip_serializing_if = "is_false")]
     pub close: bool,
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Who wants it, as in [`SendRequest::by`].
+    /// The requester, as in [`SendRequest::by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }

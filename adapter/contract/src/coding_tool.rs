@@ -1,4 +1,4 @@
-//! The tool with which a conversation uses the coding agents of all machines.
+//! The `coding_agents` tool, with which a conversation uses the coding agents of all machines.
 //!
 //! Its arguments are those of nanoMuse's tool of this name.
 
@@ -14,7 +14,7 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<CodingAgents>];
 
-/// What to do with coding agents.
+/// An action of the `coding_agents` tool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Action {
@@ -23,25 +23,25 @@ pub enum Action {
     Agents,
     /// List the sessions.
     Sessions,
-    /// Read one.
+    /// Read a session.
     Session,
-    /// Say something in one, or in a new one.
+    /// Send a prompt to an existing or new session.
     Send,
-    /// List what was said by `send`, and how it goes.
+    /// List the runs that `send` started, with their status.
     Runs,
-    /// End a run.
+    /// Stop a run.
     Stop,
-    /// Look for the words of `text` in all sessions.
+    /// Search all sessions for the words of `text`.
     Search,
 }
 
 /// Arguments of `coding_agents`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CodingAgentsInput {
-    /// What to do.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: Action,
-    /// Whose sessions.
+    /// The agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description)]
     pub agent: Option<AgentKind>,
@@ -71,27 +71,27 @@ pub struct CodingAgentsInput {
     pub limit: Option<u32>,
 }
 
-/// Result of `coding_agents`: what the action asked for.
+/// Result of `coding_agents`. The action determines which fields are set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CodingAgentsOutput {
-    /// What was asked for.
+    /// The requested action.
     pub action: Action,
     /// The machines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<MachineLine>,
-    /// The sessions, the one that changed last first.
+    /// The sessions, most recently changed first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sessions: Vec<SessionLine>,
-    /// What was said in the session, oldest first.
+    /// The session's messages, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transcript: Vec<MessageLine>,
     /// The runs, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<RunLine>,
-    /// Whether the run was stopped.
+    /// True if the run was stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<bool>,
-    /// What to know about it.
+    /// A note for the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
@@ -103,15 +103,15 @@ pub struct MachineLine {
     pub device: String,
     /// The agents that are installed there.
     pub agents: Vec<AgentKind>,
-    /// Why it says nothing.
+    /// The reason why the machine did not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
 }
 
-/// A session, in short.
+/// A summary of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SessionLine {
-    /// Whose it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// Its id.
     pub session_id: String,
@@ -124,9 +124,9 @@ pub struct SessionLine {
     pub workspace: String,
     /// `running`, `active` or `idle`.
     pub status: String,
-    /// When something was last written there.
+    /// The time of the last write.
     pub updated_at: String,
-    /// What a search has found there.
+    /// The search match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<String>,
 }
@@ -140,12 +140,12 @@ pub struct MessageLine {
     pub text: String,
 }
 
-/// A run, in short.
+/// A summary of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RunLine {
     /// Its id.
     pub run_id: String,
-    /// Who works.
+    /// The agent.
     pub agent: AgentKind,
     /// The session, once it is known.
     pub session_id: String,
@@ -154,9 +154,9 @@ pub struct RunLine {
     pub device: Option<String>,
     /// `queued`, `running`, `done`, `failed` or `stopped`.
     pub status: String,
-    /// The end of what the agent said.
+    /// The end of the agent's output.
     pub output: String,
-    /// Why it failed.
+    /// The reason for a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

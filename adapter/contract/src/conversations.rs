@@ -26,9 +26,9 @@ pub enum Program {
     OpenCode,
     /// VS Code.
     VsCode,
-    /// None: it is a person.
+    /// A person, who uses no program.
     Person,
-    /// One that is new to this version.
+    /// A program that this version does not know.
     #[serde(other)]
     Other,
 }
@@ -46,7 +46,7 @@ impl Program {
         }
     }
 
-    /// Returns its name, as ids and answers have it.
+    /// Returns the name used in ids and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Claude => "claude",
@@ -59,7 +59,7 @@ impl Program {
     }
 }
 
-/// What a conversation is doing.
+/// The status of a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
@@ -91,16 +91,16 @@ pub struct Profile {
     pub node: String,
     /// The working directory there.
     pub cwd: String,
-    /// What the conversation says about itself; may be empty.
+    /// The conversation's own note; may be empty.
     pub note: String,
-    /// What it is doing.
+    /// The status.
     pub status: Status,
-    /// When it was last active (RFC 3339, UTC, milliseconds).
+    /// The time of the last activity (RFC 3339, UTC, milliseconds).
     pub last_active_at: String,
     /// The number of unread direct messages. Only its own profile has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<u64>,
-    /// Whether it waits for messages when a turn ends. Only its own profile has it.
+    /// True if it waits for messages when a turn ends. Only its own profile has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listening: Option<bool>,
 }
@@ -205,7 +205,7 @@ impl Tool for SetProfile {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenInput {
-    /// Whether to wait for messages when a turn ends.
+    /// True to wait for messages when a turn ends.
     #[schemars(transform = no_description)]
     pub on: bool,
 }
@@ -214,7 +214,7 @@ pub struct ListenInput {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenOutput {
-    /// Whether the conversation waits for messages now.
+    /// True if the conversation waits for messages when a turn ends.
     pub listening: bool,
 }
 

@@ -1,9 +1,8 @@
 //! Converts a value to the schema's type where the intent is unambiguous.
 //!
 //! Models and scripts write `12` for `"12"`, `"5"` for `5`, `"True"` for `true`, `"Running"` for
-//! `"running"`, an object or a list as its JSON text, an id with the line end of the file that it
-//! was read from, and base64 in lines. Whatever else does not fit is left as it is, and the check
-//! refuses it.
+//! `"running"`, an object or a list as JSON text, an id with a trailing newline, and base64 with
+//! line breaks. Any other mismatch is left unchanged, and validation refuses it.
 
 use serde_json::{Map, Number, Value};
 
@@ -26,7 +25,8 @@ fn convert_type(schema: &Map<String, Value>, value: &mut Value) {
         return;
     }
     let converted = match value {
-        // `1.10` may have been a version, whose last digit is lost by now.
+        // A float is not converted: `1.10` may be a version, and parsing has dropped its last
+        // digit.
         Value::Number(number) if has_type(schema, "string") && !number.is_f64() => {
             (!schema.contains_key("enum")).then(|| Value::String(number.to_string()))
         }
@@ -48,7 +48,7 @@ pub(crate) fn fits(schema: &Map<String, Value>, value: &Value) -> bool {
     allowed.peek().is_none() || allowed.any(matches)
 }
 
-/// Returns the names of the schema's types. Without any, every type is right.
+/// Returns the names of the schema's types. A schema without any allows every type.
 pub(crate) fn types(schema: &Map<String, Value>) -> impl Iterator<Item = &str> {
     let (one, many) = match schema.get("type") {
         Some(Value::Array(many)) => (None, many.as_slice()),
@@ -74,8 +74,7 @@ fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// Corrects the case of a word from a list, and removes white space where there can be none: around
-/// an id, and in base64.
+/// Corrects the case of an enum value, and removes white space around an id and in base64.
 fn correct_text(schema: &Map<String, Value>, text: &mut String) {
     if let Some(words) = schema.get("enum").and_then(Value::as_array) {
         let words = words.iter().filter_map(Value::as_str);

@@ -12,14 +12,14 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Decide>];
 
-/// What to do with decisions.
+/// An action of the `decide` tool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// List the open ones and the newest, or one.
+    /// List the open and the latest decisions, or show one.
     #[default]
     List,
-    /// Ask those who are present.
+    /// Put a question to the members who are present.
     Open,
     /// Vote.
     Vote,
@@ -32,18 +32,18 @@ pub enum Action {
 /// Arguments of `decide`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DecideInput {
-    /// What to do.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: Action,
     /// The decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief, transform = no_description)]
     pub id: Option<u64>,
-    /// The round of a vote; else the first.
+    /// The round of a vote. Default: the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), transform = brief, transform = no_description)]
     pub round: Option<u32>,
-    /// What is chosen, by its words or its number.
+    /// The chosen option, by its text or its number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub option: Option<String>,
@@ -60,7 +60,7 @@ pub struct DecideInput {
     #[schemars(length(max = limits::OPTIONS_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub options: Vec<String>,
-    /// The one that holds if nobody decides; else the first.
+    /// The option that applies if nobody decides. Default: the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub default: Option<String>,
@@ -68,11 +68,11 @@ pub struct DecideInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub within: Option<String>,
-    /// Which share of those present has to agree; else 51.
+    /// The share of the present members that has to agree. Default: 51.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), transform = brief, transform = no_description)]
     pub percent: Option<u32>,
-    /// The room or meeting whose members vote; else everybody does.
+    /// The room or meeting whose members vote. Default: everybody votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub room: Option<String>,
@@ -87,16 +87,16 @@ pub struct DecideOutput {
     pub decisions: Vec<Decision>,
 }
 
-/// How far a decision is.
+/// The state of a decision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// The members vote.
     #[default]
     Voting,
-    /// Their time is up, and people are asked.
+    /// Voting has timed out, and people are asked to decide.
     Escalated,
-    /// It is made.
+    /// The decision is made.
     Decided,
 }
 
@@ -105,39 +105,39 @@ pub enum State {
 pub struct Decision {
     /// Its number.
     pub id: u64,
-    /// Where it was asked.
+    /// The room in which the question was asked.
     pub room: String,
     /// The question.
     pub question: String,
-    /// By what to choose.
+    /// The criterion for choosing an option.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub criterion: Option<String>,
-    /// The answers.
+    /// The options.
     pub options: Vec<String>,
-    /// The one that holds if nobody decides.
+    /// The option that applies if nobody decides.
     pub default: String,
-    /// How far it is.
+    /// The state.
     pub state: State,
     /// Its round, from 1.
     pub round: u32,
-    /// How many equal votes decide it.
+    /// The number of votes that one option needs.
     pub needed: u64,
     /// The votes of this round.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub votes: Vec<Vote>,
-    /// Who was asked and has not voted.
+    /// The members who were asked and have not voted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Participant>,
-    /// When the time of the members is up, or then that of people.
+    /// The deadline for voting or, after escalation, for people to decide.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// What holds.
+    /// The chosen option.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided: Option<String>,
     /// `quorum`, `default`, or the name of a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided_by: Option<String>,
-    /// Who has reopened it, from what, and with which evidence.
+    /// One line for each reopening: its author, the previous outcome and the evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reopened: Vec<String>,
 }
@@ -145,9 +145,9 @@ pub struct Decision {
 /// A vote.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Vote {
-    /// Whose.
+    /// The voter.
     pub by: Participant,
-    /// For what.
+    /// The chosen option.
     pub option: String,
     /// The reason; may be empty.
     pub why: String,

@@ -18,15 +18,15 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<SyncGlobalDoc>,
 ];
 
-/// The text or file of somebody else that a call has replaced.
+/// Another author's text or file that a call has replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replaced {
-    /// When it was written (RFC 3339, UTC, milliseconds).
+    /// The time at which it was written (RFC 3339, UTC, milliseconds).
     pub last_updated: String,
-    /// Who wrote it: a session id or instance id.
+    /// The author's session id or instance id.
     pub updated_by: String,
-    /// What this means, in words.
+    /// An explanation for the caller.
     pub note: String,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn check_expected(given: Option<&str>) -> Result<(), Violation> {
     if given.is_none_or(text::is_time) { Ok(()) } else { Err(invalid_expected_time()) }
 }
 
-/// Returns the violation for a time at which no text can have been written.
+/// Returns the violation for an invalid `expectedUpdatedAt`.
 pub fn invalid_expected_time() -> Violation {
     let message = "is not the time of a text or file; give its lastUpdated as it was shown, such \
                    as 2026-01-02T03:04:05.678Z";
@@ -61,8 +61,7 @@ pub struct UpdateGlobalStrategyInput {
 pub struct UpdateGlobalStrategyOutput {
     /// Always true. A refusal is an error, not a result.
     pub ok: bool,
-    /// Whose text was replaced, if somebody else wrote it and the call did not say that it was
-    /// known.
+    /// The replaced text, if it had another author and the call had no precondition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Replaced>,
 }
@@ -96,10 +95,10 @@ pub struct GetGlobalStrategyInput {}
 pub struct GetGlobalStrategyOutput {
     /// The strategy (Markdown); empty if there is none yet.
     pub content: String,
-    /// When it was last written (RFC 3339, UTC, milliseconds).
+    /// The time of the last write (RFC 3339, UTC, milliseconds).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_updated: Option<String>,
-    /// Who last wrote it.
+    /// The author of the last write.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_by: Option<String>,
 }
@@ -126,9 +125,9 @@ pub struct DocumentEntry {
     pub doc_id: String,
     /// The title.
     pub title: String,
-    /// When it was last written (RFC 3339, UTC, milliseconds).
+    /// The time of the last write (RFC 3339, UTC, milliseconds).
     pub last_updated: String,
-    /// Who last wrote it.
+    /// The author of the last write.
     pub updated_by: String,
 }
 
@@ -234,8 +233,7 @@ pub struct SyncGlobalDocOutput {
     pub ok: bool,
     /// The document.
     pub doc_id: String,
-    /// Whose text was replaced, if somebody else wrote it and the call did not say that it was
-    /// known.
+    /// The replaced text, if it had another author and the call had no precondition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Replaced>,
 }

@@ -11,10 +11,10 @@ use crate::http::Body;
 use crate::schema;
 
 /// `POST` an [`EndpointRequest`]; returns the [`EndpointView`] once the model has answered.
-/// `DELETE` one at `/api/coding/endpoints/{name}`. Both are about this machine alone.
+/// `DELETE` one at `/api/coding/endpoints/{name}`. Both apply to this machine only.
 pub const PATH_ENDPOINTS: &str = "/api/coding/endpoints";
 
-/// How an endpoint is spoken to.
+/// The API protocol of an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Api {
@@ -25,7 +25,7 @@ pub enum Api {
 }
 
 impl Api {
-    /// Returns its path below the URL of an endpoint.
+    /// Returns the API's path, relative to the base URL.
     #[must_use]
     pub fn path(self) -> &'static str {
         match self {
@@ -45,26 +45,26 @@ impl fmt::Debug for Key {
     }
 }
 
-/// Adds an endpoint, or replaces the one of this name.
+/// A request to add an endpoint, or to replace the one with the same name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EndpointRequest {
-    /// What the agent is called.
+    /// The agent name under which the endpoint is used.
     pub name: String,
-    /// What stands before `/chat/completions` or `/responses`.
+    /// The base URL of the API, without `/chat/completions` or `/responses`.
     pub url: String,
-    /// What the model is called there.
+    /// The model's name in that API.
     pub model: String,
-    /// Sent as a bearer token.
+    /// The API key, sent as a bearer token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub key: Option<Key>,
-    /// Without it, the first one that answers.
+    /// The API protocol. Default: the first one that responds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<Api>,
-    /// How many tokens the model takes in: a session is compacted before it has more.
+    /// The model's context window. A session is compacted before it exceeds the window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context_tokens: Option<u32>,
-    /// How long it may be silent.
+    /// The idle timeout for the model's responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patience_seconds: Option<u32>,
 }

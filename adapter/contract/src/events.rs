@@ -1,4 +1,4 @@
-//! Events: what happened in the cluster.
+//! Events: the history of actions in the cluster.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,13 +38,13 @@ fn limit_default() -> u32 {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Event {
-    /// When it happened (RFC 3339, UTC, milliseconds).
+    /// The time (RFC 3339, UTC, milliseconds).
     pub timestamp: String,
-    /// Who did it: a session id, an instance id or a node.
+    /// The actor: a session id, an instance id or a node.
     pub actor: String,
-    /// What was done, `family.verb`.
+    /// The action, as `family.verb`.
     pub action: String,
-    /// What it was done to.
+    /// The object of the action.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// Details in words.

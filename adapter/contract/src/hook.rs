@@ -1,7 +1,7 @@
 //! Hooks: the reports that a conversation's client sends to its node at each step of a turn.
 //!
-//! The fields of `input` have the names that the program itself gives to its hooks. Unknown fields
-//! and events are ignored, because new versions of the programs add some.
+//! The fields of `input` have the names that agents use in their hook events. Unknown fields and
+//! events are ignored, because new versions of the agents add some.
 
 use std::sync::LazyLock;
 
@@ -23,7 +23,7 @@ pub const PRE_TOOL_USE: &str = "PreToolUse";
 pub const POST_TOOL_USE: &str = "PostToolUse";
 /// A tool has run, and its result is an error.
 pub const POST_TOOL_USE_FAILURE: &str = "PostToolUseFailure";
-/// All tools have run that the model used at once.
+/// All tools of a parallel batch have run.
 pub const POST_TOOL_BATCH: &str = "PostToolBatch";
 /// The turn is about to end.
 pub const STOP: &str = "Stop";
@@ -45,24 +45,24 @@ impl Caller {
 /// One event of a conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HookCall {
-    /// The program.
+    /// The agent.
     pub client: AgentKind,
-    /// What the program wrote to the hook's standard input.
+    /// The event that the agent wrote to the hook's standard input.
     pub input: HookInput,
 }
 
-/// What a program writes to the standard input of a hook. The fields from `title` on are added by
-/// the hook itself.
+/// The event that an agent writes to a hook's standard input. The hook itself adds the fields from
+/// `title` on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HookInput {
     /// The name of the event. An unknown event has no effect.
     pub hook_event_name: String,
-    /// The program's id for the conversation.
+    /// The agent's session id.
     pub session_id: String,
     /// Its working directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
-    /// Whether the turn only continues because a hook kept it from ending.
+    /// True if the turn continues only because a hook blocked its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_hook_active: Option<bool>,
     /// The id of the tool use.
@@ -71,37 +71,36 @@ pub struct HookInput {
     /// The name of the tool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tool_name: Option<String>,
-    /// What tells this use of the tool from others, after it has run.
+    /// The hash that identifies the tool use, in events after the tool has run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tool_input_hash: Option<String>,
-    /// Why the conversation starts: `startup`, `resume`, `clear`, `compact`, `fork`.
+    /// The cause of a session start: `startup`, `resume`, `clear`, `compact` or `fork`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Why the conversation ends.
+    /// The cause of a session end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The agent within the conversation in which the event happened, in whatever form the program
-    /// names it. What it does says nothing of the conversation.
+    /// The subagent in which the event happened, in the agent's own format. A subagent's events do
+    /// not show the state of the conversation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_id: Option<Value>,
     /// The title that the user gave the session. Every machine in the cluster sees it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// Whether the prompt was written by a program, such as a notice that woke the conversation.
-    /// Absent if the hook cannot tell.
+    /// True if a program wrote the prompt, such as a notice that woke the conversation. Absent if
+    /// the hook cannot tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<bool>,
-    /// The program's id for the session whose conversation goes on in this one, because its user
-    /// sent it to the background.
+    /// The id of the session that this one continues, because its user sent it to the background.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continued_session: Option<String>,
-    /// Whether nobody sits in front of the program, which then must be able to end at any time.
+    /// True if the agent runs without a user, so that hooks must not keep it from exiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unattended: Option<bool>,
-    /// The program's process, as [`Process`] writes it.
+    /// The agent's process, in the format of [`Process`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// The file in which the program says what it is doing.
+    /// The file in which the agent records its status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_file: Option<String>,
 }
@@ -126,47 +125,47 @@ pub struct HookAnswer {
     pub wait: Option<WaitKind>,
 }
 
-/// Why somebody waits for news of a conversation.
+/// The kind of process that waits for a conversation's notifications.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum WaitKind {
-    /// It runs beside the program for as long as that runs, and whatever it prints reaches the
-    /// model: during a turn with the next result of a tool, otherwise by a new turn.
+    /// A monitor runs as long as the agent does. Its output reaches the model with the next tool
+    /// result during a turn, and otherwise starts a new turn.
     Monitor,
-    /// It holds the end of a turn, because the conversation listens.
+    /// A hook blocks the end of a turn, because the conversation is listening.
     Listen,
-    /// It begins when a turn has ended, and what it is told opens the next one.
+    /// A hook waits after the end of a turn, and starts the next turn with the notification.
     Idle,
 }
 
-/// Waits until there is news for a conversation. The node answers within [`WAIT_SECONDS`], and the
-/// waiting program asks again.
+/// A long poll for a conversation's notifications. The node responds within [`WAIT_SECONDS`], and
+/// the waiter polls again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitCall {
-    /// The program.
+    /// The agent.
     pub client: AgentKind,
-    /// The program's id for the conversation. A monitor may know only an earlier one: if `process`
-    /// has begun another conversation since, that one counts.
+    /// The agent's session id. A monitor may know only an earlier one: if `process` has started
+    /// another conversation since, the node uses that conversation.
     pub session_id: String,
-    /// Why it waits.
+    /// The kind of waiter.
     pub kind: WaitKind,
-    /// A random id of the waiting program. If another one begins to wait, this one is told to end.
+    /// A random id of the waiter. When another waiter starts, the node tells this one to exit.
     pub waiter: String,
-    /// The process of the program that runs the conversation, as [`Process`] writes it.
+    /// The agent's process, in the format of [`Process`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// The number of the last news, if the model was given it.
+    /// The number of the last notification, if it reached the model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shown: Option<u64>,
-    /// The number of the last news, if it could not be given to the model. This call is answered at
-    /// once, and the next one brings the news again.
+    /// The number of the last notification, if it did not reach the model. The node responds to
+    /// this call at once, and returns the notification again with the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<u64>,
 }
 
-/// The longest time, in seconds, for which the node holds a [`WaitCall`]: shorter than what proxies
-/// and other things in between allow.
+/// The longest time, in seconds, for which the node holds a [`WaitCall`]: shorter than the idle
+/// timeouts of proxies.
 pub const WAIT_SECONDS: u64 = 50;
 
 impl Body for WaitCall {
@@ -179,14 +178,14 @@ impl Body for WaitCall {
     }
 }
 
-/// The result of a wait. If it has neither news nor an end, the waiter asks again.
+/// The result of a wait. If it has neither `text` nor `ended`, the waiter polls again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitAnswer {
-    /// The news, as text for the model.
+    /// The notification, as text for the model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// The number of the news, to be reported with the next call.
+    /// The number of the notification, to be reported with the next call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
     /// The reason why there is nothing more to wait for.
@@ -201,17 +200,17 @@ pub struct HookStatus {
     pub conversations: Vec<ConversationHookStatus>,
 }
 
-/// A conversation from which a hook was heard.
+/// The hook status of one conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConversationHookStatus {
-    /// Its id.
+    /// The conversation's id.
     pub id: String,
-    /// Its program.
+    /// The agent.
     pub client: AgentKind,
-    /// Whether a turn is going on.
+    /// True if a turn is in progress.
     pub is_working: bool,
-    /// The kind of waiter for its news, if there is one.
+    /// The kind of waiter for its notifications, if there is one.
     pub waits: Option<WaitKind>,
 }
 
@@ -219,9 +218,9 @@ pub struct ConversationHookStatus {
 /// identity includes more than the id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
-    /// The namespace in which the number counts.
+    /// The PID namespace.
     pub namespace: String,
-    /// The number.
+    /// The process id.
     pub id: u32,
     /// The start time, in the operating system's own unit.
     pub start: u64,

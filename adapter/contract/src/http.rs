@@ -26,7 +26,7 @@ pub const PATH_MCP: &str = "/mcp";
 /// [`crate::hook::HookStatus`].
 pub const PATH_HOOK: &str = "/api/hook";
 /// `POST` a [`crate::hook::WaitCall`]; returns a [`crate::hook::WaitAnswer`], at once or when there
-/// is news.
+/// is a notification.
 pub const PATH_WAIT: &str = "/api/wait";
 /// `GET` the [`ToolList`].
 pub const PATH_TOOLS: &str = "/api/tools";
@@ -49,7 +49,7 @@ pub const PATH_DIGEST: &str = "/api/digest";
 /// `POST` an [`InviteRequest`]; returns a [`NewInvite`]. `GET` the [`InviteList`]. `DELETE` an
 /// invite at `/api/invites/{id}`; returns [`Done`].
 pub const PATH_INVITES: &str = "/api/invites";
-/// `DELETE` closes the LAN: the node listens on loopback only again.
+/// `DELETE` stops listening on the LAN, so that the node listens on loopback only.
 pub const PATH_LAN: &str = "/api/lan";
 /// `GET` the [`QuotaView`]. `PUT` a [`QuotaRequest`]; returns the new [`QuotaView`].
 pub const PATH_QUOTA: &str = "/api/quota";
@@ -103,7 +103,7 @@ pub struct ToolCall {
     /// The id of the MCP client in its working directory, or `cli-USER`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_id: Option<String>,
-    /// Whether the user chose the instance id. If not, the node adds its own id, since two machines
+    /// True if the user chose the instance id. If not, the node adds its own id, since two machines
     /// may have the same host name.
     #[serde(default, skip_serializing_if = "is_false")]
     pub instance_given: bool,
@@ -116,11 +116,11 @@ pub struct ToolCall {
     /// The request id. Calls with the same id take effect only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<String>,
-    /// Whether the call may be executed without its request id if the caller has used up its ids.
-    /// True if nexus made the id and no retry depends on it. Never part of a body.
+    /// True if the call may be executed without its request id when the caller has used up its ids.
+    /// Set if nexus generated the id and no retry depends on it. Never part of a body.
     #[serde(skip)]
     pub request_id_is_optional: bool,
-    /// A random id of the calling process. A new process of the same caller is given messages again
+    /// A random id of the calling process. A new process of the same caller gets the messages again
     /// that the old one fetched but may not have shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
@@ -138,12 +138,12 @@ pub struct ToolCall {
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_session: Option<String>,
-    /// How many bytes of JSON the result may have, for a caller that cannot take in a longer one.
-    /// The result then says how to get the rest. Without it, results are whole.
+    /// The size limit of the result in bytes of JSON. A truncated result says how to get the rest.
+    /// Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result_bytes_max: Option<u32>,
     /// True if the result of this call did not reach its caller, whose user cancelled it. Nothing
-    /// is executed then; messages that the caller was given last are offered again.
+    /// is executed then; the messages that the caller fetched last are delivered again.
     #[serde(default, skip_serializing_if = "is_false")]
     pub undelivered: bool,
 }
@@ -157,7 +157,7 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     const BYTES_MAX: usize = limits::BODY_BYTES_MAX;
     /// The hint in the error for an oversized body.
     const TOO_LARGE_HINT: Option<&'static str> = None;
-    /// Fields that may be given under another name, which comes first.
+    /// Alternative field names, as pairs of alias and name.
     const ALIASES: &'static [(&'static str, &'static str)] = &[];
     /// True if unknown fields are refused, so that a misspelt limit is not dropped.
     const IS_STRICT: bool = false;
@@ -168,7 +168,7 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     /// Checks and parses a body. Unknown fields are ignored, unless it is strict.
     ///
     /// # Errors
-    /// The invalid fields, with what would be right.
+    /// Returns a message that names the invalid fields and the expected values.
     fn read(mut body: Value) -> Result<Self, String> {
         let invalid = |problem: &str| format!("{problem}; for example {}", Self::EXAMPLE);
         spelling::apply_aliases(Self::ALIASES, &mut body);
@@ -187,7 +187,7 @@ impl Body for ToolCall {
     const EXAMPLE: &'static str = "{\"tool\": NAME, \"args\": {…}}";
     const BYTES_MAX: usize = limits::CALL_BYTES_MAX;
     const TOO_LARGE_HINT: Option<&'static str> = Some(STREAMING_HINT);
-    /// The names that MCP has for the same.
+    /// The names that MCP uses for these fields.
     const ALIASES: &'static [(&'static str, &'static str)] =
         &[("name", "tool"), ("arguments", "args")];
 
@@ -249,7 +249,7 @@ impl ToolList {
     }
 }
 
-/// What has become of a direct message, as its sender may see it.
+/// The delivery state of a direct message, for its sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReceiptView {
@@ -257,9 +257,9 @@ pub struct ReceiptView {
     pub message_id: String,
     /// The recipient.
     pub to: String,
-    /// When it was sent.
+    /// The time of sending.
     pub created_at: String,
-    /// How far it has come.
+    /// The delivery state.
     pub state: Receipt,
     /// True if it has been unread for a day in which the reader's machine was awake. The reader can
     /// still read it.
@@ -268,12 +268,12 @@ pub struct ReceiptView {
     pub reply_to: Option<String>,
     /// The first message that answers it, if any.
     pub answered_by: Option<String>,
-    /// Why it was not sent, or what it waits for.
+    /// The reason why the message was not sent, or is still queued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
-/// What has become of the direct messages that a conversation has sent.
+/// The delivery states of the direct messages that a conversation has sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReceiptList {
@@ -305,9 +305,9 @@ pub struct Health {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It votes.
+    /// The member votes.
     Voter,
-    /// It has a copy of the log and does not vote.
+    /// The member replicates the log and does not vote.
     Learner,
 }
 
@@ -339,7 +339,7 @@ pub struct MemberView {
     pub state: MemberState,
     /// The member's addresses, as `host:port`.
     pub addresses: Vec<String>,
-    /// The version of its program; empty if not known yet.
+    /// The version of its binary; empty if not known yet.
     pub version: String,
     /// The member's lag in log entries; null if unknown.
     pub lag: Option<u64>,
@@ -426,7 +426,7 @@ pub struct DigestPoint {
     pub index: u64,
     /// The digest of the user content, in hex.
     pub content: String,
-    /// The digest of clocks, request records and timers, in hex.
+    /// The digest of the metadata (clocks, request records and timers), in hex.
     #[serde(rename = "books")]
     pub bookkeeping: String,
 }
@@ -471,14 +471,14 @@ pub struct QuotaView {
     pub as_of: Option<String>,
 }
 
-/// Asks for an invite.
+/// A request for an invite.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InviteRequest {
     /// The role of the new member. Default: a learner that is promoted once it has been stable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// How long the code is valid. Default: one hour.
+    /// The code's lifetime. Default: one hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds: Option<u64>,
 }
@@ -499,8 +499,8 @@ pub struct NewInvite {
     pub command: String,
     /// The same command with this machine's addresses, for a LAN without multicast.
     pub seed_command: String,
-    /// A line for the shell of a machine that has nothing: it fetches the program from this one,
-    /// and joins.
+    /// A shell command for a machine without nexus, which downloads the binary from this machine
+    /// and joins the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
     /// This node's addresses, as `host:port`.

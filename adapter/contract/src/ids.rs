@@ -12,7 +12,7 @@ const ALLOWED: &str = "A-Z a-z 0-9 . _ @ # + = ~ -";
 /// Checks the id of an instance.
 ///
 /// # Errors
-/// When the id is not valid; the error names the field.
+/// Fails if the id is invalid. The error names the field.
 pub fn check_instance(field: &str, id: &str) -> Result<(), Violation> {
     if id.contains(':') {
         let message = format!(

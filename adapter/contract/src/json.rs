@@ -37,7 +37,7 @@ pub enum JsonError {
     NotUtf8 {
         /// The line of the first byte that is wrong, from 1.
         line: usize,
-        /// Its place in that line, in bytes, from 1.
+        /// The column of that byte, in bytes, from 1.
         column: usize,
     },
     /// An object has a key twice. The inner error has the key and position.
@@ -51,7 +51,7 @@ pub enum JsonError {
 /// Parses a JSON text.
 ///
 /// # Errors
-/// When it is not JSON in UTF-8, has a duplicate key or too many values.
+/// Fails if the text is not JSON in UTF-8, or has a duplicate key or too many values.
 pub fn parse(text: &[u8]) -> Result<Value, JsonError> {
     parse_with(text, true)
 }
@@ -60,13 +60,13 @@ pub fn parse(text: &[u8]) -> Result<Value, JsonError> {
 /// finding out where to send the error.
 ///
 /// # Errors
-/// When it is not JSON in UTF-8 or has too many values.
+/// Fails if the text is not JSON in UTF-8, or has too many values.
 pub fn parse_with_duplicates(text: &[u8]) -> Result<Value, JsonError> {
     parse_with(text, false)
 }
 
-/// Returns a text in UTF-8 and without a byte order mark, which also tells UTF-16. Any other text
-/// is returned as it is.
+/// Removes a byte order mark, and converts the text to UTF-8 if the mark indicates UTF-16. A text
+/// without a mark is returned unchanged.
 #[must_use]
 pub fn decode(text: &[u8]) -> Cow<'_, [u8]> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
@@ -102,9 +102,9 @@ fn parse_with(text: &[u8], unique_keys: bool) -> Result<Value, JsonError> {
     }
 }
 
-/// Replaces escapes such as `\ud83d` that are half of a character by U+FFFD. Programs that count in
-/// UTF-16 leave them where they cut a text. Returns `None` if there are none. The length does not
-/// change, so that errors point to the right place.
+/// Replaces escapes of unpaired surrogates, such as `\ud83d`, by U+FFFD. Programs that count in
+/// UTF-16 leave them where they truncate a text. Returns `None` if there are none. The length does
+/// not change, so that error positions stay correct.
 fn replace_half_characters(text: &[u8]) -> Option<Vec<u8>> {
     let unit = |at: usize| {
         let [b'\\', b'u', digits @ ..] = text.get(at..at.checked_add(6)?)? else { return None };

@@ -1,7 +1,7 @@
 //! Every bound of the contract, with its reason.
 //!
 //! The state machine has some of them too. Their comments name its constant in parentheses
-//! (`raft/domain/src/limits.rs`), and `tests/limits.rs` checks that the values are the same.
+//! (`raft/domain/src/limits.rs`), and `tests/contract/limits.rs` checks that the values match.
 
 /// Characters of a chat message or direct message: as much as a model can use at once
 /// (`TEXT_CHARS_MAX`).
@@ -142,7 +142,7 @@ pub const OUTPUT_CHARS_MAX: u32 = 8_000;
 pub const DIFF_BYTES_MAX: u32 = 65_536;
 /// Criteria of a task.
 pub const CRITERIA_MAX: u32 = 20;
-/// Tasks on which one depends.
+/// Dependencies of a task.
 pub const DEPENDENCIES_MAX: u32 = 16;
 /// Files that evidence names.
 pub const FILES_MAX: u32 = 100;

@@ -30,7 +30,7 @@ pub struct SendInput {
     /// Notify me once when its turn ends.
     #[serde(default)]
     pub notify_when_idle: bool,
-    /// Whether the sender wants an answer.
+    /// True if the sender wants an answer.
     #[schemars(transform = no_description)]
     #[serde(default = "default_true")]
     pub expects_reply: bool,
@@ -49,7 +49,7 @@ pub struct ReplyInput {
     /// The text.
     #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
-    /// Whether the sender wants an answer.
+    /// True if the sender wants an answer.
     #[schemars(transform = no_description)]
     #[serde(default = "default_true")]
     pub expects_reply: bool,
@@ -63,18 +63,18 @@ fn default_true() -> bool {
     true
 }
 
-/// How far a message has come.
+/// The delivery state of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Receipt {
-    /// It waits on the machine where it was written, until a majority of the voters answers.
+    /// The message is queued on the sender's machine until there is a quorum.
     #[serde(rename = "queued-local")]
     Queued,
-    /// It waited for a majority for too long, and was not sent.
+    /// The message was queued for too long, and was not sent.
     Expired,
-    /// The cluster refused it when it was sent after a wait.
+    /// The message was queued, and the cluster then refused it.
     Refused,
-    /// It is in the inbox, stored by a majority of the cluster.
+    /// The message is in the inbox, stored by a majority of the cluster.
     Accepted,
     /// The reader was shown its first line.
     Announced,
@@ -94,7 +94,7 @@ pub struct Recipient {
     pub id: String,
     /// The name.
     pub name: String,
-    /// What it is doing. If it is idle, asleep or offline, it will see the message later.
+    /// The status. An idle, asleep or offline recipient sees the message later.
     pub status: Status,
 }
 
@@ -102,14 +102,14 @@ pub struct Recipient {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SentOutput {
-    /// The id of the message. One that is queued gets another once it is sent; `receipts` knows
+    /// The id of the message. A queued message gets another id once it is sent; `receipts` accepts
     /// both.
     pub message_id: String,
     /// The recipient.
     pub to: Recipient,
-    /// How far the message has come.
+    /// The delivery state.
     pub state: Receipt,
-    /// When the recipient will see it, as far as that can be said now.
+    /// An estimate of when the recipient will see the message, in words.
     pub delivery: String,
 }
 
@@ -178,9 +178,9 @@ pub struct DirectMessage {
     pub reply_to: Option<String>,
     /// The text.
     pub text: String,
-    /// When the message was sent (RFC 3339, UTC, milliseconds).
+    /// The time of sending (RFC 3339, UTC, milliseconds).
     pub created_at: String,
-    /// Whether the sender wants an answer.
+    /// True if the sender wants an answer.
     pub expects_reply: bool,
     /// True if the reader was given the message before, but may not have seen it.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -197,7 +197,7 @@ pub struct DirectMessage {
 pub struct ReadOutput {
     /// The messages, oldest first. They are now marked as read.
     pub messages: Vec<DirectMessage>,
-    /// How many more messages are unread.
+    /// The number of messages that are still unread.
     pub remaining: u64,
 }
 

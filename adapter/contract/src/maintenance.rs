@@ -10,13 +10,13 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<HostMaintenance>];
 
-/// Which messages are removed.
+/// An action of the `host_maintenance` tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MaintenanceAction {
-    /// The oldest messages.
+    /// Remove the oldest messages.
     Prune,
-    /// All messages.
+    /// Remove all messages.
     Clear,
 }
 
@@ -24,7 +24,7 @@ pub enum MaintenanceAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostMaintenanceInput {
-    /// Which messages are removed.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: MaintenanceAction,
     /// For prune: how many.

@@ -12,7 +12,7 @@ use crate::error::ApiError;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadMarks {
-    /// True if no majority answered, so that this is what the node last knew.
+    /// True if there was no quorum, so that the result comes from the node's local state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
     /// The time at which a stale result was last known to be current (RFC 3339, UTC), or a sentence
@@ -25,7 +25,7 @@ pub struct ReadMarks {
     /// True if the stale result is older than a write that this node has confirmed to the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_your_write: Option<bool>,
-    /// If there is more than one result holds: how to get the rest, in words.
+    /// Instructions for getting the rest, if the result is truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// False if the cluster has done the write, but this node's stale reads do not show it yet.

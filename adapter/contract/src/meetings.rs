@@ -30,60 +30,60 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MeetingStatus {
-    /// It is going on.
+    /// The meeting is in progress.
     Active,
-    /// It has ended.
+    /// The meeting has ended.
     Closed,
-    /// It has ended, and was archived.
+    /// The meeting has ended, and was archived.
     Archived,
 }
 
-/// How a member takes part.
+/// A member's notification mode.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// Messages of others wake it or keep its turn from ending.
+    /// Messages of others wake the member or keep its turn from ending.
     #[default]
     Active,
-    /// It sees messages at its next prompt or tool call.
+    /// The member sees messages at its next prompt or tool call.
     Async,
 }
 
-/// Whether drafts need a member's endorsement.
+/// A member's role in approving drafts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Approver {
-    /// There is no consensus without it.
+    /// Consensus needs the member's endorsement.
     Required,
-    /// It may take a stance, but need not.
+    /// The member may take a stance, but need not.
     Optional,
 }
 
-/// How a meeting ended.
+/// The reason why a meeting ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum EndReason {
     /// All required approvers endorsed the draft.
     Consensus,
-    /// Somebody ended it.
+    /// A caller ended the meeting with `end_meeting`.
     Manual,
 }
 
-/// A note that somebody gave with their stance on a proposal.
+/// The note of a stance on a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Remark {
-    /// Whose it is: a session id or instance id.
+    /// The author's session id or instance id.
     pub id: String,
     /// The text.
     pub note: String,
 }
 
-/// What people think of a proposal.
+/// The stances on a proposal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Approvals {
-    /// Those whose endorsement it needs.
+    /// The required approvers.
     pub required: Vec<String>,
     /// Required approvers who have endorsed it.
     pub endorsed: Vec<String>,
@@ -94,22 +94,22 @@ pub struct Approvals {
     /// The reservations of those who endorsed it nevertheless.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reservations: Vec<Remark>,
-    /// Why it is not decided yet, and what leads to a decision.
+    /// The reason why the proposal is not decided yet, and the next step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
 }
 
-/// A meeting's current draft, and what people think of it.
+/// A meeting's current draft, with the stances on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Proposal {
     /// The number of its message.
     pub message_id: u64,
-    /// Who published it.
+    /// The author.
     pub author: String,
     /// The version of the list of required approvers, counted from 1.
     pub approvers_version: u64,
-    /// What people think of it.
+    /// The stances.
     #[serde(flatten)]
     pub approvals: Approvals,
 }
@@ -124,17 +124,17 @@ pub struct MeetingMember {
     pub name: Option<String>,
     /// The conversation's title; null for an instance.
     pub title: Option<String>,
-    /// How it takes part.
+    /// The notification mode.
     pub mode: Mode,
-    /// Whether drafts need its endorsement.
+    /// The member's role in approving drafts.
     pub approver: Approver,
-    /// What the conversation is doing; null for an instance.
+    /// The conversation's status; null for an instance.
     pub status: Option<Status>,
-    /// When it joined (RFC 3339, UTC, milliseconds).
+    /// The time of joining (RFC 3339, UTC, milliseconds).
     pub joined_at: String,
-    /// How often the meeting woke it or kept its turn from ending.
+    /// The number of times that the meeting woke the member or kept its turn from ending.
     pub wakes: u64,
-    /// When that last happened; null if never.
+    /// The time of the last wake-up; null if there was none.
     pub last_woken_at: Option<String>,
 }
 
@@ -144,31 +144,31 @@ pub struct MeetingMember {
 pub struct Meeting {
     /// The id of the meeting.
     pub id: String,
-    /// What it is about.
+    /// The topic.
     pub topic: String,
     /// Its state.
     pub status: MeetingStatus,
-    /// Who started it.
+    /// The caller that started the meeting.
     pub initiator: String,
-    /// When it started (RFC 3339, UTC, milliseconds).
+    /// The start time (RFC 3339, UTC, milliseconds).
     pub start_time: String,
-    /// When it ended.
+    /// The end time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_time: Option<String>,
-    /// Those who have posted in it.
+    /// The authors of its messages.
     pub participants: Vec<String>,
-    /// Those who have joined and not left.
+    /// The current members.
     pub members: Vec<MeetingMember>,
     /// The number of messages.
     pub message_count: u64,
     /// The number of messages that are decisions.
     pub decision_count: u64,
-    /// How often it woke members or kept their turns from ending.
+    /// The number of times that the meeting woke members or kept their turns from ending.
     pub wakes: u64,
-    /// The outcome, as written by whoever ended it.
+    /// The outcome, as given when the meeting was ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub summary: Option<String>,
-    /// How it ended; null if it has not.
+    /// The reason why the meeting ended; null while it is active.
     pub end_reason: Option<EndReason>,
     /// The current draft; null if there is none.
     pub proposal: Option<Proposal>,
@@ -236,7 +236,7 @@ impl Tool for ListMeetings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StartMeetingInput {
-    /// What it is about, on one line.
+    /// The topic, on one line.
     #[schemars(
         transform = no_description,
         transform = brief,
@@ -253,7 +253,7 @@ pub struct StartMeetingOutput {
     pub ok: bool,
     /// The new meeting's id.
     pub meeting_id: String,
-    /// What it is about.
+    /// The topic.
     pub topic: String,
     /// Always active.
     pub status: MeetingStatus,
@@ -359,7 +359,7 @@ impl Tool for ReopenMeeting {
     type Output = MeetingChangedOutput;
 }
 
-/// A named place in a meeting.
+/// A named position in a meeting's messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Place {
@@ -369,7 +369,7 @@ pub enum Place {
     Latest,
 }
 
-/// The place from which a member reads.
+/// The position from which a member reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Since {
@@ -407,15 +407,15 @@ impl JoinMeetingInput {
     }
 }
 
-/// How a member learns of new messages in a meeting.
+/// The way in which a member is notified of new messages in a meeting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Delivery {
-    /// They wake it or keep its turn from ending.
+    /// Messages wake the member or keep its turn from ending.
     Wake,
-    /// It is told at its next prompt or tool call.
+    /// The member is notified at its next prompt or tool call.
     NextHook,
-    /// It cannot be told, so it has to read.
+    /// The member cannot be notified, and has to poll.
     Unavailable,
 }
 
@@ -427,19 +427,19 @@ pub struct JoinMeetingOutput {
     pub ok: bool,
     /// The meeting.
     pub meeting_id: String,
-    /// How the caller takes part.
+    /// The caller's notification mode.
     pub mode: Mode,
-    /// Whether drafts need its endorsement.
+    /// The caller's role in approving drafts.
     pub approver: Approver,
-    /// How the caller was identified.
+    /// The way in which the caller was identified.
     pub identity: Identity,
-    /// How it learns of new messages.
+    /// The way in which the caller is notified of new messages.
     pub delivery: Delivery,
     /// If this change completed the endorsements of the draft, and so ended the meeting: the number
     /// of the message that records the decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_id: Option<u64>,
-    /// Why the caller's endorsement does not count, and what to do about it.
+    /// The reason why the caller's endorsement does not count, and the fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncounted: Option<String>,
 }
@@ -487,11 +487,11 @@ impl Tool for LeaveMeeting {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Opinion {
-    /// It agrees. A note is a reservation.
+    /// Agree. A note is a reservation.
     Endorse,
-    /// It disagrees. The note says why.
+    /// Disagree. The note gives the reason.
     Object,
-    /// It takes back its stance.
+    /// Withdraw the previous stance.
     Withdraw,
 }
 
@@ -528,14 +528,14 @@ pub struct StanceOutput {
     pub stance: Opinion,
     /// The number of the current draft; null if there is none.
     pub current_proposal_id: Option<u64>,
-    /// Whether the stance counts for consensus. That of an instance never does.
+    /// True if the stance counts for consensus. The stance of an instance never does.
     pub counted: bool,
-    /// Why the stance does not count, and what to do about it.
+    /// The reason why the stance does not count, and the fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncounted: Option<String>,
-    /// What people think of the proposal now.
+    /// The stances on the proposal, including this one.
     pub approvals: Approvals,
-    /// Whether this was the last stance needed, so that the meeting is closed.
+    /// True if this was the last stance needed, so that the meeting is closed.
     pub decided: bool,
     /// With `decided`: the number of the message that records the decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]

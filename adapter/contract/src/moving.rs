@@ -18,23 +18,23 @@ pub const PATH_COPIES: &str = "/api/coding/copies";
 /// The timeout of a move or a copy, sized for a repository of gigabytes on a slow link.
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Has a session go on on another machine, with its history and the files of its folder.
+/// A request to move a session to another machine, with its history and working directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MoveRequest {
-    /// Whose session it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// The session.
     pub session_id: String,
-    /// Where it is now, if that is not this machine. One that is away cannot be asked, but another
-    /// one may have a copy.
+    /// The source machine, if it is not the local one. If it is offline, a copy on another machine
+    /// may be used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Where it goes.
+    /// The target machine.
     pub to: String,
-    /// The folder there; else the same as here.
+    /// The target directory. Default: the same as on the source machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<String>,
-    /// Who wants it, as in [`crate::coding::SendRequest::by`].
+    /// The requester, as in [`crate::coding::SendRequest::by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -80,20 +80,21 @@ pub struct Moved {
     pub run: Option<Run>,
 }
 
-/// Keeps a copy of a session on another machine, renewed at the end of each turn, or no longer.
+/// A request to start or stop keeping a copy of a session on another machine. The copy is refreshed
+/// at the end of each turn.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CopyRequest {
-    /// Whose session it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// The session.
     pub session_id: String,
-    /// Where it is, if that is not this machine.
+    /// The session's machine, if it is not the local one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Where the copy is kept; nowhere without it.
+    /// The machine that keeps the copy; `None` stops copying.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
-    /// Who wants it, as in [`crate::coding::SendRequest::by`].
+    /// The requester, as in [`crate::coding::SendRequest::by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }

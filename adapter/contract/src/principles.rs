@@ -1,4 +1,4 @@
-//! Lessons of finished tasks, and the principles that come of them.
+//! Lessons from finished tasks, and the principles that they are promoted to.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,28 +11,28 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Principles>];
 
-/// What to do with lessons.
+/// An action of the `principles` tool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// List them.
+    /// List the lessons.
     #[default]
     List,
-    /// Note what a task has taught.
+    /// Record a lesson from a task.
     Learn,
-    /// Make one a principle at once. For people.
+    /// Promote a lesson to a principle at once. For people.
     Pin,
-    /// Take one back. For people.
+    /// Retire a lesson. For people.
     Retire,
 }
 
 /// Arguments of `principles`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PrinciplesInput {
-    /// What to do.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: Action,
-    /// The task that has taught it.
+    /// The task that the lesson comes from.
     #[serde(rename = "taskId")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
@@ -52,36 +52,36 @@ pub struct PrinciplesInput {
 pub struct PrinciplesOutput {
     /// The result in words.
     pub message: String,
-    /// All of them, newest first, or the one that was changed.
+    /// All lessons, newest first, or the one that was changed.
     pub lessons: Vec<Lesson>,
 }
 
-/// How much a lesson counts.
+/// The rank of a lesson.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Rank {
-    /// It was seen once, or its project has 20 principles.
+    /// The lesson was recorded for one task only, or its project already has 20 principles.
     #[default]
     Lesson,
-    /// New conversations are shown it.
+    /// The lesson is shown to new conversations.
     Principle,
-    /// A person has taken it back.
+    /// A person has retired the lesson.
     Retired,
 }
 
-/// What tasks have taught.
+/// A lesson from tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Lesson {
     /// Its number.
     pub id: u64,
-    /// What it says.
+    /// The text.
     pub text: String,
-    /// Where it holds; else everywhere.
+    /// The project to which it applies; `None` for all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
-    /// In which tasks it was seen.
+    /// The tasks for which it was recorded.
     pub tasks: Vec<String>,
-    /// How much it counts.
+    /// The rank.
     pub rank: Rank,
 }
 

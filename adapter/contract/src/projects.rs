@@ -54,8 +54,7 @@ pub struct ProjectChangedOutput {
     /// A hint for the caller, for example that the id has no known prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Whose text was replaced, if somebody else wrote it and the call did not say that it was
-    /// known.
+    /// The replaced text, if it had another author and the call had no precondition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Replaced>,
 }
@@ -114,8 +113,7 @@ pub struct UploadProjectAssetOutput {
     pub project_id: String,
     /// The name under which the file is stored. Characters that are unsafe in a path are replaced.
     pub file_name: String,
-    /// Whose text was replaced, if somebody else wrote it and the call did not say that it was
-    /// known.
+    /// The replaced file, if it had another author and the call had no precondition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Replaced>,
 }
@@ -144,7 +142,7 @@ impl Tool for UploadProjectAsset {
 /// replaced later.
 ///
 /// # Errors
-/// When it is empty or too long, does not fit on one line, or is not the name of a file.
+/// Fails if the name is empty, too long, `.`, or not a single line.
 pub fn check_file_name(field: &str, name: &str) -> Result<(), Violation> {
     text::require_single_line(field, name)?;
     text::require_max_bytes(field, name, limits::ASSET_NAME_BYTES_MAX)?;
@@ -324,17 +322,17 @@ pub struct GetGlobalTopologyInput {
     pub project_id: Option<String>,
 }
 
-/// What a topology shows.
+/// The scope of a topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum TopologyMode {
     /// All projects.
     List,
-    /// One project and what it depends on.
+    /// One project and its dependencies.
     Focused,
 }
 
-/// What a topology shows of a project.
+/// A project in a topology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProjectNode {
@@ -344,7 +342,7 @@ pub struct ProjectNode {
     pub name: String,
     /// Its description.
     pub summary: String,
-    /// When it or its assets last changed (RFC 3339, UTC, milliseconds).
+    /// The time of the last change to the project or its assets (RFC 3339, UTC, milliseconds).
     pub last_active: String,
 }
 
@@ -356,7 +354,7 @@ pub struct ProjectEdge {
     pub from: String,
     /// The project that it points to.
     pub to: String,
-    /// What the target is to the declaring project.
+    /// The kind of relation.
     #[serde(rename = "type")]
     pub kind: RelationKind,
 }
@@ -378,7 +376,7 @@ pub struct TopologySummary {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GetGlobalTopologyOutput {
-    /// What the result shows.
+    /// The scope of the result.
     pub mode: TopologyMode,
     /// The number of projects and relations.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -421,7 +419,7 @@ pub struct GetProjectInput {
     /// The project.
     #[schemars(transform = no_description, with = "ProjectId")]
     pub project_id: String,
-    /// Whether to include its notes.
+    /// True to include the project's notes.
     #[schemars(transform = no_description)]
     #[serde(default = "default_true")]
     pub include_docs: bool,
@@ -441,9 +439,9 @@ pub struct AssetEntry {
     pub size: u64,
     /// The SHA-256 of its content, in hex.
     pub sha256: String,
-    /// When it was uploaded (RFC 3339, UTC, milliseconds).
+    /// The upload time (RFC 3339, UTC, milliseconds).
     pub last_updated: String,
-    /// Who uploaded it.
+    /// The uploader.
     pub updated_by: String,
 }
 
@@ -458,9 +456,9 @@ pub struct GetProjectOutput {
     pub internal_docs: Option<String>,
     /// The assets, by name.
     pub assets: Vec<AssetEntry>,
-    /// When manifest or notes were last written (RFC 3339, UTC, milliseconds).
+    /// The time of the last write to the manifest or notes (RFC 3339, UTC, milliseconds).
     pub last_updated: String,
-    /// Who wrote them.
+    /// The author of that write.
     pub updated_by: String,
 }
 

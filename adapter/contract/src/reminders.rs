@@ -19,12 +19,12 @@ pub struct RemindInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub at: Option<String>,
-    /// Of what.
+    /// The reminder's text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::REMARK_CHARS_MAX))]
     #[schemars(transform = brief, transform = no_description)]
     pub text: Option<String>,
-    /// Whom; else the caller.
+    /// The recipient. Default: the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub to: Option<String>,
@@ -39,7 +39,7 @@ pub struct RemindInput {
 pub struct RemindOutput {
     /// The result in words.
     pub message: String,
-    /// Those from or for the caller that are still to come, the next one first.
+    /// The pending reminders from or for the caller, earliest first.
     pub reminders: Vec<Reminder>,
 }
 
@@ -48,11 +48,11 @@ pub struct RemindOutput {
 pub struct Reminder {
     /// Its number.
     pub id: u64,
-    /// When.
+    /// The due time.
     pub at: String,
-    /// Whom it reminds.
+    /// The recipient.
     pub to: Participant,
-    /// Of what.
+    /// The text.
     pub text: String,
 }
 

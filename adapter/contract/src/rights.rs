@@ -21,28 +21,29 @@ pub const PATH_GRANTS: &str = "/api/coding/grants";
 /// older node would ignore its limits and grant more than was intended.
 pub const PATH_RIGHTS: &str = "/api/coding/rights";
 
-/// Something that somebody may do with the coding agents of a machine.
+/// A permission for the coding agents of a machine.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Access {
-    /// See the sessions, and what is said in them.
+    /// List and read sessions.
     Read,
-    /// Give agents something to do, follow that, and stop it.
+    /// Start runs, and follow and stop them.
     Send,
-    /// Stop what others have begun.
+    /// Stop the runs of others.
     Stop,
-    /// Have an agent do everything without asking.
+    /// Start runs that need no approval for any action.
     Full,
-    /// Let others in who ask, from another machine.
+    /// Approve access requests from another machine.
     Approve,
-    /// All of these but the last; also answer what agents ask, and move sessions.
+    /// All permissions except `Approve`; also answer the agents' approval requests, and move
+    /// sessions.
     Steer,
 }
 
 impl Access {
-    /// All of them.
+    /// All permissions.
     pub const ALL: [Self; 6] =
         [Self::Read, Self::Send, Self::Stop, Self::Full, Self::Approve, Self::Steer];
 
@@ -85,7 +86,7 @@ pub struct Terms {
     /// The agents; none means all. An added model counts as Codex.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub agents: BTreeSet<AgentKind>,
-    /// The folders, with their links resolved, and all below them; none means all.
+    /// The folders, with symlinks resolved, including their subfolders; none means all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub folders: Vec<String>,
 }
@@ -103,13 +104,13 @@ impl Terms {
         self.rights.iter().any(|right| right.includes(access))
     }
 
-    /// Returns whether they hold only for some agents or folders.
+    /// Returns whether the terms apply only to some agents or folders.
     #[must_use]
     pub fn is_limited(&self) -> bool {
         !self.agents.is_empty() || !self.folders.is_empty()
     }
 
-    /// Returns whether they hold for an agent.
+    /// Returns whether the terms apply to an agent.
     #[must_use]
     pub fn is_for(&self, agent: AgentKind) -> bool {
         self.agents.is_empty() || self.agents.contains(&agent)
@@ -155,15 +156,15 @@ impl fmt::Display for Terms {
     }
 }
 
-/// Gives somebody one right, or takes all back.
+/// A request to grant one permission, or to revoke all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GrantRequest {
     /// A machine, a person as `person:NAME`, or `all`.
     pub who: String,
-    /// What they may do from now on; nothing without it.
+    /// The permission that replaces the current ones; `None` revokes all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
-    /// Who allows it, as `person:NAME`; without that, whoever the node belongs to.
+    /// The granting person, as `person:NAME`. Default: the node's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -177,27 +178,27 @@ impl Body for GrantRequest {
     }
 }
 
-/// Says what somebody may do from now on, instead of what they were allowed before.
+/// A request to replace a grantee's permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RightsRequest {
     /// A machine, a person as `person:NAME`, or `all`.
     pub who: String,
-    /// The rights; none takes all back.
+    /// The permissions; an empty list revokes all.
     pub rights: Vec<Access>,
-    /// Only with these agents.
+    /// The agents to which the grant is limited.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agents: Vec<AgentKind>,
-    /// Only in these folders, and below them.
+    /// The folders to which the grant is limited, including their subfolders.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub folders: Vec<String>,
-    /// Only for so long; then they may do what they could before.
+    /// The duration of a temporary grant, after which the previous permissions apply again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 2_592_000))]
     pub seconds: Option<u32>,
-    /// Another machine, on which `who` has asked: this is the answer.
+    /// The machine that has an access request from `who`, to approve that request remotely.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Who allows it, as in [`GrantRequest::by`].
+    /// The granting person, as in [`GrantRequest::by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -247,7 +248,7 @@ pub struct Grant {
     pub who: String,
     /// The last of the grantee's permissions.
     pub access: Access,
-    /// All of them, and where they hold.
+    /// All permissions, with their scope.
     #[serde(flatten)]
     pub terms: Terms,
     /// The expiry time of a temporary grant.
@@ -289,7 +290,7 @@ impl Grant {
 /// An access request: a machine asks to see or control another machine's coding agents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessRequestView {
-    /// The machine from which they ask.
+    /// The requesting machine.
     pub machine: String,
     /// The requester, as reported by the requesting machine.
     pub by: String,

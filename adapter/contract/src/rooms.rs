@@ -12,27 +12,27 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Rooms>];
 
-/// What to do with rooms.
+/// An action of the `room` tool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// List them.
+    /// List the rooms.
     #[default]
     List,
-    /// Join one, which is opened if it is not there.
+    /// Join a room, and create it if it does not exist.
     Join,
-    /// Leave one.
+    /// Leave a room.
     Leave,
-    /// Have messages of agents held there. For people.
+    /// Turn on rate limits and loop protection for agents. For people.
     GatesOn,
-    /// Let them all through. For people.
+    /// Turn them off. For people.
     GatesOff,
 }
 
 /// Arguments of `room`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoomsInput {
-    /// What to do.
+    /// The action.
     #[schemars(transform = no_description)]
     pub action: Action,
     /// The room.
@@ -59,12 +59,12 @@ pub struct RoomsOutput {
 pub struct RoomView {
     /// Its name, which is its `meetingId`.
     pub name: String,
-    /// Who has joined it.
+    /// The members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<Participant>,
-    /// How many it has.
+    /// The number of messages.
     pub messages: u64,
-    /// Whether messages of agents can be held there.
+    /// True if rate limits and loop protection apply to agents in the room.
     pub gates: bool,
 }
 

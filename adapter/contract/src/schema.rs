@@ -25,7 +25,7 @@ pub(crate) fn brief(schema: &mut Schema) {
     schema.insert(BRIEF.into(), true.into());
 }
 
-/// The key for what an error adds if a text is too long.
+/// The key of the hint that an error adds if a text is too long.
 pub(crate) const TOO_LONG_HINT: &str = "x-beyond";
 
 /// Adds a hint on how to send a file that is too long for a text.
@@ -33,7 +33,7 @@ pub(crate) fn suggest_streaming(schema: &mut Schema) {
     schema.insert(TOO_LONG_HINT.into(), crate::http::STREAMING_HINT.into());
 }
 
-/// Marks a text as base64, of which the white space does not count.
+/// Marks a text as base64, in which white space is ignored.
 pub(crate) const BASE64: &str = "x-base64";
 
 /// Marks a schema as [`BASE64`].
@@ -53,7 +53,7 @@ pub(crate) enum KnownId {}
 /// The schema of the id of a project or document.
 pub(crate) enum ProjectId {}
 
-/// The schema of a time at which the caller has read what it is about to replace.
+/// The schema of a precondition: the modification time that the caller last read.
 pub(crate) enum ReadAt {}
 
 /// The schema of a text whose limit is not shown to clients.
@@ -145,7 +145,7 @@ pub(crate) fn output<T: JsonSchema>() -> Map<String, Value> {
     generate::<T>(Contract::Serialize, Side::Output)
 }
 
-/// Adds the argument with which every tool that only reads continues a long answer.
+/// Adds the `offset` argument, with which read-only tools continue a long result.
 pub(crate) fn add_offset(schema: &mut Map<String, Value>) {
     let properties = schema.entry("properties").or_insert_with(|| json!({}));
     if let Some(properties) = properties.as_object_mut() {

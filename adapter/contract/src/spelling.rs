@@ -1,5 +1,4 @@
-//! Names as people and models write them: `task_id` for `taskId`, `Running` for `running`, and
-//! typos.
+//! Tolerant matching of names: `task_id` for `taskId`, `Running` for `running`, and typos.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use serde_json::{Map, Value};
 /// The minimum similarity for a name to count as the intended one: one wrong letter in four.
 const SIMILARITY_MIN: f64 = 0.75;
 
-/// Returns the known name that was probably meant by another one, if there is one.
+/// Returns the known name that is most similar to `given`, if it is similar enough.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let given = plain(given);
     let likeness = |name: &str| strsim::normalized_damerau_levenshtein(&plain(name), &given);
@@ -17,7 +16,7 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     best.filter(|(likeness, _)| *likeness >= SIMILARITY_MIN).map(|(_, name)| name)
 }
 
-/// Gives fields that came under an alias their name, unless one has it.
+/// Renames fields from an alias to their name, unless the body has that name too.
 pub(crate) fn apply_aliases(aliases: &[(&str, &str)], body: &mut Value) {
     for (alias, name) in aliases {
         if let Some(fields) = body.as_object_mut()
@@ -35,8 +34,8 @@ pub(crate) fn unknown<'a>(schema: &Map<String, Value>, body: &'a Value) -> Optio
     body.as_object()?.keys().find(|name| known.get(name).is_none())
 }
 
-/// Gives fields the names that they are known by, where only case, `_` and `-` differ. A field that
-/// is given under its own name as well is left unchanged.
+/// Renames fields that differ from a known name only in case, `_` and `-`. A field that is also
+/// given under the known name is left unchanged.
 pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, Value>) {
     let others: Vec<String> =
         fields.keys().filter(|key| !known.contains_key(*key)).cloned().collect();

@@ -33,19 +33,20 @@ pub const ASSIGNEE: &str = "assignee";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum TaskStatus {
-    /// Nobody is working on it.
+    /// The task has not started.
     Pending,
-    /// Somebody is working on it.
+    /// The task is in progress.
     Running,
-    /// It is done.
+    /// The task is done.
     Completed,
-    /// It did not succeed, or its time to live has passed.
+    /// The task did not succeed, or its time to live has passed.
     Failed,
-    /// It was cancelled.
+    /// The task was cancelled.
     Cancelled,
 }
 
-/// The progress of a task, from 0 to 1. It is kept in millionths, so that nobody has to round.
+/// The progress of a task, from 0 to 1. It is stored in millionths, so that it is rounded only
+/// once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "f64", into = "f64")]
 pub struct Progress {
@@ -92,10 +93,10 @@ impl From<Progress> for f64 {
 pub struct Task {
     /// The id of the task.
     pub id: String,
-    /// What it is called.
+    /// The title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// What is to be done; `list_tasks` leaves it out.
+    /// The description; `list_tasks` leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// Its status.
@@ -115,17 +116,17 @@ pub struct Task {
     pub metadata: Option<Map<String, Value>>,
     /// The address of its result.
     pub result_uri: Option<String>,
-    /// What went wrong.
+    /// The error message.
     pub error_message: Option<String>,
-    /// When it was created (RFC 3339, UTC, milliseconds).
+    /// The creation time (RFC 3339, UTC, milliseconds).
     pub created_at: String,
-    /// Who created it: a session id or instance id.
+    /// The creator's session id or instance id.
     pub created_by: String,
-    /// When it was last changed. No two states of a task have the same time.
+    /// The time of the last change. No two states of a task have the same time.
     pub updated_at: String,
-    /// Who last changed it.
+    /// The author of the last change.
     pub updated_by: String,
-    /// The name that this conversation had then; null for an instance.
+    /// That author's name at the time; null for an instance.
     pub updated_by_name: Option<String>,
     /// The time to live in milliseconds, after which an unfinished task fails.
     pub ttl: Option<u64>,
@@ -192,7 +193,7 @@ impl Task {
 /// Arguments of `create_task`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CreateTaskInput {
-    /// What is to be done, on one line.
+    /// The title, on one line.
     #[schemars(
         length(min = 1, max = limits::TASK_TITLE_CHARS_MAX),
         transform = brief,
@@ -200,7 +201,7 @@ pub struct CreateTaskInput {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// All that the one who takes it should know.
+    /// The description for the task's owner.
     #[schemars(
         length(max = limits::MESSAGE_CHARS_MAX),
         transform = brief,
@@ -223,20 +224,20 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     pub criteria: Option<Vec<String>>,
-    /// Who is to do it.
+    /// The owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub owner: Option<String>,
-    /// Who accepts it; else its author.
+    /// The approver. Default: the author.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub approver: Option<String>,
-    /// The tasks that have to be done before.
+    /// The tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
     #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
-    /// With a high one, a person confirms it first.
+    /// The risk. A person has to confirm a high-risk task first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description)]
     pub risk: Option<Risk>,
@@ -248,7 +249,7 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub lease: Option<String>,
-    /// After how many tokens a person is asked.
+    /// The token budget, after which a person is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub max_tokens: Option<u64>,
@@ -426,7 +427,7 @@ pub struct UpdateTaskInput {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result_uri: Option<String>,
-    /// What went wrong.
+    /// The error message.
     #[schemars(
         transform = no_description,
         length(max = limits::TASK_ERROR_BYTES_MAX),
@@ -550,7 +551,7 @@ fn check_time(given: Option<&str>) -> Result<(), Violation> {
     if given.is_none_or(text::is_time) { Ok(()) } else { Err(invalid_task_time()) }
 }
 
-/// Returns the violation for a time that no task can have.
+/// Returns the violation for an invalid `expected_updated_at`.
 pub fn invalid_task_time() -> Violation {
     let message = "is not the time of a task; give its updated_at as it was shown, such as \
                    2026-01-02T03:04:05.678Z";

@@ -133,7 +133,7 @@ fn add_inner_places(schema: &Map<String, Value>, steps: &[Step], found: &mut Vec
         add_place(items, steps, Step::First, Requirement::Part, found);
     }
     if let Some(values @ Value::Object(_)) = schema.get("additionalProperties") {
-        // The keys that the valid calls have there.
+        // These keys are the ones that the valid calls use.
         let key = match steps {
             [.., Step::Key(key)] if key == "apiDependencies" => "lib_money",
             _ => "cart",

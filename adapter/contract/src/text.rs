@@ -1,10 +1,10 @@
 //! The rules for all texts that people and models write.
 //!
-//! A text that shows nothing is a mistake, so it is refused. Control characters can rewrite a
-//! terminal or forge a line of a log. Those that programs write into their output as a matter of
-//! course, colours above all, are removed together with what belongs to them, and the caller is
-//! told so. A form feed is part of many plain texts, and moves a terminal by one line: it stays.
-//! All others are refused, since nobody can tell what they stood for (decision 71).
+//! A blank text is a mistake, so it is refused. Control characters can rewrite a terminal or forge
+//! a log line. Terminal escape sequences, such as colours, are common in program output, so they
+//! are removed and the caller gets a note. A form feed is kept: many plain texts have one, and it
+//! only moves a terminal by one line. All other control characters are refused, because their
+//! meaning is unknown (decision 71).
 
 use crate::validate::Violation;
 
@@ -47,20 +47,20 @@ pub fn remove_terminal_codes(text: &mut String) -> bool {
     changed
 }
 
-/// Returns the length of the terminal code (ECMA-48) with which a text begins; 0 if it is none.
+/// Returns the length of the escape sequence (ECMA-48) at the start of a text; 0 if it is invalid.
 fn code_length(text: &str) -> usize {
     let mut letters = text.char_indices().skip(1).peekable();
     if !text.starts_with(ESCAPE) {
         return 1;
     }
     let end = match letters.next() {
-        // Parameters, and a letter that says what to do with them, if no line was cut before it.
+        // A control sequence: parameters and a final byte, which is missing if the line was cut.
         Some((_, '[')) => match letters.find(|(_, letter)| !matches!(letter, ' '..='?')) {
             Some((at, '@'..='~')) => return at.saturating_add(1),
             Some((at, _)) => return at,
             None => None,
         },
-        // A title, a link or the like: one line, which BEL or ESC \ ends.
+        // A control string, such as a title or link: one line, terminated by BEL or ESC \.
         Some((_, ']' | 'P' | 'X' | '^' | '_')) => loop {
             match letters.next() {
                 Some((at, ESCAPE)) if letters.peek().is_some_and(|(_, next)| *next == '\\') => {
@@ -68,7 +68,7 @@ fn code_length(text: &str) -> usize {
                 }
                 Some((_, letter)) if letter.is_control() && letter != '\u{7}' => return 0,
                 Some((_, letter)) if letter != '\u{7}' => {}
-                // An end that never comes would take the rest of the text with it.
+                // An unterminated string would swallow the rest of the text.
                 None => return 0,
                 end => break end,
             }
@@ -88,8 +88,8 @@ fn code_length(text: &str) -> usize {
 /// decide about that.
 ///
 /// # Errors
-/// When it is only white space, or contains a control character other than a line break, form feed
-/// or tab.
+/// Fails if the text is only white space, or contains a control character other than a line break,
+/// form feed or tab.
 pub fn check(text: &str) -> Result<(), TextError> {
     let allowed = |c: char| !c.is_control() || matches!(c, '\n' | '\r' | '\t' | '\u{c}');
     if let Some(bad) = text.chars().find(|c| !allowed(*c)) {
@@ -131,7 +131,7 @@ pub fn require_single_line(field: &str, text: &str) -> Result<(), Violation> {
 /// Checks the text of a field whose length is limited in bytes.
 ///
 /// # Errors
-/// When it has more bytes.
+/// Fails if the text is longer than `bytes_max`.
 pub fn require_max_bytes(field: &str, text: &str, bytes_max: u32) -> Result<(), Violation> {
     if u32::try_from(text.len()).is_ok_and(|bytes| bytes <= bytes_max) {
         return Ok(());
@@ -200,7 +200,7 @@ mod tests {
         for plain in ["", "[31m", "a\u{c}b\r\n", "ü 👍"] {
             assert!(!remove_terminal_codes(&mut plain.to_owned()), "{plain:?}");
         }
-        // A title without an end, and a code that is none: they stay, and are refused.
+        // Unterminated titles and invalid sequences are kept, and then refused.
         for odd in ["\u{1b}]0;title\nmore", "\u{1b}]0;title", "\u{1b}ü"] {
             let mut text = odd.to_owned();
             remove_terminal_codes(&mut text);

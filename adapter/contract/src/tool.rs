@@ -14,8 +14,8 @@ use crate::{catalog, schema};
 /// The argument that says where a long result is continued.
 pub const OFFSET: &str = "offset";
 
-/// Tells Claude Code to show its model a tool from the start. Others are only names there, until
-/// the model searches for them.
+/// The `_meta` key that makes Claude Code load a tool from the start. Of other tools, its model
+/// sees only the name until it searches for them.
 const ALWAYS_LOAD: &str = "anthropic/alwaysLoad";
 
 /// The four hints of MCP. They tell a client when to ask its user; they do not grant anything.

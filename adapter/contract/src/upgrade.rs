@@ -24,13 +24,13 @@ pub struct BinaryView {
     pub offer: Option<BinaryOffer>,
 }
 
-/// The program of another machine.
+/// A binary that another machine offers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BinaryOffer {
     /// The machine's name.
     pub from: String,
-    /// The program's version.
+    /// The binary's version.
     pub version: String,
     /// The SHA-256 of the tar archive in hexadecimal, before it was compressed.
     pub hash: String,

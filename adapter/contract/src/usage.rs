@@ -11,7 +11,7 @@ use crate::marks::is_false;
 
 /// `GET` the [`UsageReport`] of all machines, or of `device=`, with `per=` and `days=`.
 pub const PATH_USAGE: &str = "/api/coding/usage";
-/// `GET` what this machine has [`Spent`], and the conversation `id=` from `since=` on.
+/// `GET` the tokens [`Spent`] on this machine today, and by conversation `id=` since `since=`.
 pub const PATH_SPENT: &str = "/api/coding/spent";
 /// The default number of days in a report, including today.
 pub const DAYS: u32 = 7;
@@ -22,19 +22,19 @@ pub const DAYS_MAX: u32 = 366;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Grouping {
-    /// A conversation, on whichever machines it has worked.
+    /// One row per conversation, across machines.
     #[default]
     Conversation,
-    /// A machine.
+    /// One row per machine.
     Machine,
-    /// A day, as each machine's own clock has it.
+    /// One row per day, in each machine's local time.
     Day,
-    /// A task of the board that was worked on in these days, with all that it has cost.
+    /// One row per task that was worked on in the period, with its total usage.
     Task,
 }
 
 impl Grouping {
-    /// All of them.
+    /// All groupings.
     pub const ALL: [Self; 4] = [Self::Conversation, Self::Task, Self::Machine, Self::Day];
 
     /// Returns the grouping's name.
@@ -61,9 +61,9 @@ impl FromStr for Grouping {
 /// Tokens and time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cost {
-    /// The tokens, if any are written down.
+    /// The tokens, if any are recorded.
     pub usage: Option<Usage>,
-    /// Of a task instead: the sum of those in and out, without those from a cache.
+    /// For a task, instead of `usage`: the sum of uncached input tokens and output tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sum: Option<u64>,
     /// The duration of the turns, including tools and questions, if it is recorded.
@@ -84,7 +84,7 @@ impl Cost {
         }
     }
 
-    /// Adds more.
+    /// Adds another cost.
     pub fn add(&mut self, more: Self) {
         if let Some(usage) = more.usage {
             self.usage.get_or_insert_default().add(usage);
@@ -96,13 +96,13 @@ impl Cost {
         self.incomplete |= more.incomplete;
     }
 
-    /// Returns the tokens in and out, without those that were read from a cache.
+    /// Returns the sum of uncached input tokens and output tokens.
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
         self.usage.map(|usage| uncached(usage).saturating_add(usage.output_tokens)).or(self.sum)
     }
 
-    /// Returns it for a table.
+    /// Formats the cost as table cells.
     #[must_use]
     pub fn cells(&self, per: Grouping) -> Vec<String> {
         let unknown = || "unknown".to_owned();
@@ -129,8 +129,8 @@ impl Cost {
 /// The usage of a conversation, a machine or a day.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct UsageRow {
-    /// The id of the conversation, the name of the machine, or the date; `others` for all the
-    /// conversations for which there is no room.
+    /// The id of the conversation, the name of the machine, or the date; `others` for the sum of
+    /// the conversations beyond the row limit.
     pub name: String,
     /// The title of a conversation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -151,10 +151,10 @@ pub struct UsageReport {
     pub machines: Vec<AgentMachine>,
 }
 
-/// Tokens in and out, without those that were read from a cache.
+/// Token counts: uncached input tokens plus output tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
-    /// On this machine, since its midnight.
+    /// The tokens of this machine since its local midnight.
     pub today: u64,
     /// The tokens of the requested conversation, if they are recorded.
     pub conversation: Option<u64>,

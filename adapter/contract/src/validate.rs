@@ -1,11 +1,11 @@
 //! Checks arguments and results against their schemas.
 //!
-//! The schema is generated from the type, so clients are held to exactly what they were shown.
-//! Unknown keys are dropped, as clients of all versions expect, unless the object forbids them; the
-//! answer names them. An optional argument that is `null` counts as left out, and a value in
-//! another form is taken if only one thing can be meant (`conversion.rs`). Texts must not be blank
-//! or contain control characters ([`text`]). The error names every invalid field, what is wrong and
-//! what would be right, and nothing is executed before all arguments are valid.
+//! The schema is generated from the type, so validation matches what clients were shown. Unknown
+//! keys are dropped, as clients of all versions expect, unless the object forbids them; the result
+//! names them. An optional argument that is `null` counts as omitted, and a value of another type
+//! is converted if that is unambiguous (`conversion.rs`). Texts must not be blank or contain
+//! control characters ([`text`]). The error names every invalid field, its problem and the expected
+//! value. Nothing is executed before all arguments are valid.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Checks that a field is given which the action of a call needs.
+    /// Checks that a field which the call's action requires is present.
     pub(crate) fn unless(is_given: bool, field: &str) -> Result<(), Self> {
         if is_given { Ok(()) } else { Err(Self::new(field, "is missing for this action; give it")) }
     }
@@ -153,7 +153,7 @@ pub(crate) enum ValueKind {
     /// A body of the HTTP interface. The check is lenient and cleans it. Its texts are checked
     /// where they are used.
     Body,
-    /// A result. We made it, so the check is strict.
+    /// A result. nexus produced it, so the check is strict.
     Result,
 }
 

@@ -17,26 +17,26 @@ pub const PATH_WORKERS: &str = "/api/workshops";
 /// A repository in which a machine starts agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offer {
-    /// Its whole path; tasks name the last part as their project.
+    /// The absolute path. Tasks name its last component as their project.
     pub folder: String,
-    /// Which agent.
+    /// The agent to start.
     pub agent: String,
-    /// None is started while so many work on the machine; 0 ends the offer.
+    /// The maximum number of agents that work on the machine at once; 0 removes the offer.
     pub most: u32,
-    /// Whether they run commands without asking.
+    /// True if the agents run commands without approval.
     #[serde(default, skip_serializing_if = "is_false")]
     pub free: bool,
 }
 
-/// Changes what this machine does.
+/// A request to change this machine's worker settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerRequest {
-    /// Who says it, as `person:NAME`.
+    /// The requester, as `person:NAME`.
     pub by: String,
-    /// Where to start agents.
+    /// The repository in which to start agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<Offer>,
-    /// After how many tokens a day it gets no more tasks; 0 for no limit.
+    /// The daily token budget, after which the machine gets no more tasks; 0 for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens_a_day: Option<u64>,
 }
@@ -50,23 +50,23 @@ impl Body for WorkerRequest {
     }
 }
 
-/// What a machine does for the board.
+/// The worker settings of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerView {
-    /// Its name.
+    /// The machine's name.
     pub machine: String,
-    /// Where it starts agents.
+    /// The repositories in which the machine starts agents.
     pub offers: Vec<Offer>,
-    /// After how many tokens a day it gets no more tasks.
+    /// The daily token budget, after which the machine gets no more tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens_a_day: Option<u64>,
-    /// Whether it gets none for that reason.
+    /// True if the machine has used up its daily budget.
     #[serde(default, skip_serializing_if = "is_false")]
     #[serde(rename = "rests")]
     pub is_over_budget: bool,
 }
 
-/// The machines that do anything for the board.
+/// The machines that have worker settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerList {
     /// The machines.

@@ -1,7 +1,7 @@
-//! Connections to the node, each of which is used only after the node has proved itself.
+//! A connector that authenticates the node on each new connection.
 //!
 //! The proof belongs to the connection and not to the address: if a node dies, the next connection
-//! to its port may lead to another program. So this sits in the connector of reqwest, between
+//! to its port may reach another program. So the check is a layer of reqwest's connector, between
 //! connecting and the first request.
 
 use std::io::{Error, ErrorKind};
@@ -18,13 +18,13 @@ use tower::{BoxError, Layer, Service};
 use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::Question;
 
-/// How long connecting may take: the node is on this machine or near.
+/// The connect timeout. It is short, because the node is on this machine or nearby.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// How long the proof may take. A busy node takes a while; but this ends before the request does,
+/// The timeout for the proof: long enough for a busy node, but shorter than the request's timeout,
 /// so that the error can say that nothing was sent.
 const PROOF_LIMIT: Duration = Duration::from_secs(10);
 
-/// Adds the proof to a connector.
+/// The layer that adds the proof to a connector.
 #[derive(Debug, Clone)]
 pub(super) struct Proved {
     endpoint: Arc<Endpoint>,
@@ -32,7 +32,7 @@ pub(super) struct Proved {
 }
 
 impl Proved {
-    /// Lets through connections to this endpoint, which comes from this source.
+    /// Creates the layer for an endpoint that was resolved from `source`.
     pub(super) fn new(endpoint: Endpoint, source: EndpointSource) -> Self {
         Self { endpoint: Arc::new(endpoint), source: Arc::new(source) }
     }
@@ -62,7 +62,7 @@ impl<S> Layer<S> for Proved {
     }
 }
 
-/// A connector whose connections are proved.
+/// A connector that returns only authenticated connections.
 #[derive(Debug, Clone)]
 pub(super) struct Connector<S> {
     inner: S,

@@ -40,10 +40,10 @@ struct Event {
 }
 
 impl Hook {
-    /// Asks the node for an answer until there is one, or nobody needs it any more.
+    /// Polls the node until the dialog is answered or closed.
     pub(super) fn ask(&self, input: impl Read, output: &mut impl Write) -> Outcome {
         let (info, host) = (self.hooks.info(), self.hooks.host(&self.environment));
-        // Nobody sees a dialog there, and the client would wait.
+        // An unattended agent has no user to see the dialog, and would block on this hook.
         if host.is_unattended {
             return Outcome::Done;
         }
@@ -63,7 +63,7 @@ impl Hook {
         };
         if info.delays_dialog {
             if let Some(text) = self.ask_while_away(call) {
-                // A client that has gone needs no answer.
+                // A write fails only if the client has exited.
                 writeln!(output, "{text}").and_then(|()| output.flush()).ok();
             }
             return Outcome::Done;
@@ -88,7 +88,7 @@ impl Hook {
             };
             pause.reset();
             if let Some(text) = answer.output {
-                // A client that has gone needs no answer.
+                // A write fails only if the client has exited.
                 writeln!(output, "{text}").and_then(|()| output.flush()).ok();
                 return Outcome::Done;
             }
@@ -99,7 +99,7 @@ impl Hook {
         Outcome::Done
     }
 
-    /// Asks for as long as the node takes the user to be away, and no key is pressed.
+    /// Polls for as long as the node considers the user away, and no key is pressed.
     fn ask_while_away(&self, mut call: AskCall) -> Option<Value> {
         let client = self.environment.parent?;
         let terminal = platform::process_terminal(client)?;

@@ -14,7 +14,7 @@ pub fn file(data: &Path, session: &str) -> PathBuf {
     data.join(FOLDER).join(session.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
 }
 
-/// Returns what the node would have answered to a prompt in such a session.
+/// Returns the hook answer that blocks a prompt, if the session has such a file.
 pub(super) fn answer(data: &Path, event: &HookInput) -> Option<HookAnswer> {
     if event.hook_event_name != USER_PROMPT_SUBMIT {
         return None;

@@ -21,7 +21,7 @@ const EVENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Bytes of a prompt that are read: enough to recognise one that a program wrote.
 const PROMPT_BYTES_MAX: usize = 1024;
 
-/// An event as the client writes it. Fields that do not count here are skipped.
+/// An event in the client's format, without the fields that nexus does not use.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Event {
@@ -41,7 +41,7 @@ struct Event {
     process: Option<String>,
 }
 
-/// Reads the event, and adds what the node wants to know of the client; `None` if this is no event.
+/// Reads the event, and adds the client's details; `None` if the input is not a valid event.
 pub(super) fn read(
     input: impl Read,
     hooks: &dyn Hooks,
@@ -93,7 +93,7 @@ pub(super) fn fingerprint(input: &Value) -> String {
     data_encoding::HEXLOWER.encode(hash.get(..8).unwrap_or_default())
 }
 
-/// The beginning of a text, however broken: people paste half an emoji, and JSON can carry it.
+/// The start of a prompt, decoded lossily, because JSON can contain an unpaired surrogate.
 #[derive(Debug, Default)]
 struct Beginning(String);
 

@@ -17,7 +17,7 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// Interval for checking that the agent still runs while the node is silent.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The shortest wait that the system takes.
+/// The smallest connect timeout. The system rejects a timeout of zero.
 const SHORTEST: Duration = Duration::from_millis(1);
 
 /// A connection to the node.
@@ -26,15 +26,15 @@ pub(super) struct Connection {
     stream: TcpStream,
     host: String,
     token: Option<String>,
-    /// When the exchange must be over, on the clock of this machine.
+    /// The deadline of the exchange, in milliseconds since boot.
     until: u64,
-    /// The client for which this program waits: once it has ended, nobody needs an answer.
+    /// The agent's process. The wait is abandoned when it exits.
     client: Option<Process>,
 }
 
 impl Connection {
-    /// Connects to the node, and lets it prove itself where that is not plain. The whole exchange
-    /// may take as long as `limit`.
+    /// Connects to the node, and authenticates it unless its lock file identifies it. `timeout`
+    /// applies to the whole exchange.
     pub(super) fn open(node: &EndpointSource, limit: Duration) -> Result<Self> {
         let endpoint = node.resolve().map_err(Error::other)?;
         let until = SystemClock.boot_millis().saturating_add(millis(limit));
@@ -44,7 +44,7 @@ impl Connection {
         stream.set_nodelay(true)?;
         let token = endpoint.token.clone();
         let mut connection = Self { stream, host, token, until, client: None };
-        // The question takes as long as the event itself.
+        // The proof is skipped where possible, since it takes as long as the event itself.
         if !node.is_served_now(&endpoint.url)
             && let Some(question) = Question::new(node, &endpoint)
         {
@@ -57,15 +57,15 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Gives up as soon as this process has ended.
+    /// Makes the connection give up when the `client` process exits.
     pub(super) fn while_running(self, client: Option<Process>) -> Self {
         Self { client, ..self }
     }
 
-    /// Posts a JSON body and returns that of the answer.
+    /// Posts a JSON body and returns the response's body.
     ///
     /// # Errors
-    /// When the node does not answer in time, or refuses the request.
+    /// Fails if the node does not respond in time, or refuses the request.
     pub(super) fn post(&mut self, path: &str, body: &[u8]) -> Result<Vec<u8>> {
         let authorization = match &self.token {
             Some(token) => format!("authorization: Bearer {token}\r\n"),
@@ -88,7 +88,7 @@ impl Connection {
         self.stream.write_all(request)
     }
 
-    /// Reads an answer: its head, and as many bytes as that says.
+    /// Reads a response, and returns its body.
     fn answer(&mut self) -> Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(1024);
         let (status, length, head) = loop {
@@ -135,14 +135,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns how much time is left.
+    /// Returns the time until the deadline, or an error if it has passed.
     fn left(&self) -> Result<Duration> {
         let left = self.until.saturating_sub(SystemClock.boot_millis());
         if left == 0 { Err(ErrorKind::TimedOut.into()) } else { Ok(Duration::from_millis(left)) }
     }
 }
 
-/// Returns whether nothing came within the time that a read may take.
+/// Returns whether a read timed out or was interrupted.
 fn is_silence(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
 }
@@ -155,8 +155,7 @@ fn invalid(what: &str) -> Error {
     Error::new(ErrorKind::InvalidData, what)
 }
 
-/// Returns the address of a host with its port. Names are looked up, but a node on this machine is
-/// given by its address.
+/// Resolves `HOST:PORT`. A local node has an IP address, which needs no DNS lookup.
 fn address(host: &str) -> Result<SocketAddr> {
     if let Ok(address) = host.parse() {
         return Ok(address);
@@ -164,7 +163,7 @@ fn address(host: &str) -> Result<SocketAddr> {
     host.to_socket_addrs()?.next().ok_or_else(|| ErrorKind::AddrNotAvailable.into())
 }
 
-/// Returns the status, the length of the body and where it begins, once the head is there.
+/// Returns the status, the body's length and the body's offset; `None` if the head is incomplete.
 fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize, usize)>> {
     let Some(end) = bytes.windows(4).position(|part| part == b"\r\n\r\n") else { return Ok(None) };
     let head = String::from_utf8_lossy(bytes.get(..end).unwrap_or_default()).into_owned();

@@ -5,7 +5,8 @@ use nexus_contract::hook::{
 };
 use serde_json::{Value, json};
 
-/// Returns the output that puts a text before the model; `None` if the event takes none.
+/// Returns the output that adds a text to the model's context; `None` if the event does not support
+/// that.
 pub fn context(event: &str, text: &str) -> Option<Value> {
     let takes = [SESSION_START, USER_PROMPT_SUBMIT, POST_TOOL_USE, POST_TOOL_USE_FAILURE];
     takes
@@ -13,7 +14,7 @@ pub fn context(event: &str, text: &str) -> Option<Value> {
         .then(|| json!({"hookSpecificOutput": {"hookEventName": event, "additionalContext": text}}))
 }
 
-/// Returns the output that keeps a turn from ending and gives the model a text.
+/// Returns the output that blocks a prompt or the end of a turn, with a reason.
 pub fn block(text: &str) -> Value {
     json!({"decision": "block", "reason": text})
 }

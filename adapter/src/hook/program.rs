@@ -1,4 +1,4 @@
-//! `nexus hook` as a program: its command line, and how it ends.
+//! The entry point of `nexus hook`: argument parsing and exit codes.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -11,7 +11,7 @@ use nexus_rt::terminal;
 use super::{Hook, Mode, Outcome};
 use crate::environment;
 
-/// The exit code with which an agent opens a turn with what stands on standard error.
+/// The exit code that makes an agent start a turn with the hook's standard error.
 const WAKE: u8 = 2;
 
 /// A command line of `nexus hook`.
@@ -28,8 +28,8 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// Reads what `nexus install` writes after the command, without the parser for all verbs, which
-    /// would take a good part of the time that a client waits. `None` leaves it to that parser.
+    /// Parses the arguments that `nexus install` writes. This avoids the full command-line parser,
+    /// which would add noticeably to the client's wait. Returns `None` for any other arguments.
     pub fn parse(mut words: impl Iterator<Item = OsString>) -> Option<Self> {
         let client = nexus_vendors::hooks_by_id(words.next()?.to_str()?)?.info().agent;
         let mut start = Self { client, mode: Mode::Event, data: None, endpoint: None };
@@ -45,7 +45,7 @@ impl Invocation {
         Some(start)
     }
 
-    /// Runs the hook. Whatever goes wrong, the client goes on.
+    /// Runs the hook. A failure never blocks the client.
     #[must_use]
     pub fn run(self) -> ExitCode {
         let node = environment::node(self.data, self.endpoint);
@@ -56,7 +56,7 @@ impl Invocation {
         match hook.run(self.mode, std::io::stdin().lock(), &mut std::io::stdout().lock()) {
             Outcome::Done => ExitCode::SUCCESS,
             Outcome::Wake(text) => {
-                // A client that has gone needs no text.
+                // A write fails only if the client has exited.
                 writeln!(std::io::stderr().lock(), "{}", terminal::escaped(&text)).ok();
                 ExitCode::from(WAKE)
             }
@@ -64,7 +64,7 @@ impl Invocation {
     }
 }
 
-/// The program `nexus-hook`.
+/// The entry point of the `nexus-hook` binary.
 #[must_use]
 pub fn main() -> ExitCode {
     let words = || std::env::args_os().skip(1);

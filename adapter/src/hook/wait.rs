@@ -1,6 +1,5 @@
-//! Waiting for news of a conversation: at the end of a turn, after it, or for as long as the client
-//! runs. The node holds each request until there is something to tell, and nothing is asked twice a
-//! second.
+//! Waits for a conversation's notifications: at the end of a turn, after it, or for as long as the
+//! client runs. Each request is a long poll, which the node holds until it has a notification.
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
@@ -18,7 +17,7 @@ use crate::process;
 /// Time for which a listening conversation holds the end of its turn: less than the hook's timeout
 /// of ten minutes.
 const LISTEN_MILLIS: u64 = 590 * 1_000;
-/// Time to wait for news of an idle conversation: less than the hook's timeout.
+/// Time to wait for an idle conversation's notification: less than the hook's timeout.
 const IDLE_MILLIS: u64 = 60 * 60 * 1_000;
 /// Extra time beyond the node's own limit for a request.
 const SLACK: Duration = Duration::from_secs(10);
@@ -40,7 +39,7 @@ struct Pace {
 }
 
 impl Pace {
-    /// Returns how long to wait after a line that was printed now, in milliseconds.
+    /// Records a line printed at `now`, and returns the delay before the next one, in milliseconds.
     fn after_line(&mut self, now: u64) -> u64 {
         self.rested_at = self.rested_at.max(now).saturating_add(LINE_MILLIS);
         let free = now.saturating_add(LINE_MILLIS.saturating_mul(LINES_AHEAD));
@@ -48,7 +47,7 @@ impl Pace {
     }
 }
 
-/// How a run of `nexus hook` ends.
+/// The result of a run of `nexus hook`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Nothing is left to do: exit code 0.
@@ -57,13 +56,13 @@ pub enum Outcome {
     Wake(String),
 }
 
-/// A wait that goes on over many requests.
+/// A wait that spans many long polls.
 struct Wait<'a> {
     hook: &'a Hook,
     call: WaitCall,
     /// The client's process; the wait ends with it.
     client: Option<Process>,
-    /// When to give up, on the clock of this machine.
+    /// The deadline, in milliseconds since boot.
     until: u64,
     pause: Backoff,
 }
@@ -90,11 +89,11 @@ impl<'a> Wait<'a> {
         Self { hook, call, client, until, pause: Backoff::new(PAUSE.0, PAUSE.1) }
     }
 
-    /// Waits for the next news; `None` if there will be none.
+    /// Waits for the next notification; `None` if there will be no more.
     fn next(&mut self) -> Option<(String, u64)> {
         while SystemClock.boot_millis() < self.until {
             let Some(answer) = self.ask() else {
-                // The node is away, or was started anew. Nobody waits for a client that has ended.
+                // The node is down or has restarted. Retry, unless the client has exited.
                 let has_ended = |client| process::is_running(client) == Some(false);
                 if self.client.as_ref().is_some_and(has_ended) {
                     return None;
@@ -122,7 +121,7 @@ impl<'a> Wait<'a> {
         serde_json::from_slice(&answer).ok()
     }
 
-    /// Tells the node that the model was given the last news.
+    /// Tells the node that the last notification reached the model.
     fn finish(mut self, shown: u64) {
         self.call.shown = Some(shown);
         self.ask();
@@ -130,7 +129,7 @@ impl<'a> Wait<'a> {
 }
 
 impl Hook {
-    /// Holds the end of a turn until there is news, and has the turn go on with it.
+    /// Blocks the end of a turn until there is a notification, and continues the turn with it.
     pub(super) fn listen(&self, event: &HookInput, output: &mut impl Write) -> Outcome {
         let (session, process) = (&event.session_id, event.process.as_deref());
         let mut wait = Wait::new(self, WaitKind::Listen, session, process, LISTEN_MILLIS);
@@ -142,7 +141,7 @@ impl Hook {
         Outcome::Done
     }
 
-    /// Waits after the end of a turn, and opens the next one with the news.
+    /// Waits after the end of a turn, and starts the next turn with the notification.
     pub(super) fn wait_idle(&self, input: impl Read) -> Outcome {
         let Some(event) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
@@ -173,7 +172,7 @@ impl Hook {
         Outcome::Done
     }
 
-    /// Prints news for as long as the client runs, each in one line.
+    /// Prints notifications for as long as the client runs, one per line.
     pub(super) fn monitor(&self, output: &mut impl Write) -> Outcome {
         let host = self.hooks.host(&self.environment);
         let Some(session) = &host.session else { return Outcome::Done };
@@ -188,19 +187,19 @@ impl Hook {
                 break;
             }
             wait.call.shown = Some(number);
-            // What comes meanwhile is told together.
+            // Notifications that arrive during the delay are combined into the next line.
             sleep(Duration::from_millis(pace.after_line(SystemClock.boot_millis())));
         }
         Outcome::Done
     }
 }
 
-/// Spawns a process that waits for news in place of this one, for agents that block on hooks.
+/// Spawns a process that waits in place of this one, for agents that block on hooks.
 pub(super) fn spawn_waiter(event: &HookInput) -> Outcome {
     let start = || -> std::io::Result<()> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(std::env::args_os().skip(1)).arg("--wait");
-        // Ctrl-C in the agent's terminal is not meant for it.
+        // Ctrl-C in the agent's terminal must not end the waiter.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut waiting = command.spawn()?;
@@ -209,7 +208,7 @@ pub(super) fn spawn_waiter(event: &HookInput) -> Outcome {
         }
         Ok(())
     };
-    // Without it, the conversation sees its news at the next prompt.
+    // If the spawn fails, the conversation sees its notifications at the next prompt.
     start().ok();
     Outcome::Done
 }
@@ -238,7 +237,7 @@ mod tests {
             now += pause;
             room = (room + pause / 2).min(10_000);
         }
-        // After a rest, several may follow each other at once.
+        // After an idle period, the full burst is available again.
         now += 60_000;
         assert_eq!((0..LINES_AHEAD).map(|_| pace.after_line(now)).sum::<u64>(), 0);
         assert!(pace.after_line(now) > 0);

@@ -1,5 +1,5 @@
-//! The first exchange on a connection to the node, apart from its reading and writing: one client
-//! has a runtime, the other must not have one.
+//! The client's side of the proof, without I/O, so that the async client and the blocking hook
+//! client can share it.
 
 use data_encoding::HEXLOWER;
 use http::StatusCode;
@@ -8,10 +8,10 @@ use nexus_contract::{ApiError, ErrorCode};
 use super::{Answer, PATH, verify};
 use crate::endpoint::{Endpoint, EndpointSource};
 
-/// How long an answer may be: a proof is short, and a stranger may send anything.
+/// The size limit of an answer: a proof is short, and an unknown program may send anything.
 const ANSWER_BYTES_MAX: usize = 4 * 1024;
 
-/// Why a connection is not used. Nothing but a nonce was sent on it.
+/// A failed proof. Nothing but a nonce was sent on the connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unproved {
     #[error("something answers there that is not a nexus node: it does not speak HTTP")]
@@ -23,12 +23,12 @@ pub(crate) enum Unproved {
          of an older version, which has to be restarted with this one"
     )]
     NoProof,
-    /// It may be a node, but not for this request.
+    /// The server may be a node, but it refused the challenge or has another token.
     #[error(transparent)]
     Refused(ApiError),
 }
 
-/// What a client asks before it sends anything else.
+/// The challenge that a client sends first on a connection.
 #[derive(Debug)]
 pub(crate) struct Question<'a> {
     source: &'a EndpointSource,
@@ -38,8 +38,8 @@ pub(crate) struct Question<'a> {
 }
 
 impl<'a> Question<'a> {
-    /// Makes the question for a connection to this endpoint, which comes from this source; `None`
-    /// without a token, since then nothing can be proved.
+    /// Creates the challenge for an endpoint that was resolved from `source`; `None` without a
+    /// token, since nothing can be proved then.
     pub(crate) fn new(source: &'a EndpointSource, endpoint: &'a Endpoint) -> Option<Self> {
         let nonce = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
         Some(Self { source, endpoint, token: endpoint.token.as_deref()?, nonce })
@@ -51,20 +51,20 @@ impl<'a> Question<'a> {
         format!("GET {PATH}?nonce={} HTTP/1.1\r\nhost: {host}\r\n\r\n", self.nonce)
     }
 
-    /// Returns whether the answer is whole and right. If it is not whole yet, more has to be read;
-    /// not one byte of what follows it is taken.
+    /// Returns true if `bytes` are a complete and valid answer, and false if more must be read. The
+    /// answer must not be followed by any other bytes.
     ///
     /// # Errors
-    /// When it is not the node that answers.
+    /// Fails if the server is not the expected node.
     pub(crate) fn is_answered(&self, bytes: &[u8]) -> Result<bool, Unproved> {
         let Some(reply) = Reply::parse(bytes)? else { return Ok(false) };
         let Some(answer) = reply.proof()? else {
-            // Older versions do not know the question.
+            // Older versions do not know the challenge.
             let is_node = self.source.is_served_by_lock_holder(&self.endpoint.url);
             return if is_node { Ok(true) } else { Err(Unproved::NoProof) };
         };
-        // A person may give any address that leads to the node. What is proved then is that a node
-        // with this token answers, and not that nobody is in between.
+        // A user may give any address that leads to the node. The proof then shows that a node with
+        // this token answers, but does not rule out a relay.
         let is_given = self.source.endpoint.is_some();
         let address = if is_given { &answer.address } else { &self.endpoint.url };
         if verify(self.token, &self.nonce, address, &answer.proof) {
@@ -82,7 +82,7 @@ impl<'a> Question<'a> {
     }
 }
 
-/// A whole answer.
+/// A complete HTTP response.
 #[derive(Debug, PartialEq, Eq)]
 struct Reply<'a> {
     status: StatusCode,
@@ -90,7 +90,7 @@ struct Reply<'a> {
 }
 
 impl<'a> Reply<'a> {
-    /// Parses what has come so far; returns `None` if more has to come.
+    /// Parses the bytes received so far; returns `None` if the response is incomplete.
     fn parse(bytes: &'a [u8]) -> Result<Option<Self>, Unproved> {
         if !bytes.iter().zip(b"HTTP/1.").all(|(is, should)| is == should) {
             return Err(Unproved::NotHttp);
@@ -110,19 +110,19 @@ impl<'a> Reply<'a> {
         match length {
             Some(length) if length == body.len() => Ok(Some(Self { status, body })),
             Some(length) if body.len() < length && length < ANSWER_BYTES_MAX => Ok(None),
-            // Nodes always say how long an answer is, and send nothing that was not asked for.
+            // Nodes always send a content length, and nothing after the body.
             Some(_) | None => Err(Unproved::NoNode(status)),
         }
     }
 
-    /// Returns the proof; `None` from a node that does not know the question.
+    /// Returns the proof; `None` from a node that does not know the challenge.
     fn proof(&self) -> Result<Option<Answer>, Unproved> {
         if self.status == StatusCode::OK {
             let answer = serde_json::from_slice(self.body);
             return answer.map(Some).map_err(|_other| Unproved::NoNode(self.status));
         }
         let code = ApiError::from_json(self.body).map(|error| error.code);
-        // The words of whoever answers are not passed on: it may be anybody.
+        // The server is not authenticated, so its message is not passed on.
         match code {
             Some(ErrorCode::Unauthorized | ErrorCode::NotFound) => Ok(None),
             Some(code @ (ErrorCode::Stopping | ErrorCode::ForeignHost)) => {

@@ -1,28 +1,28 @@
-//! Finds the id of a message that cannot be parsed, so that whoever waits for its answer gets one.
+//! Recovers the id of a message that cannot be parsed, so that its sender gets an error response.
 //!
-//! Some clients put the id first, others last. So it is looked for from the start up to the fault,
-//! and then from the end back to it.
+//! Some clients put the id first, others last. So the search goes from the start up to the syntax
+//! error, and then backwards from the end.
 
 use std::fmt;
 
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 
-/// How many places after the fault are looked at. The id is the last of them, unless other objects
-/// with an id come after it.
+/// The number of `"id"` keys that are tried from the end. The message's id is the last one, unless
+/// nested objects with an id follow it.
 const TRIES_MAX: usize = 64;
 
-/// What is known of a message that cannot be parsed.
+/// The fields recovered from a message that cannot be parsed.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub(crate) struct Envelope {
-    /// The id to answer under; null if it cannot be one, or if there are two.
+    /// The id for the response; null if the id is invalid, or if there are two different ones.
     pub(crate) id: Option<Value>,
     has_method: bool,
     has_outcome: bool,
 }
 
 impl Envelope {
-    /// Returns what can be found out about a message.
+    /// Recovers as much as possible from a message.
     pub(crate) fn of(text: &[u8]) -> Self {
         let mut envelope = Self::default();
         if envelope.read(text).is_err() && envelope.id.is_none() {
@@ -34,8 +34,8 @@ impl Envelope {
     /// Looks for the id in the last part of a message.
     pub(crate) fn read_end(&mut self, text: &[u8]) {
         let text = String::from_utf8_lossy(text);
-        // From one of its keys on, an object is whole again once it has its first brace back.
-        // Within an inner object, what follows is too much.
+        // The text from a top-level key onwards is a valid object once an opening brace is added.
+        // After a key of a nested object, trailing text makes the parse fail.
         for (at, _) in text.rmatch_indices("\"id\"").take(TRIES_MAX) {
             let mut rest = Self::default();
             let object = format!("{{{}", text.get(at..).unwrap_or_default());
@@ -65,7 +65,7 @@ impl Envelope {
     }
 }
 
-/// Reads the fields of a message, and keeps what it has seen when it comes to a fault.
+/// Reads a message's fields into the envelope, which keeps them if a syntax error follows.
 struct Fields<'a>(&'a mut Envelope);
 
 impl<'de> DeserializeSeed<'de> for Fields<'_> {

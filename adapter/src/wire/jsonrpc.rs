@@ -13,10 +13,10 @@ use serde_json::{Map, Value, json};
 
 use super::envelope::Envelope;
 
-/// How many characters of the client's own text a reply repeats.
+/// The maximum number of characters of client input that a reply quotes.
 const SHOWN_CHARS_MAX: usize = 64;
 
-/// What a client's message turned out to be.
+/// The result of parsing a client's message.
 #[derive(Debug)]
 pub(crate) enum Parsed {
     /// A message for rmcp.
@@ -67,7 +67,7 @@ fn reject_unreadable(text: &[u8], error: &JsonError) -> Parsed {
             (ErrorCode::INVALID_REQUEST, format!("invalid request: the message {error}"))
         }
     };
-    // Where it is no JSON, the id may be missing only because of the fault.
+    // In malformed JSON, the syntax error may hide the id.
     let is_notification = code == ErrorCode::INVALID_REQUEST && envelope.is_notification();
     if envelope.is_response() || is_notification {
         tracing::debug!("a notification or response that cannot be read is ignored");

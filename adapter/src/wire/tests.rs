@@ -120,7 +120,7 @@ fn a_message_with_too_many_values_gets_an_error() {
         let [found] = found.as_slice() else { panic!("{text:.80}: {found:?}") };
         assert_eq!((&found["id"], &found["error"]["code"]), (&id, &json!(INVALID)), "{found}");
         let said = found["error"]["message"].as_str().unwrap();
-        // Of several errors, the first one in the message is told.
+        // Of several errors, the first one in the message is reported.
         assert!(said.contains(words), "{said}");
     }
     assert!(replies(call("").as_bytes()).is_empty(), "a notification");

@@ -1,4 +1,4 @@
-//! Another program has the port where the node was: it is told nothing, and above all no token.
+//! Node authentication: another program on the node's port gets neither the token nor the call.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -12,19 +12,19 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A program that notes what it hears, and says something to each request.
+/// A server that is not a node. It records its input, and responds to each request.
 struct Stranger {
     address: String,
     heard: Arc<Mutex<Vec<u8>>>,
     jobs: Jobs,
 }
 
-/// What a stranger says.
+/// The behaviour of an [`Impostor`].
 #[derive(Clone)]
 enum Says {
-    /// This, whatever it is asked.
+    /// Sends this response to every request.
     Words(String),
-    /// What the node at this address says: it passes everything on.
+    /// Relays everything to the node at this address.
     WhatSays(String),
 }
 
@@ -46,7 +46,7 @@ impl Stranger {
         Self { address, heard, jobs }
     }
 
-    /// Returns all that it heard, and ends.
+    /// Stops the server, and returns everything that it received.
     async fn end(self) -> String {
         assert!(self.jobs.shutdown(LIMIT).await.is_empty());
         String::from_utf8(self.heard.lock().unwrap().clone()).unwrap()
@@ -88,7 +88,7 @@ fn call() -> ToolCall {
     ToolCall { tool: "send_message".into(), args, ..ToolCall::default() }
 }
 
-/// Writes what a node leaves behind that crashed while it served there.
+/// Writes the files that a node at this address leaves behind when it crashes.
 fn leave_behind(data: &Path, address: &str) {
     let file = json!({"address": format!("http://{address}"), "pid": 1, "startedAt": 1});
     std::fs::write(data.join("endpoint.json"), file.to_string()).unwrap();
@@ -178,14 +178,14 @@ async fn an_older_node_is_recognised_by_its_lock() {
     let holds = |text: &str| std::fs::write(data.path().join("lock"), text).unwrap();
     holds(r#"{"pid":1,"since":1,"http":null}"#);
     node.call(&call()).await.unwrap();
-    // Another process holds the folder: it has not written yet where it serves.
+    // Another process holds the lock, and has not written its address yet.
     holds(r#"{"pid":2,"since":2}"#);
     let node = LocalNode::new(EndpointSource::folder(data.path()));
     let error = node.call(&call()).await.unwrap_err().to_string();
     assert!(error.contains("older version"), "{error}");
     holds(r#"{"pid":1,"since":1}"#);
     node.call(&call()).await.unwrap();
-    // It has crashed.
+    // The node has crashed.
     drop(lock);
     let node = LocalNode::new(EndpointSource::folder(data.path()));
     node.call(&call()).await.unwrap_err();

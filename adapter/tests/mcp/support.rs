@@ -23,12 +23,12 @@ use tokio::io::{
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 
-/// How long any wait of a test may take.
+/// The timeout for any wait in a test.
 pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 /// The token of the test's data folder.
 pub(crate) const TOKEN: &str = "right-token";
 
-/// What the fake node does with a call. The last one in its script is repeated.
+/// The fake node's response to a call. The last one in its script is repeated.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     /// Returns this result.
@@ -129,7 +129,7 @@ fn prove(url: &str, Query(query): Query<BTreeMap<String, String>>) -> Json<proof
     Json(proof::Answer { address: url.to_owned(), proof })
 }
 
-/// Refuses what is not there as every node does: the token is asked for first.
+/// Refuses unknown paths as a real node does, which checks the token first.
 async fn no_token() -> Response {
     refusal(&ApiError::new(ErrorCode::Unauthorized, "token is missing"))
 }

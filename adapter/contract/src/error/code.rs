@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a call failed. The names are stable: programs rely on them, while people read the message.
+/// The code of a failed call. The names are stable: programs rely on them, while people read the
+/// message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {
@@ -40,7 +41,7 @@ pub enum ErrorCode {
     ForeignHost,
     /// Too many calls from one caller or address.
     RateLimited,
-    /// Too many writes are waiting on this node, or others are in the way for a moment.
+    /// Too many writes are waiting on this node, or other requests block this one briefly.
     Busy,
     /// The node does not accept calls yet.
     Starting,
@@ -167,7 +168,7 @@ impl ErrorCode {
         )
     }
 
-    /// Returns what the caller should do, in one sentence.
+    /// Returns advice for the caller, in one sentence.
     pub const fn advice(self) -> &'static str {
         match self {
             ErrorCode::BadRequest => "send a JSON object as the interface describes it",

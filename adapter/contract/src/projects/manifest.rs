@@ -15,17 +15,17 @@ use crate::{ids, limits, text};
 type ManifestText = ShortText<{ limits::MANIFEST_TEXT_CHARS_MAX }>;
 type Version = ShortText<{ limits::VERSION_CHARS_MAX }>;
 
-/// What another project is to this one.
+/// The role of another project in relation to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RelationKind {
-    /// This project needs it.
+    /// This project depends on the other.
     Dependency,
-    /// It is the parent of this project.
+    /// The other project is the parent of this one.
     Parent,
-    /// It is a child of this project.
+    /// The other project is a child of this one.
     Child,
-    /// It has something to do with this project.
+    /// The projects are related in some other way.
     Related,
 }
 
@@ -36,7 +36,7 @@ pub struct Relation {
     /// The id of the other project, which need not exist yet.
     #[schemars(transform = no_description, with = "ProjectId")]
     pub target_id: String,
-    /// What the other project is to this one.
+    /// The kind of relation.
     #[serde(rename = "type")]
     #[schemars(transform = no_description)]
     pub kind: RelationKind,
@@ -52,7 +52,7 @@ pub struct Endpoint {
     /// Its address.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub url: String,
-    /// What it is for.
+    /// Its purpose.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub description: String,
 }
@@ -67,12 +67,12 @@ pub struct Operation {
     /// The path.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub path: String,
-    /// What it does.
+    /// A summary of the operation.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub summary: String,
 }
 
-/// What a project costs, as free text.
+/// The pricing of a project, as free text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Billing {
@@ -84,7 +84,7 @@ pub struct Billing {
     pub price: String,
 }
 
-/// Who may use a project.
+/// The tier of users who may use a project.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FeatureTier {
@@ -130,20 +130,20 @@ pub struct Manifest {
     /// The URL of its repository.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub repository_url: String,
-    /// Where it is on disk.
+    /// Its path on disk.
     #[schemars(transform = no_description, with = "ManifestText")]
     pub local_path: String,
-    /// Where it can be reached.
+    /// Its endpoints.
     #[schemars(transform = no_description, length(max = limits::MANIFEST_ITEMS_MAX))]
     pub endpoints: Vec<Endpoint>,
     /// The operations of its API.
     #[schemars(transform = no_description, length(max = limits::MANIFEST_ITEMS_MAX))]
     pub api_spec: Vec<Operation>,
-    /// What it costs.
+    /// Its pricing.
     #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub billing: Option<Billing>,
-    /// When it last changed, according to its owner.
+    /// The time of its last change, according to its owner.
     #[schemars(transform = no_description, with = "Option<ManifestText>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_updated: Option<String>,
@@ -159,7 +159,7 @@ pub struct Manifest {
     #[serde(rename = "api_versions", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<BTreeMap<String, Version>>")]
     pub api_versions: Option<BTreeMap<String, String>>,
-    /// Who may use it.
+    /// The tier of users who may use it.
     #[schemars(transform = no_description)]
     #[serde(rename = "feature_tier", skip_serializing_if = "Option::is_none")]
     pub feature_tier: Option<FeatureTier>,

@@ -1,5 +1,4 @@
-//! Arguments in other forms than the schema's: the same result where only one thing can be meant,
-//! and a note about what was left out.
+//! Lenient argument parsing: unambiguous values are converted, and ignored fields are reported.
 
 use nexus_contract::documents::SyncGlobalDoc;
 use nexus_contract::http::{Body as _, InviteRequest, ToolCall};
@@ -17,7 +16,7 @@ fn note<T: Tool>(arguments: Value) -> Option<String> {
     validate::input::<T>(arguments).unwrap().note
 }
 
-/// Returns a value as models, scripts and files give it.
+/// Returns a value in an alternative form that models, scripts or files produce.
 fn disguised(place: &Place, value: &Value) -> Value {
     let has = |key: &str| place.schema.get(key).is_some();
     match value {
@@ -34,13 +33,13 @@ fn disguised(place: &Place, value: &Value) -> Value {
 }
 
 proptest! {
-    /// Each bit says whether a place is disguised.
+    /// Each bit selects whether a place gets the alternative form.
     #[test]
     fn another_form_of_a_valid_call_is_the_same_call(bits in any::<u64>(), upper in any::<bool>()) {
         for (tool, valid) in testing::valid_calls() {
             let spec = catalog::find(tool).unwrap();
             let mut call = valid.clone();
-            // Inner places first: what is around them becomes a text.
+            // Inner places come first, because the enclosing value is turned into a string.
             for (at, place) in testing::places(spec).iter().enumerate().rev() {
                 if bits >> (at % 64) & 1 == 1 && let Some(value) = place.find(&mut call) {
                     *value = disguised(place, value);
@@ -71,7 +70,7 @@ proptest! {
     }
 }
 
-/// A part of a text with what terminal codes are made of.
+/// Generates a piece of text that may be part of an escape sequence.
 fn part() -> impl Strategy<Value = String> {
     const CODES: &[&str] =
         &["\u{1b}", "[", "]", "P", "(", "31", ";", "m", "\\", "\u{7}", "\n", "\u{c}"];
@@ -136,7 +135,7 @@ fn a_field_that_a_tool_does_not_have_is_named() {
         note::<SyncGlobalDoc>(text).unwrap(),
         "Colours and other terminal codes were removed from content."
     );
-    // What is missing may be there under the other name.
+    // A missing field may have been given under another name, so the error names unknown ones.
     let spec = catalog::find("get_task").unwrap();
     let error = validate::arguments(spec, json!({"id": "7"})).unwrap_err().to_string();
     assert!(error.starts_with("Invalid arguments for get_task: taskId: is missing; "), "{error}");

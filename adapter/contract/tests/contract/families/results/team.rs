@@ -15,7 +15,7 @@ fn anna() -> Value {
     json!({"id": "person:anna", "name": "anna"})
 }
 
-/// Returns the barest result, and this one.
+/// Returns the default result and the given full one.
 fn both<T: DeserializeOwned + Default>(full: Value) -> Vec<T> {
     vec![T::default(), serde_json::from_value(full).unwrap()]
 }
