@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 /// The `_meta` keys under which clients without hooks name their conversation, each with the
 /// client's id prefix.
-const OTHERS: [(&str, &str); 3] = [
+const SESSION_KEYS: [(&str, &str); 3] = [
     ("ai.opencode/sessionID", "opencode"),
     ("sessionID", "opencode"),
     ("vscode.conversationId", "vscode"),
@@ -49,7 +49,11 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
     let identified = nexus_vendors::all_hooks()
         .find_map(|hooks| Some((hooks.info().agent, hooks.identify_call(&text)?)));
     let Some((agent, CallIdentity { origin, call_id })) = identified else {
-        return Claim { caller: None, call_id: None, conversation: other_conversation(meta) };
+        return Claim {
+            caller: None,
+            call_id: None,
+            conversation: conversation_without_hooks(meta),
+        };
     };
     let (caller, conversation) = match origin {
         CallOrigin::ToolUse(tool_use_id) => (Some(Caller::ToolUse { tool_use_id }), None),
@@ -72,7 +76,7 @@ pub(crate) fn has_sessions(name: &str, version: &str) -> bool {
 }
 
 /// Returns the conversation of a program without hooks.
-fn other_conversation(meta: &Map<String, Value>) -> Option<String> {
+fn conversation_without_hooks(meta: &Map<String, Value>) -> Option<String> {
     let named = |(key, program): (&str, &str)| {
         let given = meta.get(key)?.as_str().filter(|given| !given.is_empty())?;
         let id = format!("{program}:{given}");
@@ -80,7 +84,7 @@ fn other_conversation(meta: &Map<String, Value>) -> Option<String> {
         let is_id = ids::check_session(key, &id).is_ok();
         Some(if is_id { id } else { format!("{program}:{}", short_hash(given.as_bytes(), 16)) })
     };
-    OTHERS.into_iter().find_map(named)
+    SESSION_KEYS.into_iter().find_map(named)
 }
 
 /// Returns the first `digits` hex digits of a text's SHA-256.

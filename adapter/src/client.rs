@@ -25,13 +25,13 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use crate::endpoint::{Endpoint, EndpointSource};
-use crate::proof::Unproved;
-use connect::Proved;
+use crate::proof::ProofError;
+use connect::ProofLayer;
 
 /// The default timeout for a response. The node itself gives up on a write after ten seconds.
-const RESPONSE_LIMIT: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the start of a download: for a backup, the node first takes a snapshot.
-const DOWNLOAD_LIMIT: Duration = Duration::from_secs(150);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
 /// The time for which a call is retried while the node is down, counted from the first failure:
 /// long enough for a killed node to restart, and less than any client's own timeout.
 pub const RETRY_FOR: Duration = Duration::from_secs(10);
@@ -76,14 +76,14 @@ impl ClientError {
                 address_given,
                 up,
             } => {
-                let remedy = if address_given {
+                let fix = if address_given {
                     "check the address that --endpoint or NEXUS_ENDPOINT gives".to_owned()
                 } else {
                     format!("start it with: {up}")
                 };
                 let text =
                     format!("the local node is not reachable ({place}): {reason}; {consequence}");
-                ApiError::new(ErrorCode::NodeUnreachable, text).with_hint(Hint::text(remedy))
+                ApiError::new(ErrorCode::NodeUnreachable, text).with_hint(Hint::text(fix))
             }
             ClientError::NotReachable { place, reason, maybe_executed: true, .. } => {
                 let text = format!(
@@ -133,7 +133,7 @@ fn is_from_log(code: ErrorCode) -> bool {
 
 /// Returns the error for a call that was refused, although an earlier attempt may have been
 /// executed.
-fn refused_after_doubt(refusal: &ApiError, request_id: Option<&str>) -> ApiError {
+fn refused_after_unknown_outcome(refusal: &ApiError, request_id: Option<&str>) -> ApiError {
     let text = format!(
         "an earlier attempt of this call got no answer and may have been done; now the node says: \
          {}",
@@ -156,15 +156,15 @@ fn unknown_outcome(message: &str, request_id: Option<&str>) -> ApiError {
 #[derive(Debug, Clone)]
 pub struct LocalNode {
     source: EndpointSource,
-    line: Arc<Mutex<Option<Line>>>,
+    pool: Arc<Mutex<Option<Pool>>>,
     /// The timeout for a response.
-    limit: Duration,
+    timeout: Duration,
 }
 
 /// The connection pool for one endpoint. A restarted node has another endpoint, or has to
 /// authenticate its new connections.
 #[derive(Debug, Clone)]
-struct Line {
+struct Pool {
     endpoint: Endpoint,
     http: reqwest::Client,
 }
@@ -173,33 +173,33 @@ impl LocalNode {
     /// Creates the client without connecting.
     #[must_use]
     pub fn new(source: EndpointSource) -> Self {
-        Self { source, line: Arc::default(), limit: RESPONSE_LIMIT }
+        Self { source, pool: Arc::default(), timeout: RESPONSE_TIMEOUT }
     }
 
     /// Returns the client with another response timeout, for slow requests.
     #[must_use]
-    pub fn with_timeout(self, limit: Duration) -> Self {
-        Self { limit, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Returns the connection pool for the node's current endpoint.
-    fn line(&self) -> Result<Line, ClientError> {
+    fn pool(&self) -> Result<Pool, ClientError> {
         let failed = |error: &dyn Error| {
             self.not_reachable(self.source.location(), with_causes(error), false)
         };
         let endpoint = self.source.resolve().map_err(|error| failed(&error))?;
-        let mut line = nexus_rt::lock(&self.line);
-        if let Some(line) = line.as_ref().filter(|line| line.endpoint == endpoint) {
-            return Ok(line.clone());
+        let mut pool = nexus_rt::lock(&self.pool);
+        if let Some(pool) = pool.as_ref().filter(|pool| pool.endpoint == endpoint) {
+            return Ok(pool.clone());
         }
         // Calls to this machine must never go through a web proxy.
         let http = nexus_rt::http::plain_client()
             .redirect(reqwest::redirect::Policy::none())
-            .connector_layer(Proved::new(endpoint.clone(), self.source.clone()))
+            .connector_layer(ProofLayer::new(endpoint.clone(), self.source.clone()))
             .tcp_nodelay(true)
             .build()
             .map_err(|error| failed(&error))?;
-        Ok(line.insert(Line { endpoint, http }).clone())
+        Ok(pool.insert(Pool { endpoint, http }).clone())
     }
 
     /// Returns the source of the node's endpoint.
@@ -272,7 +272,7 @@ impl LocalNode {
                 ClientError::Refused(refusal)
                     if maybe_executed && refusal.code != ErrorCode::UnknownOutcome =>
                 {
-                    refused_after_doubt(&refusal, call.request_id.as_deref()).into()
+                    refused_after_unknown_outcome(&refusal, call.request_id.as_deref()).into()
                 }
                 error @ (ClientError::Refused(_) | ClientError::NotReachable { .. }) => error,
             });
@@ -366,14 +366,14 @@ impl LocalNode {
     /// # Errors
     /// Fails if the node is not reachable, or refuses the request.
     pub async fn download(&self, path: &str) -> Result<Download, ClientError> {
-        let Line { endpoint: Endpoint { url, token, .. }, http } = self.line()?;
+        let Pool { endpoint: Endpoint { url, token, .. }, http } = self.pool()?;
         let mut request = http.get(format!("{url}{path}"));
         if let Some(token) = &token {
             request = request.bearer_auth(token);
         }
-        let begun = tokio::time::timeout(DOWNLOAD_LIMIT, request.send()).await;
+        let begun = tokio::time::timeout(DOWNLOAD_TIMEOUT, request.send()).await;
         let response = begun.map_err(|_elapsed| {
-            let reason = format!("no answer within {} s", DOWNLOAD_LIMIT.as_secs());
+            let reason = format!("no answer within {} s", DOWNLOAD_TIMEOUT.as_secs());
             self.not_reachable(url.clone(), reason, false)
         })?;
         let response = response.map_err(|error| self.no_response(&url, &error, false))?;
@@ -392,9 +392,9 @@ impl LocalNode {
         path: &str,
         body: Option<Vec<u8>>,
     ) -> Result<(String, Bytes), ClientError> {
-        let Line { endpoint: Endpoint { url, token, .. }, http } = self.line()?;
+        let Pool { endpoint: Endpoint { url, token, .. }, http } = self.pool()?;
         let is_write = method != Method::GET;
-        let mut request = http.request(method, format!("{url}{path}")).timeout(self.limit);
+        let mut request = http.request(method, format!("{url}{path}")).timeout(self.timeout);
         if let Some(token) = &token {
             request = request.bearer_auth(token);
         }
@@ -410,8 +410,8 @@ impl LocalNode {
 
     /// Returns the error for a request without a response.
     fn no_response(&self, url: &str, error: &reqwest::Error, is_write: bool) -> ClientError {
-        match unproved(error) {
-            Some(Unproved::Refused(error)) => return error.clone().into(),
+        match proof_error(error) {
+            Some(ProofError::Refused(error)) => return error.clone().into(),
             Some(reason) => return self.not_reachable(url.into(), reason.to_string(), false),
             None => {}
         }
@@ -420,7 +420,7 @@ impl LocalNode {
             return self.not_reachable(url.into(), reason, false);
         }
         let reason = if error.is_timeout() && !error.is_connect() {
-            format!("no answer within {} s", self.limit.as_secs())
+            format!("no answer within {} s", self.timeout.as_secs())
         } else {
             root_cause(error)
         };
@@ -474,11 +474,11 @@ impl Download {
     /// # Errors
     /// Fails if the connection breaks, or no data arrives within the timeout.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        match tokio::time::timeout(RESPONSE_LIMIT, self.response.chunk()).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(part)) => Ok(part),
             Ok(Err(error)) => Err(self.node.no_response(&self.url, &error, false)),
             Err(_elapsed) => {
-                let reason = format!("it broke off for {} s", RESPONSE_LIMIT.as_secs());
+                let reason = format!("it broke off for {} s", RESPONSE_TIMEOUT.as_secs());
                 Err(self.node.not_reachable(self.url.clone(), reason, false))
             }
         }
@@ -486,7 +486,7 @@ impl Download {
 }
 
 /// Returns the failed proof among an error's causes, if there is one.
-fn unproved(error: &reqwest::Error) -> Option<&Unproved> {
+fn proof_error(error: &reqwest::Error) -> Option<&ProofError> {
     let mut cause = error.source()?;
     loop {
         if let Some(reason) = cause.downcast_ref() {

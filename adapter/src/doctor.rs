@@ -12,7 +12,7 @@ use nexus_vendors::install::{self, Setup};
 use serde_json::json;
 
 /// Timeout for the MCP server's first answer, about that of real clients.
-const ANSWER_MILLIS: u64 = 10_000;
+const ANSWER_TIMEOUT_MILLIS: u64 = 10_000;
 /// Interval for checking the server.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -115,7 +115,7 @@ fn first_answer(setup: &Setup) -> std::io::Result<String> {
     }
     let since = SystemClock.boot_millis();
     while server.try_wait()?.is_none() {
-        if SystemClock.boot_millis().saturating_sub(since) > ANSWER_MILLIS {
+        if SystemClock.boot_millis().saturating_sub(since) > ANSWER_TIMEOUT_MILLIS {
             server.kill()?;
             server.wait()?;
             return Err(std::io::ErrorKind::TimedOut.into());

@@ -129,7 +129,8 @@ impl EndpointSource {
     pub fn is_served_by_lock_holder(&self, url: &str) -> bool {
         let Ok(file) = read_endpoint(&self.data.join(ENDPOINT_FILE)) else { return false };
         let is_there = normalize(&file.address).is_ok_and(|address| address == url);
-        let is_writer = |holder: Holder| (holder.pid, holder.since) == (file.pid, file.started_at);
+        let is_writer =
+            |holder: LockHolder| (holder.pid, holder.since) == (file.pid, file.started_at);
         is_there && holder(&self.data).is_some_and(is_writer)
     }
 
@@ -151,7 +152,7 @@ impl EndpointSource {
 
 /// The contents of a node's lock file.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
-struct Holder {
+struct LockHolder {
     pid: u32,
     since: u64,
     /// The node's URL; `None` before it serves, and once it is stopping.
@@ -160,7 +161,7 @@ struct Holder {
 }
 
 /// Returns the process that has locked the data folder, if there is one.
-fn holder(data: &Path) -> Option<Holder> {
+fn holder(data: &Path) -> Option<LockHolder> {
     let mut file = std::fs::File::open(data.join(LOCK_FILE)).ok()?;
     match file.try_lock_shared() {
         Err(std::fs::TryLockError::WouldBlock) => {

@@ -7,11 +7,11 @@
 
 mod ask;
 pub mod closed;
+mod entry;
 mod event;
 mod http;
 mod output;
 pub mod permission;
-mod program;
 mod wait;
 
 use std::io::{Read, Write};
@@ -22,17 +22,17 @@ use nexus_contract::http::PATH_HOOK;
 use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
+pub use entry::{Invocation, main};
 use http::Connection;
 pub use output::{block, context, deny_tool, end_turn, with_system_message};
-pub use program::{Invocation, main};
 
 /// Prefix of every text that nexus gives a model, which identifies such prompts.
 pub const NOTICE: &str = "[nexus]";
 
 /// Timeout for the node's answer to an event.
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout at the end of a conversation: Claude Code gives all of its hooks 1.5 s together.
-const END_LIMIT: Duration = Duration::from_millis(1_200);
+const SESSION_END_TIMEOUT: Duration = Duration::from_millis(1_200);
 
 /// The task of a hook process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,10 +77,11 @@ impl Hook {
         let Some(input) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
         };
-        let limit = if input.hook_event_name == SESSION_END { END_LIMIT } else { LIMIT };
+        let timeout =
+            if input.hook_event_name == SESSION_END { SESSION_END_TIMEOUT } else { TIMEOUT };
         let call = HookCall { client: self.hooks.info().agent, input };
         let Some(answer) = self
-            .post::<_, HookAnswer>(PATH_HOOK, &call, limit)
+            .post::<_, HookAnswer>(PATH_HOOK, &call, timeout)
             .or_else(|| closed::answer(&self.node.data, &call.input))
         else {
             return Outcome::Done;
@@ -105,13 +106,13 @@ impl Hook {
     }
 
     /// Posts a body to the node; `None` if there is no answer, whatever the reason.
-    fn post<B, A>(&self, path: &str, body: &B, limit: Duration) -> Option<A>
+    fn post<B, A>(&self, path: &str, body: &B, timeout: Duration) -> Option<A>
     where
         B: serde::Serialize,
         A: serde::de::DeserializeOwned,
     {
         let body = serde_json::to_vec(body).ok()?;
-        let mut connection = Connection::open(&self.node, limit).ok()?;
+        let mut connection = Connection::open(&self.node, timeout).ok()?;
         serde_json::from_slice(&connection.post(path, &body).ok()?).ok()
     }
 }

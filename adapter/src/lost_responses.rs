@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 /// The retention of a lost response: longer than any client takes to retry by itself, and too short
 /// for an identical call to be a deliberate second one.
-const KEPT_FOR: Duration = Duration::from_secs(60);
+const RETENTION: Duration = Duration::from_secs(60);
 /// The maximum number of lost responses; beyond it, the oldest is dropped. More are lost in a
 /// minute only if connections are cut on purpose.
 const LOST_MAX: usize = 1_024;
@@ -49,13 +49,13 @@ struct LostResponse {
 }
 
 /// The callback for a call whose messages did not reach their reader.
-type TellNode = Box<dyn Fn(ToolCall) + Send + Sync>;
+type OnUndelivered = Box<dyn Fn(ToolCall) + Send + Sync>;
 
 /// The lost responses of a node, oldest first.
 #[derive(Default)]
 pub(crate) struct LostResponses {
     kept: Mutex<VecDeque<LostResponse>>,
-    tell_node: Option<TellNode>,
+    on_undelivered: Option<OnUndelivered>,
 }
 
 impl fmt::Debug for LostResponses {
@@ -66,14 +66,14 @@ impl fmt::Debug for LostResponses {
 
 impl LostResponses {
     /// Creates an empty store, with the callback for undelivered messages.
-    pub(crate) fn new(tell_node: impl Fn(ToolCall) + Send + Sync + 'static) -> Self {
-        Self { kept: Mutex::default(), tell_node: Some(Box::new(tell_node)) }
+    pub(crate) fn new(on_undelivered: impl Fn(ToolCall) + Send + Sync + 'static) -> Self {
+        Self { kept: Mutex::default(), on_undelivered: Some(Box::new(on_undelivered)) }
     }
 
     /// Removes and returns the oldest lost response to such a call, if there is one.
     fn take(&self, key: &CallKey, now: Instant) -> Option<LostResponse> {
         let mut all = self.lock();
-        all.retain(|lost| now.duration_since(lost.since) < KEPT_FOR);
+        all.retain(|lost| now.duration_since(lost.since) < RETENTION);
         let index = all.iter().position(|lost| lost.key == *key)?;
         all.remove(index)
     }
@@ -195,8 +195,8 @@ impl Drop for DeliveryGuard {
                 self.0.lost_responses.insert(LostResponse { since, key, request_id });
             }
             DeliveryState::Messages(call) => {
-                if let Some(tell_node) = &self.0.lost_responses.tell_node {
-                    tell_node(*call);
+                if let Some(on_undelivered) = &self.0.lost_responses.on_undelivered {
+                    on_undelivered(*call);
                 }
             }
             DeliveryState::Untracked | DeliveryState::ClientGone => {}
@@ -248,7 +248,7 @@ mod tests {
         assert_eq!(id, "id-3", "only once");
         second.written();
         lose();
-        assert!(lost.take(&key_of("x"), Instant::now() + KEPT_FOR).is_none());
+        assert!(lost.take(&key_of("x"), Instant::now() + RETENTION).is_none());
     }
 
     #[test]
@@ -292,15 +292,15 @@ mod tests {
 
     #[test]
     fn lost_messages_are_told_to_the_node() {
-        let told = Arc::new(Mutex::new(Vec::new()));
-        let node = Arc::clone(&told);
+        let reported = Arc::new(Mutex::new(Vec::new()));
+        let node = Arc::clone(&reported);
         let lost = Arc::new(LostResponses::new(move |call| nexus_rt::lock(&node).push(call.tool)));
         for (tool, is_written) in [("lost", false), ("written", true)] {
             let (guard, tracker) = DeliveryGuard::new(&lost);
             tracker.expect_messages(&call("a", tool, ""));
             if is_written { guard.written() } else { drop(guard) }
         }
-        assert_eq!(*nexus_rt::lock(&told), ["lost"]);
+        assert_eq!(*nexus_rt::lock(&reported), ["lost"]);
     }
 
     #[test]

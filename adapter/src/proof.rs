@@ -16,13 +16,13 @@
 //!
 //! Nothing here needs a runtime, since hooks have no time to start one (decision 74).
 
-mod question;
+mod challenge;
 
 use data_encoding::HEXLOWER;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use question::{Question, Unproved};
+pub(crate) use challenge::{Challenge, ProofError};
 
 /// `GET` an [`Answer`] to the nonce in the query, without a token.
 pub const PATH: &str = "/api/proof";

@@ -40,7 +40,7 @@ const MEETINGS_CURSOR: &str = "meetings";
 const OLDER_MEETINGS: &str = "meetings/";
 
 /// The separator between a long resource's URI and the offset at which reading continues.
-const CONTINUED_AT: &str = "?offset=";
+const OFFSET_QUERY: &str = "?offset=";
 
 /// The tool and arguments that a resource is read with.
 #[derive(Debug, PartialEq)]
@@ -251,7 +251,7 @@ pub(crate) fn templates() -> ListResourceTemplatesResult {
 /// # Errors
 /// Fails if the URI matches no kind of resource.
 pub(crate) fn read_request(uri: &str) -> Result<ToolRequest, ErrorData> {
-    if let Some((whole, offset)) = uri.split_once(CONTINUED_AT)
+    if let Some((whole, offset)) = uri.split_once(OFFSET_QUERY)
         && let Ok(offset) = offset.parse::<u64>()
     {
         let mut request = read_request(whole)?;
@@ -288,9 +288,9 @@ pub(crate) fn read_request(uri: &str) -> Result<ToolRequest, ErrorData> {
 /// of it, a second text says where the rest is.
 pub(crate) fn contents(uri: &str, mut result: Map<String, Value>) -> ReadResourceResult {
     let next = result.remove("nextOffset").map(|offset| {
-        let whole = uri.split_once(CONTINUED_AT).map_or(uri, |(whole, _)| whole);
+        let whole = uri.split_once(OFFSET_QUERY).map_or(uri, |(whole, _)| whole);
         result.remove("next");
-        let next = format!("{whole}{CONTINUED_AT}{offset}");
+        let next = format!("{whole}{OFFSET_QUERY}{offset}");
         ResourceContents::text(format!("There is more: read {next}"), next)
     });
     let contents = if uri.starts_with(PROJECTS) || uri.starts_with(MEETINGS) {

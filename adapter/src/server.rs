@@ -85,7 +85,7 @@ pub(crate) trait Backend: Send + Sync + 'static {
 
     /// Tells the node that a call was cancelled, so that the messages in its result are
     /// undelivered.
-    fn give_up(&self, call: ToolCall) -> impl Future<Output = ()> + Send;
+    fn report_cancelled(&self, call: ToolCall) -> impl Future<Output = ()> + Send;
 }
 
 /// Returns whether a tool marks the messages in its result as read.
@@ -140,7 +140,7 @@ impl<B: Backend> Server<B> {
             biased;
             () = context.ct.cancelled() => {
                 if let Some(call) = reading {
-                    self.backend.give_up(call).await;
+                    self.backend.report_cancelled(call).await;
                 }
                 Err(ErrorData::internal_error("cancelled by the client", None))
             }

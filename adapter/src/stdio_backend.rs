@@ -96,7 +96,7 @@ impl Backend for StdioBackend {
         outcome.map_err(|error| error.into_api_error(call.request_id.as_deref()))
     }
 
-    async fn give_up(&self, call: ToolCall) {
+    async fn report_cancelled(&self, call: ToolCall) {
         // With a new process id, the node delivers again the messages that the old process fetched
         // but may not have shown.
         self.process.renew();

@@ -118,11 +118,14 @@ impl<N: Node> McpHttpServer<N> {
     ) -> (Response<Body>, DeliveryGuard) {
         let (guard, tracker) = DeliveryGuard::new(&self.lost_responses);
         let stateless = is_stateless(&parts.headers);
-        let form = Form::accepted(&parts.headers);
+        let accepted_format = Format::accepted(&parts.headers);
         let message = match jsonrpc::parse(body, self.tool_set, stateless) {
             Parsed::Message(message) => message,
             Parsed::Replies(replies) => {
-                return (in_form(form, reply_with(replies, body, stateless)).await, guard);
+                return (
+                    into_format(accepted_format, reply_with(replies, body, stateless)).await,
+                    guard,
+                );
             }
         };
         let id = if let JsonRpcMessage::Request(request) = &*message {
@@ -130,7 +133,7 @@ impl<N: Node> McpHttpServer<N> {
         } else {
             Value::Null
         };
-        if form.is_some() {
+        if accepted_format.is_some() {
             parts.headers.insert(ACCEPT, ACCEPTED);
         }
         parts.extensions.insert(sender);
@@ -139,7 +142,7 @@ impl<N: Node> McpHttpServer<N> {
         let body = serde_json::to_vec::<ClientJsonRpcMessage>(&message).unwrap_or_default();
         let request = http::Request::from_parts(parts, Full::new(Bytes::from(body)));
         let response = self.service.handle(request).await;
-        (in_form(form, with_our_errors(response, &id).await).await, guard)
+        (into_format(accepted_format, with_our_errors(response, &id).await).await, guard)
     }
 }
 
@@ -165,13 +168,13 @@ fn is_stateless(headers: &HeaderMap) -> bool {
 
 /// The format of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
+enum Format {
     Json,
     /// A stream of one event, for clients that read nothing else.
     Events,
 }
 
-impl Form {
+impl Format {
     /// Returns the format that a client accepts; `None` if it accepts neither.
     fn accepted(headers: &HeaderMap) -> Option<Self> {
         let kinds: Vec<&str> = headers
@@ -190,8 +193,8 @@ impl Form {
 }
 
 /// Converts a JSON response to the format that its client accepts.
-async fn in_form(form: Option<Form>, response: Response<Body>) -> Response<Body> {
-    if form != Some(Form::Events) || !is_json(&response) {
+async fn into_format(accepted_format: Option<Format>, response: Response<Body>) -> Response<Body> {
+    if accepted_format != Some(Format::Events) || !is_json(&response) {
         return response;
     }
     let (mut parts, body) = response.into_parts();
@@ -374,7 +377,7 @@ impl<N: Node> Backend for InProcessBackend<N> {
 
     /// Over HTTP, a call is cancelled by closing the connection, which the [`DeliveryGuard`]
     /// notices even after the call has ended.
-    async fn give_up(&self, _call: ToolCall) {}
+    async fn report_cancelled(&self, _call: ToolCall) {}
 }
 
 /// Returns what [`McpHttpServer::handle`] attached to a request.

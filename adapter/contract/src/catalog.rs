@@ -13,36 +13,36 @@ use crate::{
 };
 
 /// The constructors of a family's tools.
-type Makers = &'static [fn() -> ToolSpec];
+type Constructors = &'static [fn() -> ToolSpec];
 
 /// Every family of tools, in the order in which clients see them. Nothing else affects the order,
 /// so that a client's cached list stays valid.
-const FAMILIES: [(Kind, Makers); 16] = [
-    (Kind::Talk, conversations::TOOLS),
-    (Kind::Talk, mail::TOOLS),
-    (Kind::Talk, chat::TOOLS),
-    (Kind::Talk, meetings::TOOLS),
-    (Kind::Work, tasks::TOOLS),
-    (Kind::Work, projects::TOOLS),
-    (Kind::Work, documents::TOOLS),
-    (Kind::Work, events::TOOLS),
-    (Kind::Work, maintenance::TOOLS),
-    (Kind::Talk, receipts::TOOLS),
-    (Kind::Work, coding_tool::TOOLS),
-    (Kind::Talk, board::TOOLS),
-    (Kind::Talk, rooms::TOOLS),
-    (Kind::Talk, decisions::TOOLS),
-    (Kind::Talk, reminders::TOOLS),
-    (Kind::Talk, principles::TOOLS),
+const FAMILIES: [(Kind, Constructors); 16] = [
+    (Kind::PerCaller, conversations::TOOLS),
+    (Kind::PerCaller, mail::TOOLS),
+    (Kind::PerCaller, chat::TOOLS),
+    (Kind::PerCaller, meetings::TOOLS),
+    (Kind::Shared, tasks::TOOLS),
+    (Kind::Shared, projects::TOOLS),
+    (Kind::Shared, documents::TOOLS),
+    (Kind::Shared, events::TOOLS),
+    (Kind::Shared, maintenance::TOOLS),
+    (Kind::PerCaller, receipts::TOOLS),
+    (Kind::Shared, coding_tool::TOOLS),
+    (Kind::PerCaller, board::TOOLS),
+    (Kind::PerCaller, rooms::TOOLS),
+    (Kind::PerCaller, decisions::TOOLS),
+    (Kind::PerCaller, reminders::TOOLS),
+    (Kind::PerCaller, principles::TOOLS),
 ];
 
 /// The way in which a tool's effect depends on its caller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// The effect depends on the caller: on a cursor, a membership or a name.
-    Talk,
+    PerCaller,
     /// The effect is the same for every caller, who is only recorded as its author.
-    Work,
+    Shared,
 }
 
 /// The tools that let conversations talk and share work: for clients that want a short list.
@@ -61,7 +61,7 @@ const CORE: [&str; 10] = [
 
 /// The tools that clients load from the start, so that an agent can find other agents and read
 /// their messages. Each one takes up context in every conversation.
-pub(crate) const FIRST: [&str; 4] = ["peers", "send", "read", "reply"];
+pub(crate) const ALWAYS_LOADED: [&str; 4] = ["peers", "send", "read", "reply"];
 
 static ALL: LazyLock<Vec<ToolSpec>> =
     LazyLock::new(|| FAMILIES.iter().flat_map(|(_, tools)| *tools).map(|spec| spec()).collect());
@@ -134,7 +134,7 @@ pub fn depends_on_caller(tool: &str) -> bool {
         // Consumes the whole family, so that the iterator is at the start of the next one.
         specs.by_ref().take(tools.len()).filter(|spec| spec.name == tool).count() > 0
     });
-    family.is_some_and(|(kind, _)| *kind == Kind::Talk)
+    family.is_some_and(|(kind, _)| *kind == Kind::PerCaller)
 }
 
 /// Returns every tool in the form in which MCP and `GET /api/tools` list it.

@@ -181,9 +181,9 @@ impl SendRequest {
             ("workspace", self.workspace.as_ref(), limits::FOLDER_CHARS_MAX),
             ("device", self.device.as_ref(), NAME_CHARS_MAX),
         ];
-        for (field, text, most) in fields {
-            if text.is_some_and(|text| (0..).zip(text.chars()).any(|(at, _)| at == most)) {
-                let text = format!("{field} is too long: give {most} characters at most");
+        for (field, text, max) in fields {
+            if text.is_some_and(|text| (0..).zip(text.chars()).any(|(at, _)| at == max)) {
+                let text = format!("{field} is too long: give {max} characters at most");
                 return Err(ApiError::new(ErrorCode::TooLarge, text));
             }
         }
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn the_fields_of_an_order_are_bounded_in_characters() {
-        for (field, most) in
+        for (field, max) in
             [("agent", 32), ("session_id", 120), ("workspace", 1_000), ("device", 120)]
         {
             let with = |count: usize| {
@@ -285,8 +285,8 @@ mod tests {
                 body[field] = json!("ü".repeat(count));
                 SendRequest::read(body).unwrap().check_lengths()
             };
-            assert_eq!(with(most), Ok(()), "{field}");
-            let refused = with(most + 1).unwrap_err();
+            assert_eq!(with(max), Ok(()), "{field}");
+            let refused = with(max + 1).unwrap_err();
             assert!(refused.code == ErrorCode::TooLarge && refused.to_string().starts_with(field));
         }
     }

@@ -96,7 +96,7 @@ fn parse_with(text: &[u8], unique_keys: bool) -> Result<Value, JsonError> {
         let column = line.clone().next_back().map_or(1, |line| line.len().saturating_add(1));
         return Err(JsonError::NotUtf8 { line: line.count(), column });
     }
-    match replace_half_characters(&text) {
+    match replace_lone_surrogates(&text) {
         Some(whole) => parse_exactly(&whole, unique_keys),
         None => outcome,
     }
@@ -105,7 +105,7 @@ fn parse_with(text: &[u8], unique_keys: bool) -> Result<Value, JsonError> {
 /// Replaces escapes of unpaired surrogates, such as `\ud83d`, by U+FFFD. Programs that count in
 /// UTF-16 leave them where they truncate a text. Returns `None` if there are none. The length does
 /// not change, so that error positions stay correct.
-fn replace_half_characters(text: &[u8]) -> Option<Vec<u8>> {
+fn replace_lone_surrogates(text: &[u8]) -> Option<Vec<u8>> {
     let unit = |at: usize| {
         let [b'\\', b'u', digits @ ..] = text.get(at..at.checked_add(6)?)? else { return None };
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()

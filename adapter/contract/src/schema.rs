@@ -109,8 +109,8 @@ impl JsonSchema for ReadAt {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let most = limits::ID_CHARS_MAX;
-        json_schema!({"type": "string", "minLength": 1, "maxLength": most, BRIEF: true})
+        let max = limits::ID_CHARS_MAX;
+        json_schema!({"type": "string", "minLength": 1, "maxLength": max, BRIEF: true})
     }
 }
 

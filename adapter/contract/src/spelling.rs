@@ -9,11 +9,11 @@ const SIMILARITY_MIN: f64 = 0.75;
 
 /// Returns the known name that is most similar to `given`, if it is similar enough.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let given = plain(given);
-    let likeness = |name: &str| strsim::normalized_damerau_levenshtein(&plain(name), &given);
-    let rated = known.into_iter().map(|name| (likeness(name), name));
+    let given = normalize(given);
+    let similarity = |name: &str| strsim::normalized_damerau_levenshtein(&normalize(name), &given);
+    let rated = known.into_iter().map(|name| (similarity(name), name));
     let best = rated.max_by(|(one, _), (other, _)| one.total_cmp(other));
-    best.filter(|(likeness, _)| *likeness >= SIMILARITY_MIN).map(|(_, name)| name)
+    best.filter(|(similarity, _)| *similarity >= SIMILARITY_MIN).map(|(_, name)| name)
 }
 
 /// Renames fields from an alias to their name, unless the body has that name too.
@@ -43,9 +43,9 @@ pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, 
         return;
     }
     let by_spelling: BTreeMap<String, &String> =
-        known.keys().map(|name| (plain(name), name)).collect();
+        known.keys().map(|name| (normalize(name), name)).collect();
     for key in others {
-        if let Some(name) = by_spelling.get(&plain(&key))
+        if let Some(name) = by_spelling.get(&normalize(&key))
             && !fields.contains_key(*name)
             && let Some(value) = fields.remove(&key)
         {
@@ -55,7 +55,7 @@ pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, 
 }
 
 /// Returns the normalised form that two spellings of one name share.
-fn plain(name: &str) -> String {
+fn normalize(name: &str) -> String {
     let letters = name.chars().filter(|letter| !matches!(letter, '_' | '-' | ' '));
     letters.flat_map(char::to_lowercase).collect()
 }
@@ -93,7 +93,7 @@ mod tests {
         fn check(schema: &Value) {
             let fields = schema.get("properties").and_then(Value::as_object);
             let names: Vec<String> = fields.into_iter().flat_map(Map::keys).cloned().collect();
-            let mut spellings: Vec<String> = names.iter().map(|name| plain(name)).collect();
+            let mut spellings: Vec<String> = names.iter().map(|name| normalize(name)).collect();
             spellings.sort();
             spellings.dedup();
             assert_eq!(spellings.len(), names.len(), "{names:?}");

@@ -221,15 +221,15 @@ fn bad_values(place: &Place) -> Vec<BadValue> {
         bad.extend(bad_numbers(place));
     } else if place.has_type("array") {
         // Every list must have a limit. One without fails the test here.
-        let most = place.bound("maxItems").unwrap_or_default();
-        bad.push((json!(vec![Value::Null; most.saturating_add(1)]), "has "));
+        let max = place.bound("maxItems").unwrap_or_default();
+        bad.push((json!(vec![Value::Null; max.saturating_add(1)]), "has "));
     }
     bad
 }
 
 fn bad_texts(place: &Place) -> Vec<BadValue> {
     let mut bad = Vec::new();
-    if place.bound("minLength").is_some_and(|least| least > 0) {
+    if place.bound("minLength").is_some_and(|min| min > 0) {
         bad.push((json!(""), "is empty"));
     }
     // Every text must have a limit, too.
@@ -256,8 +256,8 @@ fn bad_texts(place: &Place) -> Vec<BadValue> {
 fn bad_numbers(place: &Place) -> Vec<BadValue> {
     let bound = |key: &str| place.schema.get(key).and_then(Value::as_f64);
     let mut bad = vec![(json!(1e300), "is ")];
-    bad.extend(bound("minimum").map(|least| (json!(least - 1.0), "is ")));
-    bad.extend(bound("maximum").map(|most| (json!(most + 1.0), "is ")));
+    bad.extend(bound("minimum").map(|min| (json!(min - 1.0), "is ")));
+    bad.extend(bound("maximum").map(|max| (json!(max + 1.0), "is ")));
     if place.has_type("integer") {
         bad.push((json!(1.5), "is 1.5"));
     }

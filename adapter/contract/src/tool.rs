@@ -149,7 +149,7 @@ impl ToolSpec {
 
     /// Returns the tool's `_meta` for particular clients, if any.
     pub fn listed_meta(&self) -> Option<Map<String, Value>> {
-        let is_first = catalog::FIRST.contains(&self.name);
+        let is_first = catalog::ALWAYS_LOADED.contains(&self.name);
         is_first.then(|| Map::from_iter([(ALWAYS_LOAD.to_owned(), true.into())]))
     }
 

@@ -16,22 +16,22 @@ use tokio::time::timeout;
 use tower::{BoxError, Layer, Service};
 
 use crate::endpoint::{Endpoint, EndpointSource};
-use crate::proof::Question;
+use crate::proof::Challenge;
 
 /// The connect timeout. It is short, because the node is on this machine or nearby.
-const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the proof: long enough for a busy node, but shorter than the request's timeout,
 /// so that the error can say that nothing was sent.
-const PROOF_LIMIT: Duration = Duration::from_secs(10);
+const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The layer that adds the proof to a connector.
 #[derive(Debug, Clone)]
-pub(super) struct Proved {
+pub(super) struct ProofLayer {
     endpoint: Arc<Endpoint>,
     source: Arc<EndpointSource>,
 }
 
-impl Proved {
+impl ProofLayer {
     /// Creates the layer for an endpoint that was resolved from `source`.
     pub(super) fn new(endpoint: Endpoint, source: EndpointSource) -> Self {
         Self { endpoint: Arc::new(endpoint), source: Arc::new(source) }
@@ -41,10 +41,10 @@ impl Proved {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let Some(question) = Question::new(&self.source, &self.endpoint) else { return Ok(()) };
-        stream.write_all(question.request().as_bytes()).await?;
+        let Some(challenge) = Challenge::new(&self.source, &self.endpoint) else { return Ok(()) };
+        stream.write_all(challenge.request().as_bytes()).await?;
         let mut answer = Vec::with_capacity(512);
-        while !question.is_answered(&answer)? {
+        while !challenge.check_answer(&answer)? {
             if stream.read_buf(&mut answer).await? == 0 {
                 let text = "the connection was closed without an answer";
                 return Err(Error::new(ErrorKind::UnexpectedEof, text).into());
@@ -54,11 +54,11 @@ impl Proved {
     }
 }
 
-impl<S> Layer<S> for Proved {
+impl<S> Layer<S> for ProofLayer {
     type Service = Connector<S>;
 
     fn layer(&self, inner: S) -> Connector<S> {
-        Connector { inner, proved: self.clone() }
+        Connector { inner, layer: self.clone() }
     }
 }
 
@@ -66,7 +66,7 @@ impl<S> Layer<S> for Proved {
 #[derive(Debug, Clone)]
 pub(super) struct Connector<S> {
     inner: S,
-    proved: Proved,
+    layer: ProofLayer,
 }
 
 impl<S, R> Service<R> for Connector<S>
@@ -85,18 +85,19 @@ where
     }
 
     fn call(&mut self, request: R) -> Self::Future {
-        let (proved, connecting) = (self.proved.clone(), self.inner.call(request));
+        let (layer, connecting) = (self.layer.clone(), self.inner.call(request));
         Box::pin(async move {
-            let connected = timeout(CONNECT_LIMIT, connecting).await;
-            let connected = connected.map_err(|_late| too_late("connection", CONNECT_LIMIT))?;
+            let connected = timeout(CONNECT_TIMEOUT, connecting).await;
+            let connected =
+                connected.map_err(|_elapsed| timed_out("connection", CONNECT_TIMEOUT))?;
             let mut stream = TokioIo::new(connected?);
-            let checked = timeout(PROOF_LIMIT, proved.check(&mut stream)).await;
-            checked.map_err(|_late| too_late("answer", PROOF_LIMIT))??;
+            let checked = timeout(PROOF_TIMEOUT, layer.check(&mut stream)).await;
+            checked.map_err(|_elapsed| timed_out("answer", PROOF_TIMEOUT))??;
             Ok(stream.into_inner())
         })
     }
 }
 
-fn too_late(what: &str, limit: Duration) -> Error {
+fn timed_out(what: &str, limit: Duration) -> Error {
     Error::new(ErrorKind::TimedOut, format!("no {what} within {} s", limit.as_secs()))
 }

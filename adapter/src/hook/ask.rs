@@ -14,7 +14,7 @@ use nexus_rt::{Backoff, Clock as _, SystemClock, platform};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Connection, Hook, LIMIT, Outcome};
+use super::{Connection, Hook, Outcome, TIMEOUT};
 use crate::process;
 
 /// Size limit of the event, which may include a file to be written.
@@ -22,11 +22,12 @@ const EVENT_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Size limit of an input that is passed on for remote approval.
 const INPUT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum wait: slightly less than the hook's timeout.
-const ASK_MILLIS: u64 = 86_000_000;
+const ASK_TIMEOUT_MILLIS: u64 = 86_000_000;
 /// Extra time beyond the node's longest answer.
-const SLACK: Duration = Duration::from_secs(10);
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 /// Shortest and longest delay between attempts while the node is down.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+const RECONNECT_DELAYS: (Duration, Duration) =
+    (Duration::from_millis(200), Duration::from_secs(10));
 
 /// The event, as both clients write it.
 #[derive(Debug, Deserialize)]
@@ -69,12 +70,12 @@ impl Hook {
             return Outcome::Done;
         }
         let client = host.process.and_then(process::find);
-        let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
-        let limit = Duration::from_secs(WAIT_SECONDS).saturating_add(SLACK);
-        let mut pause = Backoff::new(PAUSE.0, PAUSE.1);
-        while SystemClock.boot_millis() < until {
+        let deadline = SystemClock.boot_millis().saturating_add(ASK_TIMEOUT_MILLIS);
+        let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
+        let mut backoff = Backoff::new(RECONNECT_DELAYS.0, RECONNECT_DELAYS.1);
+        while SystemClock.boot_millis() < deadline {
             let answer = serde_json::to_vec(&call).ok().and_then(|body| {
-                let connection = Connection::open(&self.node, limit).ok()?;
+                let connection = Connection::open(&self.node, timeout).ok()?;
                 let answer = connection.while_running(client.clone()).post(PATH_ASK, &body).ok()?;
                 serde_json::from_slice::<AskAnswer>(&answer).ok()
             });
@@ -83,10 +84,10 @@ impl Hook {
                 {
                     return Outcome::Done;
                 }
-                super::wait::sleep(pause.next());
+                super::wait::sleep(backoff.next());
                 continue;
             };
-            pause.reset();
+            backoff.reset();
             if let Some(text) = answer.output {
                 // A write fails only if the client has exited.
                 writeln!(output, "{text}").and_then(|()| output.flush()).ok();
@@ -107,9 +108,9 @@ impl Hook {
         let last_key = || platform::process_start(client).and_then(|_| last_read(&terminal));
         let pressed = last_key()?;
         call.idle_seconds = Some((SystemClock.wall_millis() / 1_000).saturating_sub(pressed));
-        let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
-        while last_key()? == pressed && SystemClock.boot_millis() < until {
-            let answer: AskAnswer = self.post(PATH_ASK, &call, LIMIT)?;
+        let deadline = SystemClock.boot_millis().saturating_add(ASK_TIMEOUT_MILLIS);
+        while last_key()? == pressed && SystemClock.boot_millis() < deadline {
+            let answer: AskAnswer = self.post(PATH_ASK, &call, TIMEOUT)?;
             if answer.ended {
                 return answer.output;
             }

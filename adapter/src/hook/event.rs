@@ -36,7 +36,7 @@ struct Event {
     reason: Option<String>,
     agent_id: Option<Value>,
     transcript_path: Option<PathBuf>,
-    prompt: Option<Beginning>,
+    prompt: Option<PromptPrefix>,
     /// Set by this program when it passes an event to the waiting process.
     process: Option<String>,
 }
@@ -60,7 +60,7 @@ pub(super) fn read(
     let automatic =
         is_prompt.then(|| prompt.starts_with(NOTICE) || hooks.is_generated_prompt(prompt));
     // The other events come with every tool call, and the details have not changed by then.
-    let about = if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
+    let details = if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
         hooks.details(environment, event.transcript_path.as_deref())
     } else {
         Details { process: hooks.host(environment).process, ..Details::default() }
@@ -70,10 +70,10 @@ pub(super) fn read(
     Some(HookInput {
         continued_session: event.source.as_deref().and_then(continued),
         automatic,
-        unattended: about.is_unattended.then_some(true),
-        process: event.process.or_else(|| Some(process::find(about.process?)?.to_string())),
-        status_file: about.status_file,
-        title: about.title,
+        unattended: details.is_unattended.then_some(true),
+        process: event.process.or_else(|| Some(process::find(details.process?)?.to_string())),
+        status_file: details.status_file,
+        title: details.title,
         hook_event_name: event.hook_event_name,
         session_id: event.session_id,
         cwd: event.cwd,
@@ -95,35 +95,35 @@ pub(super) fn fingerprint(input: &Value) -> String {
 
 /// The start of a prompt, decoded lossily, because JSON can contain an unpaired surrogate.
 #[derive(Debug, Default)]
-struct Beginning(String);
+struct PromptPrefix(String);
 
-impl<'de> Deserialize<'de> for Beginning {
+impl<'de> Deserialize<'de> for PromptPrefix {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_bytes(BeginningVisitor)
+        deserializer.deserialize_bytes(PromptPrefixVisitor)
     }
 }
 
-struct BeginningVisitor;
+struct PromptPrefixVisitor;
 
-impl<'de> Visitor<'de> for BeginningVisitor {
-    type Value = Beginning;
+impl<'de> Visitor<'de> for PromptPrefixVisitor {
+    type Value = PromptPrefix;
 
     fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str("a text")
     }
 
-    fn visit_bytes<E: Error>(self, text: &[u8]) -> Result<Beginning, E> {
+    fn visit_bytes<E: Error>(self, text: &[u8]) -> Result<PromptPrefix, E> {
         let beginning = text.get(..PROMPT_BYTES_MAX).unwrap_or(text);
-        Ok(Beginning(String::from_utf8_lossy(beginning).into_owned()))
+        Ok(PromptPrefix(String::from_utf8_lossy(beginning).into_owned()))
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Beginning, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<PromptPrefix, E> {
         self.visit_bytes(text.as_bytes())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Beginning, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<PromptPrefix, A::Error> {
         while parts.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(Beginning::default())
+        Ok(PromptPrefix::default())
     }
 }
 
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn prompts_tell_who_wrote_them_and_stay_here() {
-        let told = |client, prompt: &str| {
+        let reported = |client, prompt: &str| {
             let event = r#""hook_event_name": "UserPromptSubmit", "session_id": "s""#;
             let text = format!("{{{event}, \"prompt\": {prompt}}}");
             let input = read_text(client, &text).unwrap_or_else(|| panic!("{prompt}"));
@@ -172,7 +172,7 @@ mod tests {
             (Codex, &notice, true),
             (Codex, "\"fix it\"", false),
         ] {
-            assert_eq!(told(client, prompt), (Some(automatic), None), "{prompt}");
+            assert_eq!(reported(client, prompt), (Some(automatic), None), "{prompt}");
         }
     }
 
@@ -192,7 +192,7 @@ mod tests {
     fn a_program_without_a_terminal_is_left_alone() {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("rollout.jsonl");
-        let told = |source: &str| {
+        let reported = |source: &str| {
             std::fs::write(&record, format!("{{\"payload\":{{\"source\":\"{source}\"}}}}"))
                 .unwrap();
             let text = serde_json::json!({
@@ -200,6 +200,6 @@ mod tests {
             });
             read_text(AgentKind::Codex, &text.to_string()).unwrap().unattended
         };
-        assert_eq!((told("exec"), told("cli")), (Some(true), None));
+        assert_eq!((reported("exec"), reported("cli")), (Some(true), None));
     }
 }

@@ -9,7 +9,7 @@ use nexus_rt::{Clock as _, SystemClock};
 
 use crate::endpoint::EndpointSource;
 use crate::process;
-use crate::proof::Question;
+use crate::proof::Challenge;
 
 /// Size limit of a response's head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -18,7 +18,7 @@ const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// Interval for checking that the agent still runs while the node is silent.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The smallest connect timeout. The system rejects a timeout of zero.
-const SHORTEST: Duration = Duration::from_millis(1);
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(1);
 
 /// A connection to the node.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Connection {
     host: String,
     token: Option<String>,
     /// The deadline of the exchange, in milliseconds since boot.
-    until: u64,
+    deadline: u64,
     /// The agent's process. The wait is abandoned when it exits.
     client: Option<Process>,
 }
@@ -35,22 +35,22 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects to the node, and authenticates it unless its lock file identifies it. `timeout`
     /// applies to the whole exchange.
-    pub(super) fn open(node: &EndpointSource, limit: Duration) -> Result<Self> {
+    pub(super) fn open(node: &EndpointSource, timeout: Duration) -> Result<Self> {
         let endpoint = node.resolve().map_err(Error::other)?;
-        let until = SystemClock.boot_millis().saturating_add(millis(limit));
+        let deadline = SystemClock.boot_millis().saturating_add(millis(timeout));
         let host = endpoint.url.trim_start_matches("http://").to_owned();
         let address = address(&host)?;
-        let stream = TcpStream::connect_timeout(&address, limit.max(SHORTEST))?;
+        let stream = TcpStream::connect_timeout(&address, timeout.max(CONNECT_TIMEOUT_MIN))?;
         stream.set_nodelay(true)?;
         let token = endpoint.token.clone();
-        let mut connection = Self { stream, host, token, until, client: None };
+        let mut connection = Self { stream, host, token, deadline, client: None };
         // The proof is skipped where possible, since it takes as long as the event itself.
         if !node.is_served_now(&endpoint.url)
-            && let Some(question) = Question::new(node, &endpoint)
+            && let Some(challenge) = Challenge::new(node, &endpoint)
         {
-            connection.write(question.request().as_bytes())?;
+            connection.write(challenge.request().as_bytes())?;
             let mut answer = Vec::with_capacity(512);
-            while !question.is_answered(&answer).map_err(Error::other)? {
+            while !challenge.check_answer(&answer).map_err(Error::other)? {
                 connection.read_more(&mut answer)?;
             }
         }
@@ -84,7 +84,7 @@ impl Connection {
     }
 
     fn write(&mut self, request: &[u8]) -> Result<()> {
-        self.stream.set_write_timeout(Some(self.left()?))?;
+        self.stream.set_write_timeout(Some(self.remaining()?))?;
         self.stream.write_all(request)
     }
 
@@ -117,9 +117,9 @@ impl Connection {
     fn read_more(&mut self, bytes: &mut Vec<u8>) -> Result<()> {
         let mut chunk = [0; 8 * 1024];
         let count = loop {
-            self.stream.set_read_timeout(Some(self.left()?.min(POLL_INTERVAL)))?;
+            self.stream.set_read_timeout(Some(self.remaining()?.min(POLL_INTERVAL)))?;
             match self.stream.read(&mut chunk) {
-                Err(error) if is_silence(&error) => {
+                Err(error) if is_timeout(&error) => {
                     let has_ended = |client| process::is_running(client) == Some(false);
                     if self.client.as_ref().is_some_and(has_ended) {
                         return Err(ErrorKind::ConnectionAborted.into());
@@ -136,14 +136,18 @@ impl Connection {
     }
 
     /// Returns the time until the deadline, or an error if it has passed.
-    fn left(&self) -> Result<Duration> {
-        let left = self.until.saturating_sub(SystemClock.boot_millis());
-        if left == 0 { Err(ErrorKind::TimedOut.into()) } else { Ok(Duration::from_millis(left)) }
+    fn remaining(&self) -> Result<Duration> {
+        let remaining = self.deadline.saturating_sub(SystemClock.boot_millis());
+        if remaining == 0 {
+            Err(ErrorKind::TimedOut.into())
+        } else {
+            Ok(Duration::from_millis(remaining))
+        }
     }
 }
 
 /// Returns whether a read timed out or was interrupted.
-fn is_silence(error: &Error) -> bool {
+fn is_timeout(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
 }
 

@@ -16,34 +16,34 @@ use crate::process;
 
 /// Time for which a listening conversation holds the end of its turn: less than the hook's timeout
 /// of ten minutes.
-const LISTEN_MILLIS: u64 = 590 * 1_000;
+const LISTEN_TIMEOUT_MILLIS: u64 = 590 * 1_000;
 /// Time to wait for an idle conversation's notification: less than the hook's timeout.
-const IDLE_MILLIS: u64 = 60 * 60 * 1_000;
+const IDLE_TIMEOUT_MILLIS: u64 = 60 * 60 * 1_000;
 /// Extra time beyond the node's own limit for a request.
-const SLACK: Duration = Duration::from_secs(10);
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 /// Shortest and longest delay while the node is down.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 /// Shortest and longest delay while the agent cannot be woken.
-const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+const WAKE_RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
 /// The rate limit of a monitor: an interval and a burst. Claude Code shows one line per two seconds
 /// with a burst of ten, and holds back faster lines until another one arrives.
-const LINE_MILLIS: u64 = 2_500;
-const LINES_AHEAD: u64 = 8;
+const LINE_INTERVAL_MILLIS: u64 = 2_500;
+const BURST_LINES: u64 = 8;
 
 /// The rate limiter of a monitor.
 #[derive(Debug, Default)]
-struct Pace {
+struct RateLimiter {
     /// The time at which the full burst is available again.
-    rested_at: u64,
+    refilled_at: u64,
 }
 
-impl Pace {
+impl RateLimiter {
     /// Records a line printed at `now`, and returns the delay before the next one, in milliseconds.
     fn after_line(&mut self, now: u64) -> u64 {
-        self.rested_at = self.rested_at.max(now).saturating_add(LINE_MILLIS);
-        let free = now.saturating_add(LINE_MILLIS.saturating_mul(LINES_AHEAD));
-        self.rested_at.saturating_sub(free)
+        self.refilled_at = self.refilled_at.max(now).saturating_add(LINE_INTERVAL_MILLIS);
+        let free = now.saturating_add(LINE_INTERVAL_MILLIS.saturating_mul(BURST_LINES));
+        self.refilled_at.saturating_sub(free)
     }
 }
 
@@ -63,7 +63,7 @@ struct Wait<'a> {
     /// The client's process; the wait ends with it.
     client: Option<Process>,
     /// The deadline, in milliseconds since boot.
-    until: u64,
+    deadline: u64,
     pause: Backoff,
 }
 
@@ -85,14 +85,20 @@ impl<'a> Wait<'a> {
             failed: None,
         };
         let client = process.and_then(|process| process.parse().ok());
-        let until = SystemClock.boot_millis().saturating_add(millis);
-        Self { hook, call, client, until, pause: Backoff::new(PAUSE.0, PAUSE.1) }
+        let deadline = SystemClock.boot_millis().saturating_add(millis);
+        Self {
+            hook,
+            call,
+            client,
+            deadline,
+            pause: Backoff::new(RECONNECT_DELAYS.0, RECONNECT_DELAYS.1),
+        }
     }
 
     /// Waits for the next notification; `None` if there will be no more.
     fn next(&mut self) -> Option<(String, u64)> {
-        while SystemClock.boot_millis() < self.until {
-            let Some(answer) = self.ask() else {
+        while SystemClock.boot_millis() < self.deadline {
+            let Some(answer) = self.poll() else {
                 // The node is down or has restarted. Retry, unless the client has exited.
                 let has_ended = |client| process::is_running(client) == Some(false);
                 if self.client.as_ref().is_some_and(has_ended) {
@@ -113,10 +119,10 @@ impl<'a> Wait<'a> {
         None
     }
 
-    fn ask(&self) -> Option<WaitAnswer> {
+    fn poll(&self) -> Option<WaitAnswer> {
         let body = serde_json::to_vec(&self.call).ok()?;
-        let limit = Duration::from_secs(WAIT_SECONDS).saturating_add(SLACK);
-        let connection = Connection::open(&self.hook.node, limit).ok()?;
+        let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
+        let connection = Connection::open(&self.hook.node, timeout).ok()?;
         let answer = connection.while_running(self.client.clone()).post(PATH_WAIT, &body).ok()?;
         serde_json::from_slice(&answer).ok()
     }
@@ -124,7 +130,7 @@ impl<'a> Wait<'a> {
     /// Tells the node that the last notification reached the model.
     fn finish(mut self, shown: u64) {
         self.call.shown = Some(shown);
-        self.ask();
+        self.poll();
     }
 }
 
@@ -132,7 +138,7 @@ impl Hook {
     /// Blocks the end of a turn until there is a notification, and continues the turn with it.
     pub(super) fn listen(&self, event: &HookInput, output: &mut impl Write) -> Outcome {
         let (session, process) = (&event.session_id, event.process.as_deref());
-        let mut wait = Wait::new(self, WaitKind::Listen, session, process, LISTEN_MILLIS);
+        let mut wait = Wait::new(self, WaitKind::Listen, session, process, LISTEN_TIMEOUT_MILLIS);
         if let Some((text, number)) = wait.next()
             && writeln!(output, "{}", output::block(&text)).and_then(|()| output.flush()).is_ok()
         {
@@ -151,8 +157,8 @@ impl Hook {
             return Outcome::Done;
         }
         let (session, process) = (&event.session_id, event.process.as_deref());
-        let mut wait = Wait::new(self, WaitKind::Idle, session, process, IDLE_MILLIS);
-        let mut retry = Backoff::new(RETRY.0, RETRY.1);
+        let mut wait = Wait::new(self, WaitKind::Idle, session, process, IDLE_TIMEOUT_MILLIS);
+        let mut retry = Backoff::new(WAKE_RETRY_DELAYS.0, WAKE_RETRY_DELAYS.1);
         while let Some((text, number)) = wait.next() {
             let outcome =
                 match self.hooks.wake(&self.environment, wait.client.as_ref(), session, &text) {
@@ -165,7 +171,7 @@ impl Hook {
                 return outcome;
             }
             wait.call.failed = Some(number);
-            wait.ask();
+            wait.poll();
             wait.call.failed = None;
             sleep(retry.next());
         }
@@ -180,7 +186,7 @@ impl Hook {
         let process = process.map(|process| process.to_string());
         let kind = WaitKind::Monitor;
         let mut wait = Wait::new(self, kind, session, process.as_deref(), u64::MAX);
-        let mut pace = Pace::default();
+        let mut limiter = RateLimiter::default();
         while let Some((text, number)) = wait.next() {
             let line = text.replace('\n', " ");
             if writeln!(output, "{line}").and_then(|()| output.flush()).is_err() {
@@ -188,7 +194,7 @@ impl Hook {
             }
             wait.call.shown = Some(number);
             // Notifications that arrive during the delay are combined into the next line.
-            sleep(Duration::from_millis(pace.after_line(SystemClock.boot_millis())));
+            sleep(Duration::from_millis(limiter.after_line(SystemClock.boot_millis())));
         }
         Outcome::Done
     }
@@ -229,24 +235,24 @@ mod tests {
     #[test]
     fn a_monitor_never_says_more_than_its_client_shows() {
         // Ten lines at once, and one more every two seconds.
-        let (mut pace, mut now, mut room) = (Pace::default(), 1_000_u64, 10_000_u64);
+        let (mut limiter, mut now, mut room) = (RateLimiter::default(), 1_000_u64, 10_000_u64);
         for _ in 0..100 {
             assert!(room >= 1_000, "at {now}");
             room -= 1_000;
-            let pause = pace.after_line(now) + 1;
+            let pause = limiter.after_line(now) + 1;
             now += pause;
             room = (room + pause / 2).min(10_000);
         }
         // After an idle period, the full burst is available again.
         now += 60_000;
-        assert_eq!((0..LINES_AHEAD).map(|_| pace.after_line(now)).sum::<u64>(), 0);
-        assert!(pace.after_line(now) > 0);
+        assert_eq!((0..BURST_LINES).map(|_| limiter.after_line(now)).sum::<u64>(), 0);
+        assert!(limiter.after_line(now) > 0);
     }
 
     /// Less than the ten minutes and the 3,700 seconds that installed hooks may take.
     #[test]
     fn waits_end_before_their_client_ends_them() {
-        assert_eq!((LISTEN_MILLIS, IDLE_MILLIS), (590_000, 3_600_000));
+        assert_eq!((LISTEN_TIMEOUT_MILLIS, IDLE_TIMEOUT_MILLIS), (590_000, 3_600_000));
         let folder = tempfile::tempdir().unwrap();
         let node = EndpointSource::folder(folder.path());
         let (hooks, environment) = (nexus_vendors::all_hooks().next().unwrap(), Default::default());

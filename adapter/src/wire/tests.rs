@@ -50,8 +50,8 @@ fn invalid_messages_get_an_error_under_their_id() {
         let [found] = found.as_slice() else { panic!("{text}: {found:?}") };
         assert_eq!((&found["id"], &found["error"]["code"]), (&id, &json!(code)), "{text}: {found}");
         assert_eq!(found["jsonrpc"], "2.0");
-        let said = found["error"]["message"].as_str().unwrap();
-        assert!(said.contains(words), "{text}: {said}");
+        let actual = found["error"]["message"].as_str().unwrap();
+        assert!(actual.contains(words), "{text}: {actual}");
     }
 }
 
@@ -83,8 +83,8 @@ fn wherever_a_message_is_broken_its_id_is_found() {
         b"{\"jsonrpc\":\"2.0\",\"method\":\"tools/call\",\"params\":{\"a\":\"f\xfcr\"},\"id\":7}";
     let found = replies(latin_1);
     assert_eq!(found[0]["id"], 7);
-    let said = found[0]["error"]["message"].as_str().unwrap();
-    assert!(said.contains("send it as UTF-8"), "{said}");
+    let actual = found[0]["error"]["message"].as_str().unwrap();
+    assert!(actual.contains("send it as UTF-8"), "{actual}");
     let deep = format!(r#"{{{end}{}{},"id":7}}"#, "[".repeat(200), "]".repeat(200));
     assert_eq!(replies(deep.as_bytes())[0]["id"], 7);
 }
@@ -119,9 +119,9 @@ fn a_message_with_too_many_values_gets_an_error() {
         let found = replies(text.as_bytes());
         let [found] = found.as_slice() else { panic!("{text:.80}: {found:?}") };
         assert_eq!((&found["id"], &found["error"]["code"]), (&id, &json!(INVALID)), "{found}");
-        let said = found["error"]["message"].as_str().unwrap();
+        let actual = found["error"]["message"].as_str().unwrap();
         // Of several errors, the first one in the message is reported.
-        assert!(said.contains(words), "{said}");
+        assert!(actual.contains(words), "{actual}");
     }
     assert!(replies(call("").as_bytes()).is_empty(), "a notification");
 }
@@ -159,9 +159,9 @@ fn errors_name_the_invalid_parameter() {
         let found = replies(line.to_string().as_bytes());
         let [found] = found.as_slice() else { panic!("{line}: {found:?}") };
         assert_eq!((&found["id"], &found["error"]["code"]), (&json!(9), &json!(PARAMS)), "{found}");
-        let said = found["error"]["message"].as_str().unwrap();
+        let actual = found["error"]["message"].as_str().unwrap();
         let begin = format!("invalid params of {method}: ");
-        assert!(said.starts_with(&begin) && said.contains(words), "{line}: {said}");
+        assert!(actual.starts_with(&begin) && actual.contains(words), "{line}: {actual}");
     }
 }
 
@@ -254,15 +254,17 @@ async fn a_line_that_is_too_long_is_refused_and_the_next_one_is_read() {
         (format!(r#"{{"method":"a","params":"{long}","jsonrpc":"2.0","id":"b"}}"#), json!("b")),
     ] {
         let input = format!("{line}\n{{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\"}}\n");
-        let (said, reached) = run(input.as_bytes()).await;
-        let [said] = said.as_slice() else { panic!("{said:?}") };
-        assert_eq!((&said["id"], &said["error"]["code"]), (&id, &json!(INVALID)));
-        assert!(said["error"]["message"].as_str().unwrap().contains("line is over 8388608 bytes"));
+        let (actual, reached) = run(input.as_bytes()).await;
+        let [actual] = actual.as_slice() else { panic!("{actual:?}") };
+        assert_eq!((&actual["id"], &actual["error"]["code"]), (&id, &json!(INVALID)));
+        assert!(
+            actual["error"]["message"].as_str().unwrap().contains("line is over 8388608 bytes")
+        );
         assert_eq!(reached.len(), 1);
     }
     // A line of exactly the limit is still read.
-    let (said, _) = run(&vec![b'x'; LINE_BYTES_MAX]).await;
-    assert_eq!(said[0]["error"]["code"], PARSE);
+    let (actual, _) = run(&vec![b'x'; LINE_BYTES_MAX]).await;
+    assert_eq!(actual[0]["error"]["code"], PARSE);
 }
 
 #[tokio::test]
@@ -272,17 +274,18 @@ async fn the_last_line_needs_no_newline_and_every_reply_is_written() {
         input.extend_from_slice(b"noise\n");
     }
     input.extend_from_slice(b"{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\"}");
-    let (said, reached) = run(&input).await;
-    assert_eq!(said.len(), 1_000);
+    let (actual, reached) = run(&input).await;
+    assert_eq!(actual.len(), 1_000);
     // The notification came before the handshake, and rmcp would end the session over it.
     let [JsonRpcMessage::Request(_)] = reached.as_slice() else { panic!("{reached:?}") };
 }
 
 #[tokio::test]
 async fn a_request_before_the_handshake_is_told_what_to_send_first() {
-    let (said, reached) = run(b"{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"tools/list\"}\n").await;
+    let (actual, reached) =
+        run(b"{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"tools/list\"}\n").await;
     assert!(reached.is_empty(), "{reached:?}");
-    assert_eq!((&said[0]["id"], &said[0]["error"]["code"]), (&json!(1), &json!(PARAMS)));
-    let text = said[0]["error"]["message"].as_str().unwrap();
+    assert_eq!((&actual[0]["id"], &actual[0]["error"]["code"]), (&json!(1), &json!(PARAMS)));
+    let text = actual[0]["error"]["message"].as_str().unwrap();
     assert!(text.contains("tools/list came before") && text.contains("initialize"), "{text}");
 }

@@ -1,6 +1,6 @@
 //! The HTTP client as the command line uses it: one attempt, and a typed result or error.
 
-use crate::support::{Action, FakeNode, LIMIT};
+use crate::support::{Action, FakeNode, TIMEOUT};
 use nexus_adapter::{ClientError, EndpointSource, LocalNode};
 use nexus_contract::http::{Done, Health, PATH_HEALTH, ToolCall};
 use nexus_contract::{ApiError, ErrorCode};
@@ -40,7 +40,7 @@ async fn results_and_errors_are_typed() {
 
 /// Starts a program that is not a node: it reads a little from each connection, writes these bytes,
 /// and closes.
-async fn other_program(says: &'static [u8], jobs: &Jobs) -> EndpointSource {
+async fn other_program(response: &'static [u8], jobs: &Jobs) -> EndpointSource {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let token = jobs.token();
@@ -52,7 +52,7 @@ async fn other_program(says: &'static [u8], jobs: &Jobs) -> EndpointSource {
                 let read = stream.read(&mut some).await.unwrap();
                 assert!(read > 0);
                 // Closing with unread input resets the connection.
-                stream.write_all(says).await.unwrap();
+                stream.write_all(response).await.unwrap();
             }
         };
         token.run_until_cancelled(serve).await;
@@ -70,7 +70,7 @@ async fn only_writes_have_an_unknown_outcome() {
     const BARE: &[u8] = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
     let jobs = Jobs::new();
     let (unknown, unreachable) = (ErrorCode::UnknownOutcome, ErrorCode::NodeUnreachable);
-    for (says, words, write) in [
+    for (response, words, write) in [
         // Like a node that dies during a call.
         (&b""[..], "", unknown),
         (b"SSH-2.0-OpenSSH_9.6\r\n", "is not a nexus node: it does not speak HTTP", unreachable),
@@ -80,7 +80,7 @@ async fn only_writes_have_an_unknown_outcome() {
         // Like a node of a future version.
         (JSON, "not as a node of this version", unknown),
     ] {
-        let node = LocalNode::new(other_program(says, &jobs).await);
+        let node = LocalNode::new(other_program(response, &jobs).await);
         let tool = |tool: &str| ToolCall { tool: tool.into(), ..ToolCall::default() };
         let health = node.get::<Health>(PATH_HEALTH).await.unwrap_err();
         let events = node.call(&tool("list_events")).await.unwrap_err();
@@ -94,5 +94,5 @@ async fn only_writes_have_an_unknown_outcome() {
             }
         }
     }
-    assert!(jobs.shutdown(LIMIT).await.is_empty());
+    assert!(jobs.shutdown(TIMEOUT).await.is_empty());
 }

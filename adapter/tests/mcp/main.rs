@@ -3,6 +3,6 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod client;
+mod impostors;
 mod server;
-mod strangers;
 mod support;

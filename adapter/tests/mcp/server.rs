@@ -88,12 +88,12 @@ async fn only_tools_of_the_set_are_listed_and_called() {
         assert_eq!(answer["result"]["isError"], false, "{answer}");
         let answer = client.ask("tools/call", with_meta(json!({"name": "list_events"}))).await;
         assert_eq!(answer["error"]["code"], -32602, "{answer}");
-        let said = answer["error"]["message"].as_str().unwrap();
-        assert!(said.contains("not in the set \"core\", whose tools are peers,"), "{said}");
-        assert!(said.contains("--tools all"), "{said}");
+        let actual = answer["error"]["message"].as_str().unwrap();
+        assert!(actual.contains("not in the set \"core\", whose tools are peers,"), "{actual}");
+        assert!(actual.contains("--tools all"), "{actual}");
         let answer = client.ask("tools/call", with_meta(json!({"name": 7}))).await;
-        let said = answer["error"]["message"].as_str().unwrap();
-        assert!(said.contains("one of peers,") && !said.contains("list_events"), "{said}");
+        let actual = answer["error"]["message"].as_str().unwrap();
+        assert!(actual.contains("one of peers,") && !actual.contains("list_events"), "{actual}");
         client.close().await;
     }
     assert_eq!(node.calls().len(), 2, "a tool outside the set does not reach the node");
@@ -179,8 +179,8 @@ async fn the_prompt_works_with_both_protocols() {
         let prompts = client.ask("prompts/list", with_meta(json!({}))).await;
         assert_eq!(prompts["result"]["prompts"][0]["name"], "use-nexus");
         let prompt = client.ask("prompts/get", with_meta(json!({"name": "use-nexus"}))).await;
-        let said = prompt["result"]["messages"][0]["content"]["text"].as_str().unwrap();
-        assert!(said.len() <= 2_000 && said.contains("send_message"), "{said}");
+        let actual = prompt["result"]["messages"][0]["content"]["text"].as_str().unwrap();
+        assert!(actual.len() <= 2_000 && actual.contains("send_message"), "{actual}");
         let answer = client.ask("prompts/get", with_meta(json!({"name": "other"}))).await;
         let words = "unknown prompt \"other\": the prompts are use-nexus";
         assert_eq!(answer["error"]["message"], words);
@@ -297,19 +297,22 @@ async fn an_unreachable_node_is_reported_with_what_to_do() {
     let mut client = RawClient::initialized(options, "2025-11-25").await;
     let result = client.call("send_message", json!({"message": "x"})).await;
     assert_eq!(result["isError"], true);
-    let said = text(&result).to_owned();
-    assert!(said.starts_with("node_unreachable: the local node is not reachable"), "{said}");
-    assert!(said.contains("nothing was done") && said.contains("nexus up"), "{said}");
+    let actual = text(&result).to_owned();
+    assert!(actual.starts_with("node_unreachable: the local node is not reachable"), "{actual}");
+    assert!(actual.contains("nothing was done") && actual.contains("nexus up"), "{actual}");
 
     // A killed node leaves the address of a port where nobody listens.
     drop(FakeNode::start(data.path(), vec![Action::Hang]).await);
-    let said = text(&client.call("send_message", json!({"message": "x"})).await).to_owned();
-    assert!(said.starts_with("node_unreachable:") && said.contains("127.0.0.1"), "{said}");
+    let actual = text(&client.call("send_message", json!({"message": "x"})).await).to_owned();
+    assert!(actual.starts_with("node_unreachable:") && actual.contains("127.0.0.1"), "{actual}");
 
     // Another program on the port.
     let _foreign = FakeNode::start(data.path(), vec![Action::Foreign]).await;
-    let said = text(&client.call("send_message", json!({"message": "x"})).await).to_owned();
-    assert!(said.starts_with("node_unreachable:") && said.contains("not a nexus node"), "{said}");
+    let actual = text(&client.call("send_message", json!({"message": "x"})).await).to_owned();
+    assert!(
+        actual.starts_with("node_unreachable:") && actual.contains("not a nexus node"),
+        "{actual}"
+    );
     client.close().await;
 }
 
@@ -348,9 +351,9 @@ async fn a_call_without_an_answer_has_an_unknown_outcome() {
     let request_id = node.calls()[0]["requestId"].as_str().unwrap().to_owned();
     drop(node);
     let answer = client.answer(id).await;
-    let said = text(&answer["result"]);
-    assert!(said.starts_with("unknown_outcome:"), "{said}");
-    assert!(said.contains("may or may not") && said.contains(&request_id), "{said}");
+    let actual = text(&answer["result"]);
+    assert!(actual.starts_with("unknown_outcome:"), "{actual}");
+    assert!(actual.contains("may or may not") && actual.contains(&request_id), "{actual}");
     client.close().await;
 }
 
@@ -390,10 +393,10 @@ async fn a_refusal_after_a_lost_answer_leaves_the_outcome_unknown() {
         let refusal = ApiError::new(code, "nothing was done");
         let _second = FakeNode::start(data.path(), vec![Action::Refuse(refusal)]).await;
         let answer = client.answer(id).await;
-        let said = text(&answer["result"]);
+        let actual = text(&answer["result"]);
         let expected = if known { code } else { ErrorCode::UnknownOutcome };
-        assert!(said.starts_with(expected.as_str()), "{code}: {said}");
-        assert_eq!(said.contains("may have been done"), !known, "{code}: {said}");
+        assert!(actual.starts_with(expected.as_str()), "{code}: {actual}");
+        assert_eq!(actual.contains("may have been done"), !known, "{code}: {actual}");
         client.close().await;
     }
 }
@@ -478,8 +481,8 @@ async fn messages_before_the_handshake_do_not_end_the_session() {
     client.line(r#"{"jsonrpc":"2.0","id":9,"result":{}}"#).await;
     let early = client.ask("tools/list", json!({})).await;
     assert_eq!(early["error"]["code"], -32602, "{early}");
-    let said = early["error"]["message"].as_str().unwrap();
-    assert!(said.contains("before the handshake: send initialize first"), "{said}");
+    let actual = early["error"]["message"].as_str().unwrap();
+    assert!(actual.contains("before the handshake: send initialize first"), "{actual}");
     let other = json!({"_meta": meta(&json!({
         "io.modelcontextprotocol/protocolVersion": "1999-01-01"
     }))});

@@ -24,7 +24,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 
 /// The timeout for any wait in a test.
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 /// The token of the test's data folder.
 pub(crate) const TOKEN: &str = "right-token";
 
@@ -109,7 +109,7 @@ impl FakeNode {
                 self.script.1.notified().await;
             }
         };
-        if tokio::time::timeout(LIMIT, wait).await.is_err() {
+        if tokio::time::timeout(TIMEOUT, wait).await.is_err() {
             panic!("expected {count} calls, got {:?}", self.calls());
         }
     }
@@ -174,7 +174,7 @@ pub(crate) fn options(data: &Path) -> Options {
         id: None,
         cwd: "/src/app".into(),
         hostname: "desk".into(),
-        retry_for: LIMIT,
+        retry_for: TIMEOUT,
         tool_set: ToolSet::All,
         environment: Environment::default(),
     }
@@ -243,7 +243,7 @@ impl RawClient {
             if let Some(at) = self.unclaimed.iter().position(|answer| answer["id"] == id) {
                 return self.unclaimed.remove(at);
             }
-            let read = tokio::time::timeout(LIMIT, self.lines.next_line()).await;
+            let read = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
             let line = match read {
                 Ok(line) => line.unwrap().expect("the server closed its output"),
                 Err(_elapsed) => panic!("no answer to {id}, but {:?}", self.unclaimed),
@@ -271,7 +271,7 @@ impl RawClient {
         drop(self.write.take());
         // The halves share one stream, which closes only when both are dropped.
         drop(self.lines);
-        let left = self.jobs.shutdown(LIMIT).await;
+        let left = self.jobs.shutdown(TIMEOUT).await;
         assert!(left.is_empty(), "the server still runs");
     }
 }

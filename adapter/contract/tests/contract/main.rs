@@ -4,6 +4,6 @@
 mod errors;
 mod families;
 mod golden;
+mod lenient;
 mod limits;
-mod meant;
 mod validation;

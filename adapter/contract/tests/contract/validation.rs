@@ -200,8 +200,8 @@ fn errors_of_bodies_name_the_field() {
         (json!({"ttlSeconds": -1}), "ttlSeconds: is -1; give an integer, at least 0"),
         (json!({"ttlSeconds": 1.5}), "ttlSeconds: is 1.5; give an integer, at least 0"),
     ] {
-        let said = invite(body).unwrap_err();
-        assert!(said.starts_with(what), "{said}");
+        let actual = invite(body).unwrap_err();
+        assert!(actual.starts_with(what), "{actual}");
     }
 }
 

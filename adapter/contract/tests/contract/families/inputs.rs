@@ -116,10 +116,13 @@ fn every_invalid_place_is_refused_by_name() {
         let spec = spec(tool);
         for InvalidCall { path, arguments, error_start } in testing::invalid_calls(spec, &arguments)
         {
-            let said = refusal(spec, &arguments);
-            assert!(said.starts_with(&error_start), "{tool}: {said:.300}, and not {error_start}");
-            assert!(said.contains("; give "), "{tool}: {said:.300}");
-            assert!(said.len() < 1_000, "{tool}: {said:.300}");
+            let actual = refusal(spec, &arguments);
+            assert!(
+                actual.starts_with(&error_start),
+                "{tool}: {actual:.300}, and not {error_start}"
+            );
+            assert!(actual.contains("; give "), "{tool}: {actual:.300}");
+            assert!(actual.len() < 1_000, "{tool}: {actual:.300}");
             tried.insert((tool, path));
             count += 1;
         }
@@ -144,8 +147,8 @@ fn what_is_long_or_not_ascii_is_taken_up_to_the_bound() {
             if !free {
                 continue;
             }
-            let most = place.bound("maxLength").unwrap();
-            for text in ["ü 👍 \u{202e}".to_owned(), "x".repeat(most)] {
+            let max = place.bound("maxLength").unwrap();
+            for text in ["ü 👍 \u{202e}".to_owned(), "x".repeat(max)] {
                 let mut call = arguments.clone();
                 let Some(value) = place.find(&mut call) else { continue };
                 *value = json!(text);

@@ -37,11 +37,11 @@ const TIME: &str = "2026-12-01T03:05:00.000Z";
 
 /// The fields of all tested results, so that no tool and no field is forgotten.
 #[derive(Default)]
-struct Tried {
+struct Coverage {
     fields: BTreeSet<(String, String)>,
 }
 
-impl Tried {
+impl Coverage {
     /// Checks results of a tool.
     fn fit<T: Tool>(&mut self, outputs: Vec<T::Output>)
     where
@@ -110,36 +110,36 @@ impl Tried {
     }
 
     /// Fails if no result had some field of a schema.
-    fn is_complete(&self, path: &str, schema: &Map<String, Value>) {
+    fn assert_complete(&self, path: &str, schema: &Map<String, Value>) {
         for (key, schema) in
             schema.get("properties").and_then(Value::as_object).into_iter().flatten()
         {
             let known = self.fields.contains(&(path.to_owned(), key.clone()));
             assert!(known, "no result gives {path}.{key}");
-            self.is_complete(&format!("{path}.{key}"), schema.as_object().unwrap());
+            self.assert_complete(&format!("{path}.{key}"), schema.as_object().unwrap());
         }
         if let Some(Value::Object(items)) = schema.get("items") {
-            self.is_complete(&format!("{path}[]"), items);
+            self.assert_complete(&format!("{path}[]"), items);
         }
         for choice in schema.get("anyOf").and_then(Value::as_array).into_iter().flatten() {
-            self.is_complete(path, choice.as_object().unwrap());
+            self.assert_complete(path, choice.as_object().unwrap());
         }
     }
 }
 
 #[test]
 fn results_fit_what_is_checked_and_what_is_listed() {
-    let mut tried = Tried::default();
-    conversations(&mut tried);
-    mail(&mut tried);
-    chat(&mut tried);
-    team::others(&mut tried);
-    meetings::lists(&mut tried);
-    meetings::acts(&mut tried);
-    work::tasks(&mut tried);
-    work::projects(&mut tried);
-    work::topology(&mut tried);
-    work::documents(&mut tried);
+    let mut coverage = Coverage::default();
+    conversations(&mut coverage);
+    mail(&mut coverage);
+    chat(&mut coverage);
+    team::others(&mut coverage);
+    meetings::lists(&mut coverage);
+    meetings::changes(&mut coverage);
+    work::tasks(&mut coverage);
+    work::projects(&mut coverage);
+    work::topology(&mut coverage);
+    work::documents(&mut coverage);
     let event = Event {
         timestamp: TIME.into(),
         actor: "desk".into(),
@@ -148,16 +148,16 @@ fn results_fit_what_is_checked_and_what_is_listed() {
         detail: Some("as learner".into()),
     };
     let bare = Event { target: None, detail: None, ..event.clone() };
-    tried.fit::<ListEvents>(vec![ListEventsOutput { count: 2, events: vec![event, bare] }]);
-    tried.fit::<HostMaintenance>(vec![HostMaintenanceOutput {
+    coverage.fit::<ListEvents>(vec![ListEventsOutput { count: 2, events: vec![event, bare] }]);
+    coverage.fit::<HostMaintenance>(vec![HostMaintenanceOutput {
         ok: true,
         removed: 3,
         remaining: 0,
     }]);
     for spec in catalog::all() {
-        let some = tried.fields.iter().any(|(path, _)| path == spec.name);
+        let some = coverage.fields.iter().any(|(path, _)| path == spec.name);
         assert!(some, "no result of {}", spec.name);
-        tried.is_complete(spec.name, &spec.output_schema);
+        coverage.assert_complete(spec.name, &spec.output_schema);
     }
 }
 
@@ -177,23 +177,23 @@ fn profile() -> Profile {
     }
 }
 
-fn conversations(tried: &mut Tried) {
+fn conversations(coverage: &mut Coverage) {
     let own = Profile { unread: Some(0), listening: Some(true), ..profile() };
-    tried.fit::<Peers>(vec![
+    coverage.fit::<Peers>(vec![
         PeersOutput { own: None, peers: vec![], more: false },
         PeersOutput { own: Some(own.clone()), peers: vec![profile(), own.clone()], more: true },
     ]);
-    tried.fit::<SetProfile>(vec![SetProfileOutput { profile: own }]);
-    tried.fit::<Listen>(vec![ListenOutput { listening: true }]);
+    coverage.fit::<SetProfile>(vec![SetProfileOutput { profile: own }]);
+    coverage.fit::<Listen>(vec![ListenOutput { listening: true }]);
 }
 
-fn mail(tried: &mut Tried) {
+fn mail(coverage: &mut Coverage) {
     let to = Recipient { id: "codex:1".into(), name: "codex@app".into(), status: Status::Idle };
     let (state, delivery) = (Receipt::Accepted, "at once".into());
     let sent = SentOutput { message_id: "12".into(), to, state, delivery };
-    tried.fit::<Send>(vec![sent.clone()]);
-    tried.fit::<Reply>(vec![sent]);
-    let letter = DirectMessage {
+    coverage.fit::<Send>(vec![sent.clone()]);
+    coverage.fit::<Reply>(vec![sent]);
+    let direct = DirectMessage {
         message_id: "12".into(),
         from: Sender { id: "claude:0a".into(), name: "claude@app".into() },
         reply_to: None,
@@ -204,7 +204,7 @@ fn mail(tried: &mut Tried) {
         earlier: false,
     };
     let odd =
-        DirectMessage { reply_to: Some("7".into()), again: true, earlier: true, ..letter.clone() };
+        DirectMessage { reply_to: Some("7".into()), again: true, earlier: true, ..direct.clone() };
     let receipt = ReceiptView {
         message_id: "12".into(),
         to: "codex:1".into(),
@@ -221,15 +221,15 @@ fn mail(tried: &mut Tried) {
         note: Some("nobody answered".into()),
         ..receipt.clone()
     };
-    coding_agents(tried);
-    tried.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, expired] }]);
-    tried.fit::<Read>(vec![
+    coding_agents(coverage);
+    coverage.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, expired] }]);
+    coverage.fit::<Read>(vec![
         ReadOutput { messages: vec![], remaining: 0 },
-        ReadOutput { messages: vec![letter, odd], remaining: 9 },
+        ReadOutput { messages: vec![direct, odd], remaining: 9 },
     ]);
 }
 
-fn coding_agents(tried: &mut Tried) {
+fn coding_agents(coverage: &mut Coverage) {
     let machine = MachineLine {
         device: "desk".into(),
         agents: vec![AgentKind::Claude],
@@ -254,7 +254,7 @@ fn coding_agents(tried: &mut Tried) {
         output: "on it".into(),
         error: Some("it is not logged in".into()),
     };
-    tried.fit::<CodingAgents>(vec![
+    coverage.fit::<CodingAgents>(vec![
         CodingAgentsOutput::default(),
         CodingAgentsOutput {
             action: Action::Runs,
@@ -268,7 +268,7 @@ fn coding_agents(tried: &mut Tried) {
     ]);
 }
 
-fn chat(tried: &mut Tried) {
+fn chat(coverage: &mut Coverage) {
     let sent = SendMessageOutput {
         ok: true,
         sent_to: Room::Global,
@@ -289,7 +289,7 @@ fn chat(tried: &mut Tried) {
     };
     let queued =
         SendMessageOutput { message_id: None, state: Some(Receipt::Queued), ..sent.clone() };
-    tried.fit::<SendMessage>(vec![sent, draft, queued]);
+    coverage.fit::<SendMessage>(vec![sent, draft, queued]);
     let message = Message {
         id: 4,
         from: "mcp-desk".into(),
@@ -323,5 +323,5 @@ fn chat(tried: &mut Tried) {
         count: 2,
         note: Some("older ones: latest".into()),
     };
-    tried.fit::<ReadMessages>(vec![bare, full]);
+    coverage.fit::<ReadMessages>(vec![bare, full]);
 }

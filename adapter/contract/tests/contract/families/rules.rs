@@ -286,9 +286,9 @@ fn errors_shorten_and_escape_unknown_keys() {
         let mut patch = json!({});
         patch[field] = json!({key.clone(): 7});
         patch[&key] = json!(7);
-        let said = refusal("update_project", json!({"projectId": "a", "patch": patch}));
-        assert!(said.contains("a\\u{1b}\\nxx") && said.len() < 1_000, "{said:.2000}");
-        assert!(!said.contains(char::is_control), "{said:.2000}");
+        let actual = refusal("update_project", json!({"projectId": "a", "patch": patch}));
+        assert!(actual.contains("a\\u{1b}\\nxx") && actual.len() < 1_000, "{actual:.2000}");
+        assert!(!actual.contains(char::is_control), "{actual:.2000}");
     }
 }
 

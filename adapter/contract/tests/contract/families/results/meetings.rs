@@ -9,7 +9,7 @@ use nexus_contract::meetings::{
     ReopenMeeting, Stance, StanceOutput, StartMeeting, StartMeetingOutput,
 };
 
-use super::{TIME, Tried};
+use super::{Coverage, TIME};
 
 fn approvals() -> Approvals {
     Approvals {
@@ -23,7 +23,7 @@ fn approvals() -> Approvals {
 }
 
 /// Lists of meetings.
-pub(super) fn lists(tried: &mut Tried) {
+pub(super) fn lists(coverage: &mut Coverage) {
     let member = MeetingMember {
         id: "mcp-x".into(),
         name: None,
@@ -76,7 +76,7 @@ pub(super) fn lists(tried: &mut Tried) {
         }),
         ..meeting.clone()
     };
-    tried.fit::<ListMeetings>(vec![
+    coverage.fit::<ListMeetings>(vec![
         ListMeetingsOutput { count: 0, active_meeting_id: None, meetings: vec![], more: false },
         ListMeetingsOutput {
             count: 2,
@@ -88,8 +88,8 @@ pub(super) fn lists(tried: &mut Tried) {
 }
 
 /// Changes of meetings.
-pub(super) fn acts(tried: &mut Tried) {
-    tried.fit::<StartMeeting>(vec![StartMeetingOutput {
+pub(super) fn changes(coverage: &mut Coverage) {
+    coverage.fit::<StartMeeting>(vec![StartMeetingOutput {
         ok: true,
         meeting_id: "m".into(),
         topic: "t".into(),
@@ -101,9 +101,9 @@ pub(super) fn acts(tried: &mut Tried) {
         status: MeetingStatus::Closed,
         summary: Some("done".into()),
     };
-    tried.fit::<EndMeeting>(vec![closed.clone()]);
-    tried.fit::<ArchiveMeeting>(vec![closed.clone()]);
-    tried.fit::<ReopenMeeting>(vec![
+    coverage.fit::<EndMeeting>(vec![closed.clone()]);
+    coverage.fit::<ArchiveMeeting>(vec![closed.clone()]);
+    coverage.fit::<ReopenMeeting>(vec![
         MeetingChangedOutput { summary: None, ..closed.clone() },
         closed,
     ]);
@@ -117,11 +117,11 @@ pub(super) fn acts(tried: &mut Tried) {
         decision_id: None,
         uncounted: Some("set up hooks".into()),
     };
-    tried.fit::<JoinMeeting>(vec![
+    coverage.fit::<JoinMeeting>(vec![
         JoinMeetingOutput { decision_id: Some(5), uncounted: None, ..joined.clone() },
         joined,
     ]);
-    tried.fit::<LeaveMeeting>(vec![LeaveMeetingOutput { ok: true, meeting_id: "m".into() }]);
+    coverage.fit::<LeaveMeeting>(vec![LeaveMeetingOutput { ok: true, meeting_id: "m".into() }]);
     let stance = StanceOutput {
         ok: true,
         meeting_id: "m".into(),
@@ -144,5 +144,5 @@ pub(super) fn acts(tried: &mut Tried) {
         decision_id: Some(9),
         ..stance.clone()
     };
-    tried.fit::<Stance>(vec![stance, last]);
+    coverage.fit::<Stance>(vec![stance, last]);
 }

@@ -9,7 +9,7 @@ use nexus_contract::tasks::Task;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{TIME, Tried};
+use super::{Coverage, TIME};
 
 fn anna() -> Value {
     json!({"id": "person:anna", "name": "anna"})
@@ -31,8 +31,8 @@ pub(super) fn work() -> Work {
     serde_json::from_value(work).unwrap()
 }
 
-pub(super) fn board(tried: &mut Tried, task: &Task) {
-    tried.fit::<Board>(both(json!({
+pub(super) fn board(coverage: &mut Coverage, task: &Task) {
+    coverage.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
         "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"}, "more": true,
         "more_in": ["ready"],
@@ -40,19 +40,19 @@ pub(super) fn board(tried: &mut Tried, task: &Task) {
     })));
 }
 
-pub(super) fn others(tried: &mut Tried) {
+pub(super) fn others(coverage: &mut Coverage) {
     let room = json!({"name": "dev", "members": [anna()], "messages": 3, "gates": true});
-    tried.fit::<Rooms>(both(json!({"message": "done", "rooms": [room]})));
+    coverage.fit::<Rooms>(both(json!({"message": "done", "rooms": [room]})));
     let decision = json!({
         "id": 1, "room": "dev", "question": "Which?", "criterion": "speed", "options": ["a", "b"],
         "default": "a", "state": "decided", "round": 2, "needed": 1, "missing": [anna()],
         "votes": [{"by": anna(), "option": "a", "why": ""}], "until": TIME, "decided": "a",
         "decided_by": "quorum", "reopened": ["it was slow"],
     });
-    tried.fit::<Decide>(both(json!({"message": "done", "decisions": [decision]})));
+    coverage.fit::<Decide>(both(json!({"message": "done", "decisions": [decision]})));
     let reminder = json!({"id": 1, "at": TIME, "to": anna(), "text": "the lid"});
-    tried.fit::<Remind>(both(json!({"message": "done", "reminders": [reminder]})));
+    coverage.fit::<Remind>(both(json!({"message": "done", "reminders": [reminder]})));
     let lesson =
         json!({"id": 1, "text": "Oil", "project": "app", "tasks": ["7"], "rank": "lesson"});
-    tried.fit::<Principles>(both(json!({"message": "done", "lessons": [lesson]})));
+    coverage.fit::<Principles>(both(json!({"message": "done", "lessons": [lesson]})));
 }

@@ -19,9 +19,9 @@ use nexus_contract::tasks::{
 };
 use nexus_contract::testing;
 
-use super::{TIME, Tried};
+use super::{Coverage, TIME};
 
-pub(super) fn tasks(tried: &mut Tried) {
+pub(super) fn tasks(coverage: &mut Coverage) {
     let task = Task {
         id: "7".into(),
         title: None,
@@ -59,17 +59,17 @@ pub(super) fn tasks(tried: &mut Tried) {
         board: Some(super::team::work()),
         ..task.clone()
     };
-    tried.fit::<CreateTask>(vec![CreateTaskOutput {
+    coverage.fit::<CreateTask>(vec![CreateTaskOutput {
         task_id: "7".into(),
         status: TaskStatus::Pending,
         message: "Task 7 is made; task 5 has the same target.".into(),
         task: done.clone(),
     }]);
-    super::team::board(tried, &done);
-    tried.fit::<GetTask>(vec![task.clone(), done.clone()]);
-    tried.fit::<UpdateTask>(vec![done.clone()]);
-    tried.fit::<CancelTask>(vec![done.clone()]);
-    tried.fit::<ListTasks>(vec![
+    super::team::board(coverage, &done);
+    coverage.fit::<GetTask>(vec![task.clone(), done.clone()]);
+    coverage.fit::<UpdateTask>(vec![done.clone()]);
+    coverage.fit::<CancelTask>(vec![done.clone()]);
+    coverage.fit::<ListTasks>(vec![
         ListTasksOutput { count: 0, tasks: vec![], more: false },
         ListTasksOutput { count: 2, tasks: vec![task, done], more: true },
     ]);
@@ -79,20 +79,20 @@ fn replaced() -> Replaced {
     Replaced { last_updated: TIME.into(), updated_by: "codex:1".into(), note: "ask them".into() }
 }
 
-pub(super) fn projects(tried: &mut Tried) {
+pub(super) fn projects(coverage: &mut Coverage) {
     let changed = ProjectChangedOutput {
         ok: true,
         project_id: "web_shop".into(),
         note: Some("n".into()),
         replaced: Some(replaced()),
     };
-    tried.fit::<SyncProjectAssets>(vec![
+    coverage.fit::<SyncProjectAssets>(vec![
         changed.clone(),
         ProjectChangedOutput { note: None, replaced: None, ..changed.clone() },
     ]);
-    tried.fit::<UpdateProject>(vec![changed.clone()]);
-    tried.fit::<HostDeleteProject>(vec![changed]);
-    tried.fit::<UploadProjectAsset>(vec![UploadProjectAssetOutput {
+    coverage.fit::<UpdateProject>(vec![changed.clone()]);
+    coverage.fit::<HostDeleteProject>(vec![changed]);
+    coverage.fit::<UploadProjectAsset>(vec![UploadProjectAssetOutput {
         ok: true,
         project_id: "web_shop".into(),
         file_name: "a_b.png".into(),
@@ -104,9 +104,9 @@ pub(super) fn projects(tried: &mut Tried) {
         new_id: "shop".into(),
         note: Some("shop has no known prefix".into()),
     };
-    tried
+    coverage
         .fit::<RenameProject>(vec![RenameProjectOutput { note: None, ..renamed.clone() }, renamed]);
-    tried.fit::<SearchProjects>(vec![SearchProjectsOutput {
+    coverage.fit::<SearchProjects>(vec![SearchProjectsOutput {
         query: "shop".into(),
         count: 1,
         results: vec![ProjectFound {
@@ -127,7 +127,7 @@ pub(super) fn projects(tried: &mut Tried) {
     ] {
         small.as_object_mut().unwrap().remove(optional);
     }
-    tried.fit::<GetProject>(vec![
+    coverage.fit::<GetProject>(vec![
         GetProjectOutput {
             manifest,
             internal_docs: Some("# Notes".into()),
@@ -162,7 +162,7 @@ fn a_manifest_comes_back_field_by_field() {
     assert_eq!(serde_json::to_value(&read).unwrap(), patch);
 }
 
-pub(super) fn topology(tried: &mut Tried) {
+pub(super) fn topology(coverage: &mut Coverage) {
     let node = ProjectNode {
         id: "web_shop".into(),
         name: "The shop".into(),
@@ -192,31 +192,31 @@ pub(super) fn topology(tried: &mut Tried) {
         dangling: Some(vec![edge]),
         note: Some("there is more".into()),
     };
-    tried.fit::<GetGlobalTopology>(vec![list, focused]);
+    coverage.fit::<GetGlobalTopology>(vec![list, focused]);
 }
 
-pub(super) fn documents(tried: &mut Tried) {
+pub(super) fn documents(coverage: &mut Coverage) {
     let entry = DocumentEntry {
         doc_id: "rules".into(),
         title: "Rules".into(),
         last_updated: TIME.into(),
         updated_by: "mcp-x".into(),
     };
-    tried.fit::<ListGlobalDocs>(vec![
+    coverage.fit::<ListGlobalDocs>(vec![
         ListGlobalDocsOutput { count: 0, docs: vec![], more: false },
         ListGlobalDocsOutput { count: 1, docs: vec![entry.clone()], more: true },
     ]);
-    tried.fit::<GetGlobalDoc>(vec![GetGlobalDocOutput { entry, content: String::new() }]);
-    tried.fit::<SyncGlobalDoc>(vec![SyncGlobalDocOutput {
+    coverage.fit::<GetGlobalDoc>(vec![GetGlobalDocOutput { entry, content: String::new() }]);
+    coverage.fit::<SyncGlobalDoc>(vec![SyncGlobalDocOutput {
         ok: true,
         doc_id: "rules".into(),
         replaced: Some(replaced()),
     }]);
-    tried.fit::<UpdateGlobalStrategy>(vec![
+    coverage.fit::<UpdateGlobalStrategy>(vec![
         UpdateGlobalStrategyOutput { ok: true, replaced: None },
         UpdateGlobalStrategyOutput { ok: true, replaced: Some(replaced()) },
     ]);
-    tried.fit::<GetGlobalStrategy>(vec![
+    coverage.fit::<GetGlobalStrategy>(vec![
         GetGlobalStrategyOutput { content: String::new(), last_updated: None, updated_by: None },
         GetGlobalStrategyOutput {
             content: "# All".into(),

@@ -13,7 +13,7 @@ const ANSWER_BYTES_MAX: usize = 4 * 1024;
 
 /// A failed proof. Nothing but a nonce was sent on the connection.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unproved {
+pub(crate) enum ProofError {
     #[error("something answers there that is not a nexus node: it does not speak HTTP")]
     NotHttp,
     #[error("something answers there that is not a nexus node (HTTP {0})")]
@@ -30,14 +30,14 @@ pub(crate) enum Unproved {
 
 /// The challenge that a client sends first on a connection.
 #[derive(Debug)]
-pub(crate) struct Question<'a> {
+pub(crate) struct Challenge<'a> {
     source: &'a EndpointSource,
     endpoint: &'a Endpoint,
     token: &'a str,
     nonce: String,
 }
 
-impl<'a> Question<'a> {
+impl<'a> Challenge<'a> {
     /// Creates the challenge for an endpoint that was resolved from `source`; `None` without a
     /// token, since nothing can be proved then.
     pub(crate) fn new(source: &'a EndpointSource, endpoint: &'a Endpoint) -> Option<Self> {
@@ -56,12 +56,12 @@ impl<'a> Question<'a> {
     ///
     /// # Errors
     /// Fails if the server is not the expected node.
-    pub(crate) fn is_answered(&self, bytes: &[u8]) -> Result<bool, Unproved> {
+    pub(crate) fn check_answer(&self, bytes: &[u8]) -> Result<bool, ProofError> {
         let Some(reply) = Reply::parse(bytes)? else { return Ok(false) };
         let Some(answer) = reply.proof()? else {
             // Older versions do not know the challenge.
             let is_node = self.source.is_served_by_lock_holder(&self.endpoint.url);
-            return if is_node { Ok(true) } else { Err(Unproved::NoProof) };
+            return if is_node { Ok(true) } else { Err(ProofError::NoProof) };
         };
         // A user may give any address that leads to the node. The proof then shows that a node with
         // this token answers, but does not rule out a relay.
@@ -70,7 +70,7 @@ impl<'a> Question<'a> {
         if verify(self.token, &self.nonce, address, &answer.proof) {
             return Ok(true);
         }
-        Err(Unproved::Refused(ApiError::new(
+        Err(ProofError::Refused(ApiError::new(
             ErrorCode::Unauthorized,
             format!(
                 "token is wrong for what answers at {}, and was not sent: give that node's token \
@@ -91,18 +91,22 @@ struct Reply<'a> {
 
 impl<'a> Reply<'a> {
     /// Parses the bytes received so far; returns `None` if the response is incomplete.
-    fn parse(bytes: &'a [u8]) -> Result<Option<Self>, Unproved> {
+    fn parse(bytes: &'a [u8]) -> Result<Option<Self>, ProofError> {
         if !bytes.iter().zip(b"HTTP/1.").all(|(is, should)| is == should) {
-            return Err(Unproved::NotHttp);
+            return Err(ProofError::NotHttp);
         }
         let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else {
-            return if bytes.len() < ANSWER_BYTES_MAX { Ok(None) } else { Err(Unproved::NotHttp) };
+            return if bytes.len() < ANSWER_BYTES_MAX {
+                Ok(None)
+            } else {
+                Err(ProofError::NotHttp)
+            };
         };
         let (head, body) = bytes.split_at(end + 4);
         let head = String::from_utf8_lossy(head);
         let mut lines = head.lines();
         let status = lines.next().and_then(|line| line.split(' ').nth(1)?.parse().ok());
-        let status = status.ok_or(Unproved::NotHttp)?;
+        let status = status.ok_or(ProofError::NotHttp)?;
         let length: Option<usize> = lines.find_map(|line| {
             let (name, value) = line.split_once(':')?;
             name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse().ok())?
@@ -111,24 +115,24 @@ impl<'a> Reply<'a> {
             Some(length) if length == body.len() => Ok(Some(Self { status, body })),
             Some(length) if body.len() < length && length < ANSWER_BYTES_MAX => Ok(None),
             // Nodes always send a content length, and nothing after the body.
-            Some(_) | None => Err(Unproved::NoNode(status)),
+            Some(_) | None => Err(ProofError::NoNode(status)),
         }
     }
 
     /// Returns the proof; `None` from a node that does not know the challenge.
-    fn proof(&self) -> Result<Option<Answer>, Unproved> {
+    fn proof(&self) -> Result<Option<Answer>, ProofError> {
         if self.status == StatusCode::OK {
             let answer = serde_json::from_slice(self.body);
-            return answer.map(Some).map_err(|_other| Unproved::NoNode(self.status));
+            return answer.map(Some).map_err(|_other| ProofError::NoNode(self.status));
         }
         let code = ApiError::from_json(self.body).map(|error| error.code);
         // The server is not authenticated, so its message is not passed on.
         match code {
             Some(ErrorCode::Unauthorized | ErrorCode::NotFound) => Ok(None),
             Some(code @ (ErrorCode::Stopping | ErrorCode::ForeignHost)) => {
-                Err(Unproved::Refused(ApiError::new(code, code.advice())))
+                Err(ProofError::Refused(ApiError::new(code, code.advice())))
             }
-            _ => Err(Unproved::NoNode(self.status)),
+            _ => Err(ProofError::NoNode(self.status)),
         }
     }
 }
@@ -146,9 +150,9 @@ mod tests {
         let reply = Reply::parse(whole).unwrap().unwrap();
         assert_eq!((reply.status, reply.body), (StatusCode::OK, &b"{}"[..]));
         let more = [&whole[..], b"x"].concat();
-        assert!(matches!(Reply::parse(&more), Err(Unproved::NoNode(_))));
+        assert!(matches!(Reply::parse(&more), Err(ProofError::NoNode(_))));
         for wrong in ["SSH-2.0-x\r\n", "HTTP/1.1 OK\r\na: b\r\n\r\n", "HTTP/2"] {
-            assert!(matches!(Reply::parse(wrong.as_bytes()), Err(Unproved::NotHttp)), "{wrong}");
+            assert!(matches!(Reply::parse(wrong.as_bytes()), Err(ProofError::NotHttp)), "{wrong}");
         }
         let endless = [&b"HTTP/1.1 200 OK\r\n"[..], &[b'x'; ANSWER_BYTES_MAX]].concat();
         assert!(Reply::parse(&endless).is_err());

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use crate::support::{Action, FakeNode, LIMIT, TOKEN};
+use crate::support::{Action, FakeNode, TIMEOUT, TOKEN};
 use nexus_adapter::{ClientError, EndpointSource, LocalNode, proof};
 use nexus_contract::ErrorCode;
 use nexus_contract::http::ToolCall;
@@ -13,74 +13,74 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 /// A server that is not a node. It records its input, and responds to each request.
-struct Stranger {
+struct Impostor {
     address: String,
-    heard: Arc<Mutex<Vec<u8>>>,
+    received: Arc<Mutex<Vec<u8>>>,
     jobs: Jobs,
 }
 
 /// The behaviour of an [`Impostor`].
 #[derive(Clone)]
-enum Says {
+enum Behaviour {
     /// Sends this response to every request.
-    Words(String),
+    Fixed(String),
     /// Relays everything to the node at this address.
-    WhatSays(String),
+    Relay(String),
 }
 
-impl Stranger {
-    async fn start(at: &str, says: Says) -> Self {
+impl Impostor {
+    async fn start(at: &str, behaviour: Behaviour) -> Self {
         let listener = TcpListener::bind(at).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (heard, jobs) = (Arc::<Mutex<Vec<u8>>>::default(), Jobs::new());
-        let (notes, token) = (Arc::clone(&heard), jobs.token());
+        let (received, jobs) = (Arc::<Mutex<Vec<u8>>>::default(), Jobs::new());
+        let (recorded, token) = (Arc::clone(&received), jobs.token());
         jobs.spawn("stranger", async move {
             let serve = async {
                 loop {
                     let (mut client, _) = listener.accept().await.unwrap();
-                    serve(&mut client, &says, &notes).await;
+                    serve(&mut client, &behaviour, &recorded).await;
                 }
             };
             token.run_until_cancelled(serve).await;
         });
-        Self { address, heard, jobs }
+        Self { address, received, jobs }
     }
 
     /// Stops the server, and returns everything that it received.
     async fn end(self) -> String {
-        assert!(self.jobs.shutdown(LIMIT).await.is_empty());
-        String::from_utf8(self.heard.lock().unwrap().clone()).unwrap()
+        assert!(self.jobs.shutdown(TIMEOUT).await.is_empty());
+        String::from_utf8(self.received.lock().unwrap().clone()).unwrap()
     }
 }
 
-async fn serve(client: &mut TcpStream, says: &Says, notes: &Mutex<Vec<u8>>) {
-    let mut node = match says {
-        Says::Words(_) => None,
-        Says::WhatSays(node) => Some(TcpStream::connect(node).await.unwrap()),
+async fn serve(client: &mut TcpStream, behaviour: &Behaviour, recorded: &Mutex<Vec<u8>>) {
+    let mut node = match behaviour {
+        Behaviour::Fixed(_) => None,
+        Behaviour::Relay(node) => Some(TcpStream::connect(node).await.unwrap()),
     };
-    let (mut asked, mut said) = (vec![0; 4096], vec![0; 4096]);
+    let (mut request, mut response) = (vec![0; 4096], vec![0; 4096]);
     loop {
-        let count = client.read(&mut asked).await.unwrap_or(0);
+        let count = client.read(&mut request).await.unwrap_or(0);
         if count == 0 {
             return;
         }
-        notes.lock().unwrap().extend_from_slice(&asked[..count]);
-        let answer = match (&mut node, says) {
+        recorded.lock().unwrap().extend_from_slice(&request[..count]);
+        let answer = match (&mut node, behaviour) {
             (Some(node), _) => {
-                node.write_all(&asked[..count]).await.unwrap();
-                let count = node.read(&mut said).await.unwrap();
-                &said[..count]
+                node.write_all(&request[..count]).await.unwrap();
+                let count = node.read(&mut response).await.unwrap();
+                &response[..count]
             }
-            (None, Says::Words(words)) => words.as_bytes(),
-            (None, Says::WhatSays(_)) => unreachable!(),
+            (None, Behaviour::Fixed(words)) => words.as_bytes(),
+            (None, Behaviour::Relay(_)) => unreachable!(),
         };
         client.write_all(answer).await.unwrap();
     }
 }
 
-fn answer(status: &str, body: &str) -> Says {
+fn answer(status: &str, body: &str) -> Behaviour {
     let length = body.len();
-    Says::Words(format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n{body}"))
+    Behaviour::Fixed(format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n{body}"))
 }
 
 fn call() -> ToolCall {
@@ -89,7 +89,7 @@ fn call() -> ToolCall {
 }
 
 /// Writes the files that a node at this address leaves behind when it crashes.
-fn leave_behind(data: &Path, address: &str) {
+fn write_stale_files(data: &Path, address: &str) {
     let file = json!({"address": format!("http://{address}"), "pid": 1, "startedAt": 1});
     std::fs::write(data.join("endpoint.json"), file.to_string()).unwrap();
     std::fs::write(data.join("token"), TOKEN).unwrap();
@@ -108,24 +108,24 @@ async fn whoever_has_the_port_of_a_crashed_node_is_told_nothing() {
     let wrong = proof::Answer { address: "http://x".into(), proof: "00".repeat(32) };
     let wrong = serde_json::to_string(&wrong).unwrap();
     let (unreachable, refused) = (ErrorCode::NodeUnreachable, ErrorCode::Unauthorized);
-    for (says, code, words) in [
+    for (behaviour, code, words) in [
         (answer("200 OK", "<html>"), unreachable, "not a nexus node (HTTP 200 OK)"),
         (answer("404 Not Found", ""), unreachable, "not a nexus node (HTTP 404 Not Found)"),
-        (Says::Words("SSH-2.0-OpenSSH_9.6\r\n".into()), unreachable, "does not speak HTTP"),
+        (Behaviour::Fixed("SSH-2.0-OpenSSH_9.6\r\n".into()), unreachable, "does not speak HTTP"),
         (answer("401 Unauthorized", unauthorized), unreachable, "does not prove to be the node"),
         (answer("200 OK", &wrong), refused, "was not sent"),
-        (Says::WhatSays(real), refused, "was not sent"),
+        (Behaviour::Relay(real), refused, "was not sent"),
     ] {
-        let stranger = Stranger::start("127.0.0.1:0", says).await;
-        leave_behind(data.path(), &stranger.address);
+        let impostor = Impostor::start("127.0.0.1:0", behaviour).await;
+        write_stale_files(data.path(), &impostor.address);
         let node = LocalNode::new(EndpointSource::folder(data.path()));
         let error = node.call(&call()).await.unwrap_err().into_api_error(None);
         assert_eq!(error.code, code, "{error}");
         assert!(error.to_string().contains(words), "{words}: {error}");
-        let heard = stranger.end().await;
-        assert!(heard.starts_with("GET /api/proof?nonce="), "{heard}");
-        assert!(!heard.contains(TOKEN) && !heard.contains("secret"), "{heard}");
-        assert_eq!(heard.matches("HTTP/1.1").count(), 1, "{heard}");
+        let received = impostor.end().await;
+        assert!(received.starts_with("GET /api/proof?nonce="), "{received}");
+        assert!(!received.contains(TOKEN) && !received.contains("secret"), "{received}");
+        assert_eq!(received.matches("HTTP/1.1").count(), 1, "{received}");
     }
 }
 
@@ -139,15 +139,15 @@ async fn each_connection_is_proved_anew() {
     }
     let address = node.source().resolve().unwrap().url;
     drop(first);
-    let stranger = Stranger::start(address.trim_start_matches("http://"), answer("200 OK", "{}"));
-    let stranger = stranger.await;
+    let impostor = Impostor::start(address.trim_start_matches("http://"), answer("200 OK", "{}"));
+    let impostor = impostor.await;
     // The client may not have noticed yet that its old connection is gone, and try that first.
     node.call(&call()).await.unwrap_err();
     let error = node.call(&call()).await.unwrap_err();
     let unsent = matches!(error, ClientError::NotReachable { maybe_executed: false, .. });
     assert!(unsent, "{error}");
-    let heard = stranger.end().await;
-    assert!(!heard.contains(TOKEN) && !heard.contains("secret"), "{heard}");
+    let received = impostor.end().await;
+    assert!(!received.contains(TOKEN) && !received.contains("secret"), "{received}");
 }
 
 #[tokio::test]
@@ -156,7 +156,7 @@ async fn a_person_may_name_an_address_that_leads_to_the_node() {
     let _node = FakeNode::start(data.path(), vec![Action::Result(json!({}))]).await;
     let real = EndpointSource::folder(data.path()).resolve().unwrap().url;
     let real = real.trim_start_matches("http://").to_owned();
-    let forward = Stranger::start("127.0.0.1:0", Says::WhatSays(real)).await;
+    let forward = Impostor::start("127.0.0.1:0", Behaviour::Relay(real)).await;
     let given = |token: &str| EndpointSource {
         endpoint: Some(forward.address.clone()),
         token: Some(token.to_owned()),

@@ -17,7 +17,7 @@ fn note<T: Tool>(arguments: Value) -> Option<String> {
 }
 
 /// Returns a value in an alternative form that models, scripts or files produce.
-fn disguised(place: &Place, value: &Value) -> Value {
+fn alternative_form(place: &Place, value: &Value) -> Value {
     let has = |key: &str| place.schema.get(key).is_some();
     match value {
         Value::Bool(true) => json!("True"),
@@ -42,7 +42,7 @@ proptest! {
             // Inner places come first, because the enclosing value is turned into a string.
             for (at, place) in testing::places(spec).iter().enumerate().rev() {
                 if bits >> (at % 64) & 1 == 1 && let Some(value) = place.find(&mut call) {
-                    *value = disguised(place, value);
+                    *value = alternative_form(place, value);
                 }
             }
             if upper {
@@ -127,8 +127,8 @@ fn a_field_that_a_tool_does_not_have_is_named() {
         )
     );
     let many: Value = (0..100).map(|at| (format!("x{at}"), json!(at))).collect();
-    let said = note::<CreateTask>(many).unwrap();
-    assert!(said.contains(" and 95 more. It takes "), "{said}");
+    let actual = note::<CreateTask>(many).unwrap();
+    assert!(actual.contains(" and 95 more. It takes "), "{actual}");
     assert_eq!(note::<GetTask>(json!({"task_id": 7})), None);
     let text = json!({"docId": "a", "title": "t", "content": "\u{1b}[1mA\u{1b}[0m"});
     assert_eq!(

@@ -12,7 +12,7 @@ use super::{Hook, Mode, Outcome};
 use crate::environment;
 
 /// The exit code that makes an agent start a turn with the hook's standard error.
-const WAKE: u8 = 2;
+const WAKE_EXIT_CODE: u8 = 2;
 
 /// A command line of `nexus hook`.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,15 +30,15 @@ pub struct Invocation {
 impl Invocation {
     /// Parses the arguments that `nexus install` writes. This avoids the full command-line parser,
     /// which would add noticeably to the client's wait. Returns `None` for any other arguments.
-    pub fn parse(mut words: impl Iterator<Item = OsString>) -> Option<Self> {
-        let client = nexus_vendors::hooks_by_id(words.next()?.to_str()?)?.info().agent;
+    pub fn parse(mut args: impl Iterator<Item = OsString>) -> Option<Self> {
+        let client = nexus_vendors::hooks_by_id(args.next()?.to_str()?)?.info().agent;
         let mut start = Self { client, mode: Mode::Event, data: None, endpoint: None };
-        while let Some(word) = words.next() {
+        while let Some(word) = args.next() {
             match (word.to_str()?, start.mode) {
                 ("--wait", Mode::Event) => start.mode = Mode::Wait,
                 ("--monitor", Mode::Event) => start.mode = Mode::Monitor,
                 ("--ask", Mode::Event) => start.mode = Mode::Ask,
-                ("--data", _) => start.data = Some(words.next()?.into()),
+                ("--data", _) => start.data = Some(args.next()?.into()),
                 _ => return None,
             }
         }
@@ -58,7 +58,7 @@ impl Invocation {
             Outcome::Wake(text) => {
                 // A write fails only if the client has exited.
                 writeln!(std::io::stderr().lock(), "{}", terminal::escaped(&text)).ok();
-                ExitCode::from(WAKE)
+                ExitCode::from(WAKE_EXIT_CODE)
             }
         }
     }
@@ -67,11 +67,11 @@ impl Invocation {
 /// The entry point of the `nexus-hook` binary.
 #[must_use]
 pub fn main() -> ExitCode {
-    let words = || std::env::args_os().skip(1);
-    if let Some(start) = Invocation::parse(words()) {
+    let args = || std::env::args_os().skip(1);
+    if let Some(start) = Invocation::parse(args()) {
         return start.run();
     }
-    if words().any(|word| word == "-h" || word == "--help") {
+    if args().any(|word| word == "-h" || word == "--help") {
         writeln!(std::io::stdout().lock(), "{}", usage()).ok();
         return ExitCode::SUCCESS;
     }
