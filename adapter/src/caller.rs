@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn each_client_names_its_calls_in_its_own_way() {
+    fn claim_reads_the_meta_keys_of_each_client() {
         let claude = claim_of(&json!({"claudecode/toolUseId": "toolu_1", "sessionId": "s"}));
         assert_eq!(claude.call_id.as_deref(), Some("toolu_1"));
         assert_eq!(claude.caller, Some(Caller::ToolUse { tool_use_id: "toolu_1".into() }));

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_installed_is_tried() {
+    fn installed_clients_are_checked() {
         let vendor = |agent| nexus_vendors::of(agent).unwrap();
         let (claude, codex) = (vendor(AgentKind::Claude), vendor(AgentKind::Codex));
         let home = tempfile::tempdir().unwrap();

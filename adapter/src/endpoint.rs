@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_serves_where_it_says_so_while_it_holds_its_folder() {
+    fn lock_file_address_counts_only_while_locked() {
         let data = tempfile::tempdir().unwrap();
         let source = EndpointSource::folder(data.path());
         let url = "http://127.0.0.1:1";

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_messages_are_told_to_the_node() {
+    fn lost_messages_are_reported_to_the_node() {
         let reported = Arc::new(Mutex::new(Vec::new()));
         let node = Arc::clone(&reported);
         let lost = Arc::new(LostResponses::new(move |call| nexus_rt::lock(&node).push(call.tool)));

@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_known_by_its_start_and_not_by_its_number_alone() {
+    fn process_identity_includes_start_time_and_namespace() {
         let own = find(std::process::id()).unwrap();
         assert_eq!(is_running(&own), Some(true));
         let earlier = Process { start: own.start - 1, ..own.clone() };

@@ -69,7 +69,7 @@ mod tests {
     const ADDRESS: &str = "http://127.0.0.1:5688";
 
     #[test]
-    fn a_proof_holds_for_one_token_nonce_and_address() {
+    fn proof_is_bound_to_token_nonce_and_address() {
         let given = proof("secret", "01", ADDRESS);
         assert!(verify("secret", "01", ADDRESS, &given));
         assert!(!verify("other", "01", ADDRESS, &given));
@@ -84,7 +84,7 @@ mod tests {
 
     /// Clients and nodes of different versions must agree, so these bytes never change.
     #[test]
-    fn the_bytes_of_a_proof_stay() {
+    fn proof_bytes_are_stable() {
         let bytes = "fe152c180421ab9cb9eb4b344cbae6b2bd2760419f6d8aafb45a99242cb15bd2";
         assert_eq!(proof("secret", "01", ADDRESS), bytes);
     }

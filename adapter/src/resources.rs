@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn long_resources_and_lists_go_on() {
+    fn long_resources_and_lists_are_paginated() {
         let request = read_request("nexus://documents/spec?offset=30000").unwrap();
         let arguments = json!({"docId": "spec", "offset": 30_000});
         assert_eq!((request.tool, Value::Object(request.arguments)), ("get_global_doc", arguments));

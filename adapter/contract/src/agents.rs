@@ -480,7 +480,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_what_is_left_without_tools() {
+    fn plain_text_omits_tool_markers() {
         let of = |text: &str, steps: &[&str]| {
             let steps = steps.iter().map(|step| (*step).to_owned()).collect();
             SessionMessage { role: Role::Assistant, text: text.to_owned(), steps }.plain_text()
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_is_known_by_its_id_and_by_its_name() {
+    fn agent_kind_parses_from_id_and_display_name() {
         for kind in AgentKind::ALL {
             assert_eq!(serde_json::json!(kind), kind.id(), "name the vendor like its folder");
             for text in [kind.id(), kind.name(), &kind.name().to_uppercase(), &format!(" {kind} ")]

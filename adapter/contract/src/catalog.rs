@@ -147,7 +147,7 @@ mod tests {
     use super::depends_on_caller;
 
     #[test]
-    fn only_talk_depends_on_who_calls() {
+    fn only_messaging_tools_depend_on_the_caller() {
         for tool in ["peers", "reply", "send_message", "list_meetings", "stance", "receipts"] {
             assert!(depends_on_caller(tool), "{tool}");
         }

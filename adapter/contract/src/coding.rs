@@ -276,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_of_an_order_are_bounded_in_characters() {
+    fn send_request_fields_are_limited_in_characters() {
         for (field, max) in
             [("agent", 32), ("session_id", 120), ("workspace", 1_000), ("device", 120)]
         {

@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_read_as_it_was_written() {
+    fn process_round_trips_through_text() {
         let process = Process { namespace: "pid:[4026531836]".into(), id: 7, start: 99 };
         assert_eq!(process.to_string().parse(), Ok(process));
         for wrong in ["", "a/b/c", "a/1", "a/1/2/3", "a/-1/2"] {

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_whatever_saved_it() {
+    fn byte_order_marks_and_utf16_are_accepted() {
         let text = "{\"a\": \"für 👍\"}\r\n";
         let clean = parse(text.as_bytes()).unwrap();
         let units: Vec<u16> = text.encode_utf16().collect();
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_character_is_replaced_and_whole_ones_stay() {
+    fn lone_surrogates_are_replaced_and_pairs_are_kept() {
         for (text, read) in [
             (r#""done \ud83d""#, "done \u{fffd}"),
             (r#""\uD83Ddone""#, "\u{fffd}done"),

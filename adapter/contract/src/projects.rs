@@ -504,7 +504,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64_is_whole_and_plain() {
+    fn base64_needs_padding_and_the_standard_alphabet() {
         for good in ["", "TQ==", "TWE=", "TWFu", "+/+/", "TWFuTWFu"] {
             assert_eq!(check_base64("f", good), Ok(()), "{good}");
         }

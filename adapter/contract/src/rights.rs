@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_holds_what_is_below_it_and_not_its_namesakes() {
+    fn folder_scope_covers_subfolders_but_not_name_prefixes() {
         let terms = Terms { folders: vec!["/srv/shop".into()], ..Access::Read.into() };
         let is_in = |folder| terms.is_in(Some(Path::new(folder)));
         assert!(is_in("/srv/shop") && is_in("/srv/shop/cart"));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_misspelt_or_would_not_hold_is_refused() {
+    fn misspelt_or_unenforceable_scopes_are_refused() {
         let read = |body| RightsRequest::read(body);
         let misspelt = read(json!({"who": "a", "rights": ["read"], "folder": "/srv"}));
         assert!(misspelt.unwrap_err().contains("folder is no field"));

@@ -66,7 +66,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn names_are_recognised_or_not() {
+    fn nearest_matches_only_similar_names() {
         let known = ["taskId", "status", "result_uri", "ttl"];
         for (given, meant) in [
             ("task_id", Some("taskId")),
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_is_taken_by_another_spelling_unless_it_is_there() {
+    fn keys_are_corrected_unless_the_known_name_is_present() {
         let known = json!({"taskId": {}, "result_uri": {}, "on": {}});
         let mut given = json!({"TASK-ID": 1, "resultUri": 2, "on": 3, "ON": 4, "onn": 5});
         correct_keys(known.as_object().unwrap(), given.as_object_mut().unwrap());
@@ -89,7 +89,7 @@ mod tests {
 
     /// Otherwise it would depend on chance which of two fields is meant.
     #[test]
-    fn no_two_fields_of_a_tool_have_one_spelling() {
+    fn normalized_field_names_are_unique_per_tool() {
         fn check(schema: &Value) {
             let fields = schema.get("properties").and_then(Value::as_object);
             let names: Vec<String> = fields.into_iter().flat_map(Map::keys).cloned().collect();

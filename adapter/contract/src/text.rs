@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_program_tells_its_terminal_is_no_text() {
+    fn terminal_escape_sequences_are_removed() {
         for (logged, shown) in [
             ("\u{1b}[1;31merror\u{1b}[0m: no", "error: no"),
             ("\u{1b}[38;2;1;2;3mü\u{1b}(B\u{1b}[m\u{f}", "ü"),

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_written_down_is_shown_as_unknown() {
+    fn unrecorded_usage_is_shown_as_unknown() {
         let mut cost = Cost { incomplete: true, ..Cost::default() };
         assert_eq!(cost.cells(Grouping::Day), ["unknown"; 4]);
         let usage = Usage { input_tokens: 9, cached_input_tokens: 7, ..Usage::default() };

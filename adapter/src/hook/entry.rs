@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_install_writes_is_read() {
+    fn fast_parser_accepts_only_installed_arguments() {
         let parse = |line: &str| Invocation::parse(line.split_whitespace().map(OsString::from));
         let start = |client, mode, data: Option<&str>| {
             Some(Invocation { client, mode, data: data.map(PathBuf::from), endpoint: None })

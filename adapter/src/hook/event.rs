@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_event_is_none() {
+    fn invalid_events_are_ignored() {
         for text in ["", "{", "[]", "7", "{}", r#"{"session_id": "s"}"#, r#"{"session_id": 7}"#] {
             assert_eq!(read_text(AgentKind::Claude, text), None, "{text}");
         }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn prompts_tell_who_wrote_them_and_stay_here() {
+    fn prompts_are_classified_but_not_forwarded() {
         let reported = |client, prompt: &str| {
             let event = r#""hook_event_name": "UserPromptSubmit", "session_id": "s""#;
             let text = format!("{{{event}, \"prompt\": {prompt}}}");
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_without_a_terminal_is_left_alone() {
+    fn codex_exec_is_reported_as_unattended() {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("rollout.jsonl");
         let reported = |source: &str| {

@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_is_read_once_it_is_whole() {
+    fn response_head_is_parsed_only_when_complete() {
         let whole = b"HTTP/1.1 200 OK\r\nContent-Type: x\r\nContent-Length: 12\r\n\r\n{}";
         for cut in 0..whole.len() - 2 {
             assert!(matches!(read_head(&whole[..cut]), Ok(None)), "{cut}");

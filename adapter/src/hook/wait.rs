@@ -233,7 +233,7 @@ mod tests {
     use crate::endpoint::EndpointSource;
 
     #[test]
-    fn a_monitor_never_says_more_than_its_client_shows() {
+    fn monitor_stays_within_the_client_rate_limit() {
         // Ten lines at once, and one more every two seconds.
         let (mut limiter, mut now, mut room) = (RateLimiter::default(), 1_000_u64, 10_000_u64);
         for _ in 0..100 {
@@ -251,7 +251,7 @@ mod tests {
 
     /// Less than the ten minutes and the 3,700 seconds that installed hooks may take.
     #[test]
-    fn waits_end_before_their_client_ends_them() {
+    fn waits_end_before_the_hook_timeout() {
         assert_eq!((LISTEN_TIMEOUT_MILLIS, IDLE_TIMEOUT_MILLIS), (590_000, 3_600_000));
         let folder = tempfile::tempdir().unwrap();
         let node = EndpointSource::folder(folder.path());

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_read_to_its_last_byte_and_no_further() {
+    fn response_must_be_complete_without_trailing_bytes() {
         let whole = b"HTTP/1.1 200 OK\r\nContent-Type: x\r\nContent-Length: 2\r\n\r\n{}";
         for cut in 0..whole.len() {
             assert!(matches!(Reply::parse(&whole[..cut]), Ok(None)), "{cut}");

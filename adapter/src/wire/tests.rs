@@ -57,7 +57,7 @@ fn invalid_messages_get_an_error_under_their_id() {
 
 /// Some clients put the id first, others last, and the fault can be anywhere between.
 #[test]
-fn wherever_a_message_is_broken_its_id_is_found() {
+fn id_is_recovered_from_any_malformed_message() {
     let (start, end) = (r#""jsonrpc":"2.0","id":7"#, r#""method":"tools/call","params":"#);
     let params = r#"{"name":"send_message","arguments":{"message":"he said \"id\"","n":[1]}}"#;
     let mut count = 0;
@@ -90,7 +90,7 @@ fn wherever_a_message_is_broken_its_id_is_found() {
 }
 
 #[test]
-fn half_an_emoji_reaches_the_tool_as_a_character() {
+fn lone_surrogate_in_arguments_is_replaced() {
     let arguments = r#""{\"message\":\"done \\ud83d\"}""#;
     let params = format!(r#"{{"name":"send_message","arguments":{arguments}}}"#);
     let text = format!(r#"{{"jsonrpc":"2.0","id":7,"method":"tools/call","params":{params}}}"#);

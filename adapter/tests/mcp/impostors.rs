@@ -97,7 +97,7 @@ fn write_stale_files(data: &Path, address: &str) {
 }
 
 #[tokio::test]
-async fn whoever_has_the_port_of_a_crashed_node_is_told_nothing() {
+async fn impostor_on_a_stale_port_gets_no_token_or_call() {
     let data = tempfile::tempdir().unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
     // The same token, as after a start on another port.
@@ -130,7 +130,7 @@ async fn whoever_has_the_port_of_a_crashed_node_is_told_nothing() {
 }
 
 #[tokio::test]
-async fn each_connection_is_proved_anew() {
+async fn each_connection_is_authenticated() {
     let data = tempfile::tempdir().unwrap();
     let first = FakeNode::start(data.path(), vec![Action::Result(json!({}))]).await;
     let node = LocalNode::new(EndpointSource::folder(data.path()));
@@ -151,7 +151,7 @@ async fn each_connection_is_proved_anew() {
 }
 
 #[tokio::test]
-async fn a_person_may_name_an_address_that_leads_to_the_node() {
+async fn explicit_address_may_be_a_port_forward() {
     let data = tempfile::tempdir().unwrap();
     let _node = FakeNode::start(data.path(), vec![Action::Result(json!({}))]).await;
     let real = EndpointSource::folder(data.path()).resolve().unwrap().url;

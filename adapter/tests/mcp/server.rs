@@ -520,7 +520,7 @@ async fn lists_are_answered_at_once_while_no_node_runs() {
 }
 
 #[tokio::test]
-async fn a_cancelled_read_is_told_to_the_node() {
+async fn a_cancelled_read_is_reported_to_the_node() {
     let data = tempfile::tempdir().unwrap();
     let nothing = json!({"messages": [], "remaining": 0});
     let actions = vec![Action::Hang, Action::Result(json!({})), Action::Result(nothing)];

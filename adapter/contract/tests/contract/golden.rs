@@ -153,7 +153,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
 };
 
 #[test]
-fn the_contract_is_the_table() {
+fn catalog_matches_the_table_of_tools() {
     let whole: Vec<_> = catalog::all()
         .iter()
         .map(|tool| {
@@ -249,7 +249,7 @@ fn sets_are_chosen_by_name() {
 }
 
 #[test]
-fn a_conversation_has_the_first_tools_at_hand() {
+fn basic_messaging_tools_are_always_loaded() {
     let has = |tool: &&Value| tool["_meta"] == json!({"anthropic/alwaysLoad": true});
     let listed = catalog::listed();
     let first: Vec<&str> =

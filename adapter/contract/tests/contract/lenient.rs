@@ -35,7 +35,7 @@ fn alternative_form(place: &Place, value: &Value) -> Value {
 proptest! {
     /// Each bit selects whether a place gets the alternative form.
     #[test]
-    fn another_form_of_a_valid_call_is_the_same_call(bits in any::<u64>(), upper in any::<bool>()) {
+    fn alternative_forms_convert_to_the_same_call(bits in any::<u64>(), upper in any::<bool>()) {
         for (tool, valid) in testing::valid_calls() {
             let spec = catalog::find(tool).unwrap();
             let mut call = valid.clone();
@@ -78,7 +78,7 @@ fn part() -> impl Strategy<Value = String> {
 }
 
 #[test]
-fn what_everybody_understands_is_taken() {
+fn unambiguous_values_are_converted() {
     assert_eq!(clean("get_task", json!({"taskId": 12})), json!({"taskId": "12"}));
     assert_eq!(clean("get_task", json!({"task_id": "12\r\n"})), json!({"taskId": "12"}));
     assert_eq!(clean("list_events", json!({"action": "", "limit": "5"}))["limit"], 5);
@@ -100,7 +100,7 @@ fn what_everybody_understands_is_taken() {
 }
 
 #[test]
-fn what_could_mean_two_things_is_refused() {
+fn ambiguous_values_are_refused() {
     for (tool, arguments) in [
         ("get_task", json!({"taskId": 1.5})),
         ("get_task", json!({"taskId": true})),
@@ -116,7 +116,7 @@ fn what_could_mean_two_things_is_refused() {
 }
 
 #[test]
-fn a_field_that_a_tool_does_not_have_is_named() {
+fn unknown_fields_are_reported() {
     let takes = "It takes approver, criteria, depends_on, lease, max_tokens, metadata, owner, \
                  project, risk, source_meeting_id, text, title, ttl.";
     assert_eq!(

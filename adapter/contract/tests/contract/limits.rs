@@ -4,7 +4,7 @@ use nexus_contract::limits as ours;
 use nexus_domain::limits as theirs;
 
 #[test]
-fn bounds_are_those_of_the_state_machine() {
+fn limits_match_the_state_machine() {
     let same = |name: &str, ours: u32, theirs: usize| {
         assert_eq!(usize::try_from(ours), Ok(theirs), "{name}");
     };

@@ -29,7 +29,7 @@ fn clean(tool: &str, arguments: Value) -> Value {
 }
 
 #[test]
-fn errors_name_the_field_and_what_would_be_right() {
+fn errors_name_the_field_and_the_expected_value() {
     let long = "x".repeat(32_001);
     let table = [
         ("send_message", json!({}), "message: is missing; give a string of 1 to 32000 characters"),

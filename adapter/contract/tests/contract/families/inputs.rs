@@ -134,7 +134,7 @@ fn every_invalid_place_is_refused_by_name() {
 }
 
 #[test]
-fn what_is_long_or_not_ascii_is_taken_up_to_the_bound() {
+fn long_and_non_ascii_texts_are_accepted_up_to_the_limit() {
     for (tool, arguments) in testing::valid_calls() {
         let spec = spec(tool);
         for place in testing::places(spec) {

@@ -128,7 +128,7 @@ impl Coverage {
 }
 
 #[test]
-fn results_fit_what_is_checked_and_what_is_listed() {
+fn results_match_the_full_and_the_listed_schema() {
     let mut coverage = Coverage::default();
     conversations(&mut coverage);
     mail(&mut coverage);

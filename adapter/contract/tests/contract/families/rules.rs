@@ -183,7 +183,7 @@ fn the_expected_time_of_a_task_has_the_format_that_tasks_show() {
 }
 
 #[test]
-fn ids_of_projects_and_documents_are_no_folders() {
+fn project_and_document_ids_reject_dot_segments() {
     let right = "give 1 to 128 of A-Z a-z 0-9 . _ -";
     for id in [".", ".."] {
         let is = format!("is {id:?}, which is a folder in a path; {right}");

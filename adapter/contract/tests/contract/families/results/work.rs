@@ -152,7 +152,7 @@ pub(super) fn projects(coverage: &mut Coverage) {
 }
 
 #[test]
-fn a_manifest_comes_back_field_by_field() {
+fn manifest_round_trips_through_json() {
     let given = testing::manifest();
     let read: Manifest = serde_json::from_value(given.clone()).unwrap();
     assert_eq!(serde_json::to_value(&read).unwrap(), given);
