@@ -68,11 +68,11 @@ impl DailyBackups {
         let folder = self.data.join(BACKUPS);
         let now = self.clock.wall_millis();
         let newest = list(&folder)?.pop();
-        if newest.as_ref().is_some_and(|kept| !kept.is_old(now)) {
+        if newest.as_ref().is_some_and(|saved| !saved.is_old(now)) {
             return Ok(());
         }
         let Fresh { value: backup, applied, .. } = self.cluster.backup().await?;
-        if newest.is_some_and(|kept| kept.applied == applied) {
+        if newest.is_some_and(|saved| saved.applied == applied) {
             return Ok(());
         }
         let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
@@ -109,14 +109,14 @@ fn list(folder: &Path) -> io::Result<Vec<BackupFile>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    let mut kept = Vec::new();
+    let mut saved = Vec::new();
     for entry in entries {
         let entry = entry?;
         let Some((at, applied)) = entry.file_name().to_str().and_then(parse) else { continue };
-        kept.push(BackupFile { at, applied, bytes: entry.metadata()?.len(), path: entry.path() });
+        saved.push(BackupFile { at, applied, bytes: entry.metadata()?.len(), path: entry.path() });
     }
-    kept.sort();
-    Ok(kept)
+    saved.sort();
+    Ok(saved)
 }
 
 /// Writes a backup, which gets its name only once it is complete.
@@ -181,12 +181,12 @@ mod tests {
         }
         fs::write(folder.path().join("mine.tar"), "").unwrap();
         prune(folder.path(), 3).unwrap();
-        let kept = list(folder.path()).unwrap();
-        assert_eq!(kept.iter().map(|kept| kept.applied).collect::<Vec<_>>(), [3, 4, 5]);
+        let saved = list(folder.path()).unwrap();
+        assert_eq!(saved.iter().map(|saved| saved.applied).collect::<Vec<_>>(), [3, 4, 5]);
         assert!(folder.path().join("mine.tar").exists(), "what a user put there stays");
-        assert!(!kept[2].is_old(5 * day + day / 2));
-        assert!(kept[2].is_old(6 * day));
-        let big = File::create(&kept[1].path).unwrap();
+        assert!(!saved[2].is_old(5 * day + day / 2));
+        assert!(saved[2].is_old(6 * day));
+        let big = File::create(&saved[1].path).unwrap();
         big.set_len(OLDER_BYTES_MAX + 1).unwrap();
         prune(folder.path(), 3).unwrap();
         assert_eq!(list(folder.path()).unwrap().len(), 1, "all but the newest are too long");

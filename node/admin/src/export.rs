@@ -93,21 +93,21 @@ All times are in UTC.
 /// # Errors
 /// If the state cannot be read, or a file cannot be written.
 pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportError> {
-    let mut done = ExportCounts::default();
+    let mut counts = ExportCounts::default();
     let mut root = Folder::new(folder)?;
     root.text("README.md", README)?;
-    let said = messages(state, &Room::Global)?;
-    done.messages = count(&said);
-    root.text("chat.md", &transcript("Chat", &said))?;
-    root.json("chat.json", &said)?;
-    write_meetings(state, &mut root, &mut done)?;
-    write_mail(state, &mut root, &mut done)?;
-    write_projects(state, &mut root, &mut done)?;
-    write_documents(state, &mut root, &mut done)?;
-    write_tasks(state, &mut root, &mut done)?;
-    let made = decisions::newest(state)
+    let messages = room_messages(state, &Room::Global)?;
+    counts.messages = count(&messages);
+    root.text("chat.md", &transcript("Chat", &messages))?;
+    root.json("chat.json", &messages)?;
+    write_meetings(state, &mut root, &mut counts)?;
+    write_mail(state, &mut root, &mut counts)?;
+    write_projects(state, &mut root, &mut counts)?;
+    write_documents(state, &mut root, &mut counts)?;
+    write_tasks(state, &mut root, &mut counts)?;
+    let decision_list = decisions::newest(state)
         .map(|row| nexus_node_tools::work::decisions::to_decision(state, &row?));
-    root.json("decisions.json", &made.collect::<Result<Vec<_>, _>>()?)?;
+    root.json("decisions.json", &decision_list.collect::<Result<Vec<_>, _>>()?)?;
     root.json("principles.json", &nexus_node_tools::work::principles::list(state)?)?;
     root.json("reminders.json", &nexus_node_tools::work::reminders::list(state, None)?)?;
     let machines = Machines::load(state)?;
@@ -120,7 +120,7 @@ pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportErr
         known.extend(page.iter().filter_map(|row| profile(row, &machines)));
     }
     root.json("conversations.json", &known)?;
-    let happened: Vec<Value> = events::all(state)
+    let event_list: Vec<Value> = events::all(state)
         .map(|row| {
             let row = row?;
             let (at, actor, action) = (time::text(row.at), row.actor, row.action);
@@ -130,9 +130,9 @@ pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportErr
             }))
         })
         .collect::<Result<_, Fault>>()?;
-    done.events = count(&happened);
-    root.json("events.json", &happened)?;
-    Ok(done)
+    counts.events = count(&event_list);
+    root.json("events.json", &event_list)?;
+    Ok(counts)
 }
 
 fn count<T>(list: &[T]) -> u64 {
@@ -159,31 +159,31 @@ struct ExportedMessage {
 
 impl ExportedMessage {
     /// Appends the message to a Markdown transcript. Its text is treated as Markdown.
-    fn put_into(&self, text: &mut String) {
-        let Self { id, timestamp, from, text: said, .. } = self;
+    fn append_to(&self, text: &mut String) {
+        let Self { id, timestamp, from, text: body, .. } = self;
         let name = self.sender_name.as_deref().unwrap_or(from);
         let to = self.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
-        let kind = self.category.map(|kind| format!(", {}", word(&kind))).unwrap_or_default();
+        let kind = self.category.map(|kind| format!(", {}", json_name(&kind))).unwrap_or_default();
         // Writing into a `String` cannot fail.
-        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{said}\n\n---\n\n").ok();
+        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{body}\n\n---\n\n").ok();
     }
 }
 
-fn transcript(title: &str, said: &[ExportedMessage]) -> String {
+fn transcript(title: &str, messages: &[ExportedMessage]) -> String {
     let mut text = format!("# {title}\n\n");
-    said.iter().for_each(|message| message.put_into(&mut text));
+    messages.iter().for_each(|message| message.append_to(&mut text));
     text
 }
 
 /// Returns all messages of a room.
-fn messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
-    let mut said = Vec::new();
+fn room_messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
+    let mut messages = Vec::new();
     let mut last = 0;
     loop {
         let page = chat::after(state, room, last, usize::MAX)?;
-        let Some(message) = page.last() else { return Ok(said) };
+        let Some(message) = page.last() else { return Ok(messages) };
         last = message.id;
-        said.extend(page.into_iter().map(|message| ExportedMessage {
+        messages.extend(page.into_iter().map(|message| ExportedMessage {
             id: message.id,
             timestamp: time::text(message.at),
             from: message.from,
@@ -199,15 +199,15 @@ fn messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Faul
 fn write_meetings(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut ExportCounts,
+    counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("meetings")?;
     let machines = Machines::load(state)?;
     for found in meetings::newest(state, None, None)? {
         let found = found?;
         let shown = nexus_node_tools::messaging::meetings::view::meeting(&found, &machines);
-        let said = messages(state, &found.meeting.room())?;
-        let mut text = transcript(&found.meeting.topic, &said);
+        let messages = room_messages(state, &found.meeting.room())?;
+        let mut text = transcript(&found.meeting.topic, &messages);
         let ended = shown.end_time.as_ref().map(|at| format!(" to {at}")).unwrap_or_default();
         write!(
             text,
@@ -219,10 +219,10 @@ fn write_meetings(
         if let Some(summary) = &found.meeting.summary {
             write!(text, "## Outcome\n\n{summary}\n").ok();
         }
-        let name = folder.free_name(&found.meeting.id);
+        let name = folder.unique_name(&found.meeting.id);
         folder.text(&format!("{name}.md"), &text)?;
-        folder.json(&format!("{name}.json"), &json!({"meeting": shown, "messages": said}))?;
-        done.meetings = done.meetings.saturating_add(1);
+        folder.json(&format!("{name}.json"), &json!({"meeting": shown, "messages": messages}))?;
+        counts.meetings = counts.meetings.saturating_add(1);
     }
     Ok(())
 }
@@ -230,12 +230,12 @@ fn write_meetings(
 fn write_mail(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut ExportCounts,
+    counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
-    let mut said = Vec::new();
+    let mut messages = Vec::new();
     for row in mail::all(state) {
         let (to, envelope, text) = row?;
-        said.push(ExportedMessage {
+        messages.push(ExportedMessage {
             id: envelope.id,
             timestamp: time::text(envelope.at),
             from: envelope.from,
@@ -246,22 +246,22 @@ fn write_mail(
             text: text.unwrap_or_else(|| "(the text was deleted after it was read)".to_owned()),
         });
     }
-    said.sort_by_key(|message| message.id);
-    done.direct_messages = count(&said);
-    root.text("direct-messages.md", &transcript("Direct messages", &said))?;
-    root.json("direct-messages.json", &said)
+    messages.sort_by_key(|message| message.id);
+    counts.direct_messages = count(&messages);
+    root.text("direct-messages.md", &transcript("Direct messages", &messages))?;
+    root.json("direct-messages.json", &messages)
 }
 
 fn write_projects(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut ExportCounts,
+    counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("projects")?;
     for id in projects::ids(state) {
         let id = id?;
         let Some(project) = projects::project(state, &id)? else { continue };
-        let name = folder.free_name(&id);
+        let name = folder.unique_name(&id);
         let own = folder.folder(&name)?;
         let mut files = own.folder("files")?;
         own.json(
@@ -277,11 +277,11 @@ fn write_projects(
         let mut list = Vec::new();
         for asset in projects::assets(state, &id)?.unwrap_or_default() {
             let file = files.body(state, &asset.name, asset.body)?;
-            done.files = done.files.saturating_add(1);
+            counts.files = counts.files.saturating_add(1);
             list.push(json!({"file": file, "asset": asset_entry(asset)}));
         }
         own.json("files.json", &list)?;
-        done.projects = done.projects.saturating_add(1);
+        counts.projects = counts.projects.saturating_add(1);
     }
     Ok(())
 }
@@ -289,7 +289,7 @@ fn write_projects(
 fn write_documents(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut ExportCounts,
+    counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("documents")?;
     let mut list = Vec::new();
@@ -299,12 +299,12 @@ fn write_documents(
         let Some(last) = page.last() else { break };
         before = Some(last.order);
         for document in &page {
-            let file = format!("{}.md", folder.free_name(&document.id));
+            let file = format!("{}.md", folder.unique_name(&document.id));
             folder.text(&file, &documents::content(state, document.body)?)?;
             list.push(json!({"file": file, "document": document_entry(document)}));
         }
     }
-    done.documents = count(&list);
+    counts.documents = count(&list);
     root.json("documents.json", &list)?;
     if let Some(strategy) = documents::strategy(state)? {
         root.text("strategy.md", &documents::content(state, strategy.body)?)?;
@@ -315,7 +315,7 @@ fn write_documents(
 fn write_tasks(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut ExportCounts,
+    counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
     let (mut before, mut histories) = (None, Vec::new());
@@ -325,7 +325,7 @@ fn write_tasks(
             let mut task = nexus_node_tools::work::tasks::to_task(state, row)?;
             task.text = tasks::text(state, row.id)?;
             let title = task.title.as_deref().unwrap_or("Without a title");
-            let (status, at) = (word(&task.status), &task.updated_at);
+            let (status, at) = (json_name(&task.status), &task.updated_at);
             write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
             if let Some(what) = &task.text {
                 write!(text, "{what}\n\n").ok();
@@ -345,14 +345,14 @@ fn write_tasks(
             break;
         }
     }
-    done.tasks = count(&list);
+    counts.tasks = count(&list);
     root.json("board.json", &histories)?;
     root.text("tasks.md", &text)?;
     root.json("tasks.json", &list)
 }
 
 /// Returns the JSON name of an enum value.
-fn word(value: &impl Serialize) -> String {
+fn json_name(value: &impl Serialize) -> String {
     let json = serde_json::to_value(value).unwrap_or_default();
     json.as_str().unwrap_or_default().to_owned()
 }
@@ -382,12 +382,12 @@ impl Folder {
     }
 
     /// Returns an unused, path-safe name for an id.
-    fn free_name(&mut self, id: &str) -> String {
-        self.free_file_name(id, "")
+    fn unique_name(&mut self, id: &str) -> String {
+        self.unique_file_name(id, "")
     }
 
-    /// Like [`Self::free_name`], keeping the extension `end` at the end.
-    fn free_file_name(&mut self, id: &str, end: &str) -> String {
+    /// Like [`Self::unique_name`], keeping the extension `end` at the end.
+    fn unique_file_name(&mut self, id: &str, end: &str) -> String {
         // Shortened in two parts, so that there is always room for a number.
         let shorten =
             |text: &str, bytes| text.split_at(text.floor_char_boundary(bytes)).0.to_owned();
@@ -433,7 +433,7 @@ impl Folder {
     ) -> Result<String, ExportError> {
         let dot = name.rfind('.').filter(|at| *at > 0).unwrap_or(name.len());
         let (begin, end) = name.split_at(dot);
-        let name = self.free_file_name(begin, end);
+        let name = self.unique_file_name(begin, end);
         let failed = |source| ExportError::Write { path: self.path.join(&name), source };
         self.write(&name, |file| {
             let mut at = 0;
@@ -461,11 +461,11 @@ mod tests {
         for (first, second) in
             [("x|y", "x_y"), ("Cart", "cart"), ("é", "e\u{301}"), ("ας", "ασ"), ("a", "a.")]
         {
-            folder.free_name(first);
-            assert_eq!(folder.free_name(second), format!("{second}-2"));
+            folder.unique_name(first);
+            assert_eq!(folder.unique_name(second), format!("{second}-2"));
         }
         let long = "x:".repeat(100);
-        let names = [folder.free_name(&long), folder.free_name(&long)];
+        let names = [folder.unique_name(&long), folder.unique_name(&long)];
         assert!(names[0] != names[1] && !names[1].contains(':'), "{names:?}");
     }
 }

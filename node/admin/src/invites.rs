@@ -42,7 +42,7 @@ pub async fn create(
     }
     lan.open().await.map_err(|error| lan_error(&error))?;
     let addresses = lan
-        .describe()
+        .publish_addresses()
         .await
         .map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
     let role = match request.role {
@@ -50,17 +50,17 @@ pub async fn create(
         Some(Role::Learner) => command::Role::Learner,
         None => command::Role::Auto,
     };
-    let made = handle
+    let created = handle
         .invite(role, Duration::from_secs(seconds))
         .await
         .map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
-    let code = made.code.encode();
+    let code = created.code.encode();
     let command = format!("nexus up --join {code}");
     let seeds: String = addresses.iter().map(|address| format!(" --seed {address}")).collect();
     Ok(NewInvite {
-        id: made.id,
+        id: created.id,
         role: request.role,
-        expires_at: time::text(made.expires_at_millis),
+        expires_at: time::text(created.expires_at_millis),
         seed_command: format!("{command}{seeds}"),
         line: None,
         command,

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_discovery::{
-    AddressChanges, Announcement, ClusterHint, Discovery, Hint as Wanted, Provenance, Record, Role,
-    Search, interfaces,
+    AddressChanges, Announcement, ClusterHint, Discovery, Hint as SearchHint, Provenance, Record,
+    Role, Search, interfaces,
 };
 use nexus_domain::cluster::{self, InviteState, Member};
 use nexus_node_config::{Advertised, ClusterBind, Config, GivenSeed, Settings, SettingsError};
@@ -108,8 +108,8 @@ pub fn advertised(
         return vec![bound];
     }
     if !settings.is_empty() {
-        let whole = |given: &Advertised| SocketAddr::new(given.ip, given.port.unwrap_or(port));
-        return settings.iter().map(whole).collect();
+        let with_port = |given: &Advertised| SocketAddr::new(given.ip, given.port.unwrap_or(port));
+        return settings.iter().map(with_port).collect();
     }
     match place {
         ClusterBind::Explicit(address) if !address.ip().is_unspecified() => {
@@ -127,14 +127,20 @@ pub fn advertised(
     }
 }
 
-/// Returns whether an address leads to this node, which is bound at `bound`, advertises `told`, and
-/// has the interface addresses `here`. All machines often share one list of seeds.
+/// Returns whether an address leads to this node, which is bound at `bound`, advertises
+/// `published`, and has the interface addresses `local_ips`. All machines often share one list of
+/// seeds.
 ///
 /// Only current addresses count: the one in the log may belong to another machine by now.
-fn is_own(address: SocketAddr, bound: SocketAddr, told: &[SocketAddr], here: &[IpAddr]) -> bool {
+fn is_own(
+    address: SocketAddr,
+    bound: SocketAddr,
+    published: &[SocketAddr],
+    local_ips: &[IpAddr],
+) -> bool {
     let at_port = address.port() == bound.port();
-    let everywhere = bound.ip().is_unspecified() && here.contains(&address.ip());
-    told.contains(&address) || (at_port && (everywhere || address.ip() == bound.ip()))
+    let everywhere = bound.ip().is_unspecified() && local_ips.contains(&address.ip());
+    published.contains(&address) || (at_port && (everywhere || address.ip() == bound.ip()))
 }
 
 /// This node on the LAN.
@@ -154,7 +160,7 @@ pub struct Lan {
     host: String,
     place: watch::Sender<ClusterBind>,
     /// Signals that this machine has woken from sleep.
-    woken: Notify,
+    resumed: Notify,
     /// Serializes opening and closing.
     changing: Mutex<()>,
 }
@@ -172,7 +178,7 @@ impl Lan {
             wanted: std::sync::Mutex::new(config.name_given.then(|| config.name.clone())),
             host: config.host.clone(),
             place: watch::Sender::new(config.cluster_bind),
-            woken: Notify::new(),
+            resumed: Notify::new(),
             changing: Mutex::new(()),
         }
     }
@@ -187,7 +193,7 @@ impl Lan {
     /// # Errors
     /// If the port cannot be bound, or the settings cannot be written.
     pub async fn open(&self) -> Result<(), LanError> {
-        let _one = self.changing.lock().await;
+        let _guard = self.changing.lock().await;
         let mut changes = vec![("clusterId", Value::from(self.cluster.cluster_id()))];
         if *self.place.borrow() == ClusterBind::Loopback {
             let address = self.bind(ClusterBind::Lan).await?;
@@ -206,7 +212,7 @@ impl Lan {
     }
 
     /// Writes this node's addresses to the log.
-    pub(crate) async fn describe(&self) -> Result<Vec<SocketAddr>, ProposeError> {
+    pub(crate) async fn publish_addresses(&self) -> Result<Vec<SocketAddr>, ProposeError> {
         let addresses = self.addresses();
         self.cluster.describe(None, self.host.clone(), addresses.clone()).await?;
         Ok(addresses)
@@ -217,10 +223,10 @@ impl Lan {
     pub async fn rename(&self, name: String) -> String {
         let wanted = self.wanted();
         if wanted.as_ref().is_none_or(|wanted| *wanted == name) {
-            self.named();
+            self.clear_wanted_name();
             return name;
         }
-        match tokio::time::timeout(RENAME_TIMEOUT, self.take_name()).await {
+        match tokio::time::timeout(RENAME_TIMEOUT, self.request_name()).await {
             Ok(Ok(())) => match own_name(&self.cluster) {
                 Ok(Some(name)) => name,
                 Ok(None) | Err(_) => name,
@@ -230,21 +236,22 @@ impl Lan {
     }
 
     /// Requests the wanted name from the cluster, and logs the outcome.
-    async fn take_name(&self) -> Result<(), ProposeError> {
+    async fn request_name(&self) -> Result<(), ProposeError> {
         let Some(wanted) = self.wanted() else { return Ok(()) };
         let before = own_name(&self.cluster).ok().flatten();
-        let told = self.cluster.describe(Some(wanted.clone()), self.host.clone(), self.addresses());
-        match told.await {
+        let request =
+            self.cluster.describe(Some(wanted.clone()), self.host.clone(), self.addresses());
+        match request.await {
             Ok(()) => {}
             // Asking again would get the same answer.
             Err(error @ ProposeError::Rejected(_)) => {
                 tracing::warn!("the cluster refused the name {wanted:?}: {error}");
-                self.named();
+                self.clear_wanted_name();
                 return Ok(());
             }
             Err(error) => return Err(error),
         }
-        self.named();
+        self.clear_wanted_name();
         let (before, now) = (before.unwrap_or_default(), own_name(&self.cluster).ok().flatten());
         match now {
             Some(now) if now == wanted => tracing::info!("renamed from {before} to {now}"),
@@ -260,7 +267,7 @@ impl Lan {
         nexus_rt::lock(&self.wanted).clone()
     }
 
-    fn named(&self) {
+    fn clear_wanted_name(&self) {
         *nexus_rt::lock(&self.wanted) = None;
     }
 
@@ -269,7 +276,7 @@ impl Lan {
     /// # Errors
     /// If the cluster has other members, or its address is set explicitly.
     pub async fn close(&self, members: usize) -> Result<(), LanError> {
-        let _one = self.changing.lock().await;
+        let _guard = self.changing.lock().await;
         let place = *self.place.borrow();
         if let ClusterBind::Explicit(address) = place {
             return Err(LanError::Given(address));
@@ -294,12 +301,12 @@ impl Lan {
     /// expired, and the network may have changed.
     pub fn wake_up(&self) {
         self.discovery.rebuild();
-        self.woken.notify_one();
+        self.resumed.notify_one();
     }
 
     /// Withdraws this node's announcement from the LAN.
-    pub async fn withdraw_announcement(&self, limit: Duration) {
-        if !self.discovery.withdraw(limit).await {
+    pub async fn withdraw_announcement(&self, timeout: Duration) {
+        if !self.discovery.withdraw(timeout).await {
             tracing::debug!("the goodbye on the LAN could not be sent in time");
         }
     }
@@ -316,20 +323,22 @@ impl Lan {
                 members.mark_unchanged();
                 place.mark_unchanged();
                 found.mark_unchanged();
-                let present = *place.borrow();
-                let open = present.is_open() && self.mdns;
+                let current = *place.borrow();
+                let open = current.is_open() && self.mdns;
                 // Seeds also work on loopback, but the search must send nothing to the LAN then.
-                let at_seeds = self.has_seeds && present != ClusterBind::Loopback && !self.mdns;
-                let looks = open || at_seeds;
+                let uses_seeds = self.has_seeds && current != ClusterBind::Loopback && !self.mdns;
+                let should_search = open || uses_seeds;
                 let cluster = ClusterHint::of(self.cluster.cluster_id());
-                match (&search, looks) {
-                    (None, true) => search = Some(self.discovery.search(Wanted::Cluster(cluster))),
+                match (&search, should_search) {
+                    (None, true) => {
+                        search = Some(self.discovery.search(SearchHint::Cluster(cluster)));
+                    }
                     (Some(_), false) => search = None,
                     (None, false) | (Some(_), true) => {}
                 }
-                self.hand_on_seeds(search.as_ref());
-                let again =
-                    if self.agree(cluster, open).await { POLL_INTERVAL } else { RETRY_DELAY };
+                self.forward_seeds(search.as_ref());
+                let delay =
+                    if self.reconcile(cluster, open).await { POLL_INTERVAL } else { RETRY_DELAY };
                 tokio::select! {
                     changed = members.changed() => {
                         if changed.is_err() { return; }
@@ -341,8 +350,8 @@ impl Lan {
                         if changed.is_err() { return; }
                     }
                     () = addresses.next() => {}
-                    () = self.woken.notified() => {}
-                    () = tokio::time::sleep(again) => {}
+                    () = self.resumed.notified() => {}
+                    () = tokio::time::sleep(delay) => {}
                 }
             }
         };
@@ -350,24 +359,24 @@ impl Lan {
     }
 
     /// Passes the seed addresses to the transport. Any member may be at any of them.
-    fn hand_on_seeds(&self, search: Option<&Search>) {
+    fn forward_seeds(&self, search: Option<&Search>) {
         let found = search.map(Search::candidates).unwrap_or_default();
         let seeds = found.into_iter().filter(|found| found.provenance == Provenance::Seed);
         let mut addresses: Vec<SocketAddr> = seeds.flat_map(|found| found.addresses).collect();
         if addresses.is_empty() {
             return;
         }
-        let here = interfaces::list().unwrap_or_default();
-        let here: Vec<IpAddr> = here.iter().map(|interface| interface.address).collect();
-        let (bound, told) = (self.cluster.address(), self.addresses());
-        addresses.retain(|address| !is_own(*address, bound, &told, &here));
+        let local_ips = interfaces::list().unwrap_or_default();
+        let local_ips: Vec<IpAddr> = local_ips.iter().map(|interface| interface.address).collect();
+        let (bound, published) = (self.cluster.address(), self.addresses());
+        addresses.retain(|address| !is_own(*address, bound, &published, &local_ips));
         if !addresses.is_empty() {
             self.cluster.add_addresses(None, &addresses);
         }
     }
 
     /// Reconciles once. Returns false if the cluster could not be updated.
-    async fn agree(&self, hint: ClusterHint, open: bool) -> bool {
+    async fn reconcile(&self, hint: ClusterHint, open: bool) -> bool {
         let state = self.cluster.read_local(|view| {
             let members = cluster::members(view)?;
             Ok((members, cluster::invites(view)?))
@@ -396,7 +405,7 @@ impl Lan {
         } else if self.discovery.status().announced.is_some() {
             self.discovery.withdraw(Duration::ZERO).await;
         }
-        self.tell(members.iter().find(|member| member.id == own)).await
+        self.sync_addresses(members.iter().find(|member| member.id == own)).await
     }
 
     fn announcement(
@@ -427,13 +436,13 @@ impl Lan {
     }
 
     /// Writes this node's addresses to the log if they have changed.
-    async fn tell(&self, own: Option<&Member>) -> bool {
+    async fn sync_addresses(&self, own: Option<&Member>) -> bool {
         let addresses = self.addresses();
         let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
         // Removed members and nodes on loopback have nothing to advertise.
         let Some(own) = own else { return true };
         if self.wanted().is_some()
-            && let Err(error) = self.take_name().await
+            && let Err(error) = self.request_name().await
         {
             tracing::debug!("the cluster could not be asked for a name: {error}");
             return false;
@@ -441,7 +450,7 @@ impl Lan {
         if own.addresses == texts || *self.place.borrow() == ClusterBind::Loopback {
             return true;
         }
-        match self.describe().await {
+        match self.publish_addresses().await {
             Ok(_) => {
                 tracing::info!(
                     addresses = texts.join(" "),
@@ -467,8 +476,8 @@ mod tests {
 
     #[test]
     fn own_addresses_are_not_used_as_seeds() {
-        let here = ["127.0.0.1", "10.0.0.5", "2001:db8::5"].map(|ip| ip.parse().unwrap());
-        let told = [at("10.0.0.5:5689"), at("203.0.113.9:7777")];
+        let local_ips = ["127.0.0.1", "10.0.0.5", "2001:db8::5"].map(|ip| ip.parse().unwrap());
+        let published = [at("10.0.0.5:5689"), at("203.0.113.9:7777")];
         for (bound, address, own) in [
             ("[::]:5689", "10.0.0.5:5689", true),
             ("[::]:5689", "[2001:db8::5]:5689", true),
@@ -482,7 +491,11 @@ mod tests {
             ("127.0.0.1:7000", "127.0.0.1:7001", false),
             ("127.0.0.1:7000", "10.0.0.5:7000", false),
         ] {
-            assert_eq!(is_own(at(address), at(bound), &told, &here), own, "{bound} {address}");
+            assert_eq!(
+                is_own(at(address), at(bound), &published, &local_ips),
+                own,
+                "{bound} {address}"
+            );
         }
     }
 
@@ -496,9 +509,9 @@ mod tests {
             Advertised { ip: at("10.0.0.1:1").ip(), port: Some(9) },
             Advertised { ip: at("10.0.0.2:1").ip(), port: None },
         ];
-        let told = [at("10.0.0.1:9"), at("10.0.0.2:7000")];
-        assert_eq!(advertised(ClusterBind::Lan, bound, &settings), told);
-        assert_eq!(advertised(given, bound, &settings), told);
+        let published = [at("10.0.0.1:9"), at("10.0.0.2:7000")];
+        assert_eq!(advertised(ClusterBind::Lan, bound, &settings), published);
+        assert_eq!(advertised(given, bound, &settings), published);
         assert_eq!(advertised(ClusterBind::Loopback, bound, &settings), [bound]);
         let found = advertised(ClusterBind::Lan, bound, &[]);
         assert!(found.iter().all(|address| address.port() == 7000), "{found:?}");

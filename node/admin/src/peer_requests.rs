@@ -16,7 +16,7 @@ use crate::upgrade::{BinaryServer, UpgradeRequest};
 /// Answers the requests of other members.
 #[derive(Debug)]
 pub struct PeerRequestHandler {
-    programs: BinaryServer,
+    binaries: BinaryServer,
     /// Weak, because `Agents` holds the cluster, which holds this. A cycle would keep the databases
     /// open.
     agents: Weak<Agents>,
@@ -24,23 +24,23 @@ pub struct PeerRequestHandler {
 
 impl PeerRequestHandler {
     /// Creates the dispatcher.
-    pub fn new(programs: BinaryServer, agents: &Arc<Agents>) -> Self {
-        Self { programs, agents: Arc::downgrade(agents) }
+    pub fn new(binaries: BinaryServer, agents: &Arc<Agents>) -> Self {
+        Self { binaries, agents: Arc::downgrade(agents) }
     }
 }
 
 impl AskHandler for PeerRequestHandler {
-    fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
-        let (programs, agents) = (self.programs.clone(), self.agents.upgrade());
+    fn answer(&self, from: NodeId, body: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
+        let (binaries, agents) = (self.binaries.clone(), self.agents.upgrade());
         Box::pin(async move {
-            if let Ok(request) = serde_json::from_slice(&question) {
+            if let Ok(request) = serde_json::from_slice(&body) {
                 let answer = match request {
-                    UpgradeRequest::Program => programs.describe().await,
-                    UpgradeRequest::Part { hash, from } => programs.part(&hash, from).await,
+                    UpgradeRequest::Program => binaries.describe().await,
+                    UpgradeRequest::Part { hash, from } => binaries.part(&hash, from).await,
                 };
                 return answer.map_err(AskError::Failed);
             }
-            let request = serde_json::from_slice(&question)
+            let request = serde_json::from_slice(&body)
                 .map_err(|_newer| AskError::unsupported_by(VERSION))?;
             let agents = agents.ok_or_else(|| AskError::Failed("it is stopping".to_owned()))?;
             let answer = match request {

@@ -159,7 +159,7 @@ fn warnings(status: &Status) -> Vec<String> {
         });
         of.map(|member| member.name.as_str()).collect::<Vec<_>>()
     };
-    let (up, away) = (voters(true), voters(false));
+    let (up, offline) = (voters(true), voters(false));
     if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
         // The voters are irrelevant to a removed node.
         warnings.push(
@@ -170,7 +170,7 @@ fn warnings(status: &Status) -> Vec<String> {
         );
         return warnings;
     } else if to_u64(up.len()) < status.quorum {
-        warnings.push(match away.as_slice() {
+        warnings.push(match offline.as_slice() {
             [only] if status.quorum == 1 => format!(
                 "writes are blocked until {only} is back, which decides alone: wake it or check \
                  the network"
@@ -179,13 +179,13 @@ fn warnings(status: &Status) -> Vec<String> {
                 "writes are blocked: {} voters must be up, and {} away; wake them or check the \
                  network",
                 status.quorum,
-                names_with_verb(&away)
+                names_with_verb(&offline)
             ),
         });
-    } else if !away.is_empty() && status.tolerance == 0 {
+    } else if !offline.is_empty() && status.tolerance == 0 {
         warnings.push(format!(
             "{} away; writes stop as soon as one more of these is: {}",
-            names_with_verb(&away),
+            names_with_verb(&offline),
             up.join(", ")
         ));
     } else if status.members.len() > 1 && status.tolerance == 0 {
@@ -377,7 +377,7 @@ mod tests {
 
     #[test]
     fn warnings_use_singular_and_plural() {
-        for (status, words) in [
+        for (status, expected_text) in [
             (
                 status(2, 0, &[("desk", Up), ("box", Down), ("lap", Down)]),
                 "writes are blocked: 2 voters must be up, and box and lap are away; wake",
@@ -393,15 +393,19 @@ mod tests {
             (status(2, 0, &[("desk", Up), ("box", Up)]), "writes stop when desk or box is away;"),
         ] {
             let found = warnings(&status);
-            assert!(found.first().is_some_and(|it| it.starts_with(words)), "{found:?}");
+            assert!(found.first().is_some_and(|it| it.starts_with(expected_text)), "{found:?}");
         }
     }
 
     #[test]
     fn single_copy_causes_a_warning() {
         let alone = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
-        let words = "what is written now is on the disk of desk alone";
-        assert!(warnings(&alone).iter().any(|it| it.starts_with(words)), "{:?}", warnings(&alone));
+        let expected_text = "what is written now is on the disk of desk alone";
+        assert!(
+            warnings(&alone).iter().any(|it| it.starts_with(expected_text)),
+            "{:?}",
+            warnings(&alone)
+        );
     }
 
     #[test]
@@ -416,22 +420,25 @@ mod tests {
     #[test]
     fn diverged_members_are_named() {
         assert_eq!(cluster_view(&differing(None), 1).differs, None);
-        let odd = Difference { index: 128, majority: true, members: vec![7] };
-        let view = cluster_view(&differing(Some(odd)), 1);
+        let minority = Difference { index: 128, majority: true, members: vec![7] };
+        let view = cluster_view(&differing(Some(minority)), 1);
         let members = vec!["beta".to_owned()];
         let expected = DifferenceView { index: 128, majority: true, members };
         assert_eq!(view.differs.as_ref(), Some(&expected));
         let json = serde_json::to_value(&view).unwrap();
         assert_eq!(json["differs"]["members"][0], "beta", "{json}");
-        let told = |view: &ClusterView, words: &str| {
-            view.warnings.iter().any(|warning| warning.contains(words))
+        let has_warning = |view: &ClusterView, expected_text: &str| {
+            view.warnings.iter().any(|warning| warning.contains(expected_text))
         };
-        assert!(told(&view, "the state of beta differs from that of most members at entry 128"));
-        assert!(told(&view, "nexus node remove beta"), "{:?}", view.warnings);
+        assert!(has_warning(
+            &view,
+            "the state of beta differs from that of most members at entry 128"
+        ));
+        assert!(has_warning(&view, "nexus node remove beta"), "{:?}", view.warnings);
         let split = Difference { index: 64, majority: false, members: vec![1, 9] };
         let view = cluster_view(&differing(Some(split)), 1);
-        assert!(told(&view, "the states of alpha and gamma differ at entry 64"), "{view:?}");
-        assert!(!told(&view, "node remove"), "nobody is to be removed: {view:?}");
+        assert!(has_warning(&view, "the states of alpha and gamma differ at entry 64"), "{view:?}");
+        assert!(!has_warning(&view, "node remove"), "nobody is to be removed: {view:?}");
     }
 
     #[test]
@@ -443,8 +450,8 @@ mod tests {
         assert_eq!(certificate_warning(&life(3, None), "alpha"), None);
         assert_eq!(certificate_warning(&life(91, Some("no signer")), "alpha"), None);
         let text = certificate_warning(&life(90, Some("no signer is awake")), "alpha").unwrap();
-        for words in ["alpha", "90 days", "no signer is awake", "authority.key"] {
-            assert!(text.contains(words), "{words}: {text}");
+        for expected_text in ["alpha", "90 days", "no signer is awake", "authority.key"] {
+            assert!(text.contains(expected_text), "{expected_text}: {text}");
         }
     }
 }

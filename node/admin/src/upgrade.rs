@@ -47,14 +47,14 @@ struct Description {
 struct CachedArchive {
     description: Description,
     bytes: Bytes,
-    asked: Instant,
+    last_used: Instant,
 }
 
 /// Serves this node's binaries to other members.
 #[derive(Debug, Clone)]
 pub struct BinaryServer {
     jobs: Jobs,
-    kept: Arc<Mutex<Option<CachedArchive>>>,
+    cached: Arc<Mutex<Option<CachedArchive>>>,
 }
 
 /// A request of another node for this node's binaries.
@@ -75,35 +75,35 @@ pub(crate) enum UpgradeRequest {
 impl BinaryServer {
     /// Creates the server. The binaries are packed on the first request.
     pub fn new(jobs: Jobs) -> Self {
-        Self { jobs, kept: Arc::default() }
+        Self { jobs, cached: Arc::default() }
     }
 
     /// Returns the description of this node's binaries.
     pub(crate) async fn describe(&self) -> Result<Bytes, String> {
-        let kept = self.keep().await?;
-        let text = serde_json::to_vec(&kept.description);
+        let cached = self.cached_archive().await?;
+        let text = serde_json::to_vec(&cached.description);
         text.map(Bytes::from).map_err(|error| error.to_string())
     }
 
     /// Returns a part of the archive; empty after its end.
     pub(crate) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
-        let kept = self.keep().await?;
-        if hash != kept.description.hash {
+        let cached = self.cached_archive().await?;
+        if hash != cached.description.hash {
             return Err("its program has just been replaced: try again".to_owned());
         }
-        let end = kept.bytes.len().min(from.saturating_add(PART_BYTES));
-        Ok(if from < end { kept.bytes.slice(from..end) } else { Bytes::new() })
+        let end = cached.bytes.len().min(from.saturating_add(PART_BYTES));
+        Ok(if from < end { cached.bytes.slice(from..end) } else { Bytes::new() })
     }
 
     /// Returns the cached archive, packing it first if needed.
-    async fn keep(&self) -> Result<CachedArchive, String> {
-        let mut present = self.kept.lock().await;
-        let kept = match &mut *present {
-            Some(kept) => kept,
+    async fn cached_archive(&self) -> Result<CachedArchive, String> {
+        let mut slot = self.cached.lock().await;
+        let cached = match &mut *slot {
+            Some(cached) => cached,
             none => none.insert(self.pack().await?),
         };
-        kept.asked = Instant::now();
-        Ok(kept.clone())
+        cached.last_used = Instant::now();
+        Ok(cached.clone())
     }
 
     async fn pack(&self) -> Result<CachedArchive, String> {
@@ -114,21 +114,21 @@ impl BinaryServer {
         let packing = self.jobs.blocking("pack program", pack).await;
         let (bytes, hash) =
             packing.map_err(io::Error::other).flatten().map_err(|error| error.to_string())?;
-        self.jobs.spawn("forget program", self.clone().forget());
+        self.jobs.spawn("forget program", self.clone().evict_when_idle());
         let description =
             Description { version: VERSION.to_owned(), system: system(), hash, bytes: bytes.len() };
-        Ok(CachedArchive { description, bytes: bytes.into(), asked: Instant::now() })
+        Ok(CachedArchive { description, bytes: bytes.into(), last_used: Instant::now() })
     }
 
     /// Drops the cached archive once it is unused: it takes a third of a node's memory.
-    async fn forget(self) {
+    async fn evict_when_idle(self) {
         let token = self.jobs.token();
         let wait = async {
             loop {
                 tokio::time::sleep(CACHE_TTL).await;
-                let mut present = self.kept.lock().await;
-                if present.as_ref().is_none_or(|kept| kept.asked.elapsed() >= CACHE_TTL) {
-                    *present = None;
+                let mut slot = self.cached.lock().await;
+                if slot.as_ref().is_none_or(|cached| cached.last_used.elapsed() >= CACHE_TTL) {
+                    *slot = None;
                     return;
                 }
             }
@@ -151,7 +151,7 @@ pub async fn program(context: &Context, from: Option<&str>) -> Result<BinaryView
     Ok(BinaryView {
         version: VERSION.to_owned(),
         path: path.display().to_string(),
-        offer: offered(context, from).await?.map(|(_, offer)| offer),
+        offer: find_offer(context, from).await?.map(|(_, offer)| offer),
     })
 }
 
@@ -163,7 +163,7 @@ pub async fn archive(
     context: &Context,
     from: &str,
 ) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + 'static), ApiError> {
-    let Some((node, offer)) = offered(context, Some(from)).await? else {
+    let Some((node, offer)) = find_offer(context, Some(from)).await? else {
         return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no program")));
     };
     let bytes = offer.bytes;
@@ -178,16 +178,16 @@ pub async fn archive(
     Ok((bytes, parts))
 }
 
-async fn offered(
+async fn find_offer(
     context: &Context,
     from: Option<&str>,
 ) -> Result<Option<(NodeId, BinaryOffer)>, ApiError> {
     let members = context.cluster.status().await.members;
     let candidates = candidates(&members, context.cluster.node(), from)?;
-    let mut trouble = None;
+    let mut last_error = None;
     for member in candidates {
         let name = &member.name;
-        match described(&context.cluster, member.id).await {
+        match fetch_description(&context.cluster, member.id).await {
             Ok(theirs) if theirs.system == system() => {
                 let offer = BinaryOffer {
                     from: name.clone(),
@@ -198,7 +198,7 @@ async fn offered(
                 return Ok(Some((member.id, offer)));
             }
             Ok(theirs) => {
-                trouble = Some(format!(
+                last_error = Some(format!(
                     "{name} has nexus {} for {}, and this machine is {}",
                     theirs.version,
                     theirs.system,
@@ -206,13 +206,13 @@ async fn offered(
                 ));
             }
             Err(text) => {
-                trouble = Some(format!("{name} does not hand out its program: {text}"));
+                last_error = Some(format!("{name} does not hand out its program: {text}"));
             }
         }
     }
-    let Some(trouble) = trouble else { return Ok(None) };
+    let Some(last_error) = last_error else { return Ok(None) };
     let text = format!(
-        "{trouble}; install the new version here as the README says, then type: nexus restart"
+        "{last_error}; install the new version here as the README says, then type: nexus restart"
     );
     Err(ApiError::new(ErrorCode::Conflict, text))
 }
@@ -250,7 +250,7 @@ fn candidates<'a>(
     Ok(newer)
 }
 
-async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
+async fn fetch_description(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
     let text = peer::request(cluster, node, &UpgradeRequest::Program, REQUEST_TIMEOUT).await;
     let text = text.map_err(|error| error.to_string())?;
     serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
@@ -300,20 +300,20 @@ mod tests {
 
     #[tokio::test]
     async fn binary_is_transferred_in_parts() {
-        let programs = BinaryServer::new(Jobs::new());
-        let described = programs.describe().await.unwrap();
+        let server = BinaryServer::new(Jobs::new());
+        let described = server.describe().await.unwrap();
         let Description { hash, bytes, system: for_system, version } =
             serde_json::from_slice(&described).unwrap();
         assert_eq!((for_system, version.as_str()), (system(), VERSION));
         let mut whole = Vec::new();
         loop {
-            let part = programs.part(&hash, whole.len()).await.unwrap();
+            let part = server.part(&hash, whole.len()).await.unwrap();
             if part.is_empty() {
                 break;
             }
             whole.extend_from_slice(&part);
         }
         assert_eq!(whole.len(), bytes);
-        assert!(programs.part("other", 0).await.unwrap_err().contains("replaced"));
+        assert!(server.part("other", 0).await.unwrap_err().contains("replaced"));
     }
 }

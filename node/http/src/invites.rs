@@ -28,9 +28,9 @@ impl Shared {
     /// # Errors
     /// If the cluster's port cannot be opened, or the log refuses the invite.
     pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
-        let made = invites::create(&self.node.cluster, &self.node.lan, request).await?;
-        let line = self.bootstrap_server.join_command(&self.node.name(), &made).await;
-        Ok(NewInvite { line, ..made })
+        let created = invites::create(&self.node.cluster, &self.node.lan, request).await?;
+        let line = self.bootstrap_server.join_command(&self.node.name(), &created).await;
+        Ok(NewInvite { line, ..created })
     }
 }
 
