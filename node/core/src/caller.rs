@@ -41,7 +41,7 @@ pub struct Caller {
 impl Caller {
     fn new(call: &ToolCall, id: String) -> Self {
         let client = clients::client_of(&id);
-        let incarnation = call.process.as_deref().map(process_number);
+        let incarnation = call.process.as_deref().map(process_hash);
         Self { id, client, incarnation, cwd: displayable_cwd(call.cwd.clone()) }
     }
 
@@ -146,11 +146,11 @@ fn is_other_with_hooks(id: &str) -> bool {
 /// Hook reports about the process take precedence, because an MCP server's session id is from its
 /// start.
 fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
-    let told = call
+    let reported = call
         .client_process
         .as_deref()
         .and_then(|process| conversations.conversation_of_process(process));
-    told.or_else(|| {
+    reported.or_else(|| {
         let session = call.client_session.as_deref()?;
         let id = conversation_id("clientSession", http::Caller::CLIENT_SESSION_AGENT, session);
         Some(conversations.conversation_of_session(&id.ok()?))
@@ -288,7 +288,7 @@ pub fn rate_limit_key(
 
 /// Hashes a process id with FNV-1a. The result must be stable across versions, and need not resist
 /// collisions.
-fn process_number(process: &str) -> u64 {
+fn process_hash(process: &str) -> u64 {
     process.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     })
@@ -386,8 +386,11 @@ mod tests {
         assert_eq!(known(&with(claude("toolu_1"))), session("claude:c-1"));
         assert_eq!(known(&with(claude("toolu_2"))), instance("mcp-a-n7"));
         assert_eq!(known(&call(None, false, claude("toolu_1"))), session("claude:c-1"));
-        let nobody = call(None, false, claude("toolu_2"));
-        assert_eq!(resolve(&nobody, 7, &FakeConversations::default()), Ok(CallerState::Anonymous));
+        let anonymous = call(None, false, claude("toolu_2"));
+        assert_eq!(
+            resolve(&anonymous, 7, &FakeConversations::default()),
+            Ok(CallerState::Anonymous)
+        );
     }
 
     #[test]
@@ -423,8 +426,8 @@ mod tests {
         for unnamed in [with(None), with(claude("toolu_2"))] {
             let state = resolve(&unnamed, 7, &FakeConversations::default()).unwrap();
             assert!(matches!(state, CallerState::LostSession(_)), "{state:?}");
-            let CallerState::Known(signer) = state.or_instance() else { panic!("{unnamed:?}") };
-            assert_eq!(signer.id, "mcp-lost-n7");
+            let CallerState::Known(instance) = state.or_instance() else { panic!("{unnamed:?}") };
+            assert_eq!(instance.id, "mcp-lost-n7");
         }
         assert_eq!(known(&with(claude("toolu_1"))).0, "claude:c-1");
         // Only a call with a reported tool use marks its instance.
@@ -445,14 +448,14 @@ mod tests {
 
     #[test]
     fn anonymous_call_gets_an_instance_from_its_address() {
-        let signed = |mut call: ToolCall, from: &str| {
+        let instance_for = |mut call: ToolCall, from: &str| {
             assign_instance_id(&mut call, from.parse().unwrap());
             known(&call).0
         };
-        assert_eq!(signed(call(None, true, None), "127.0.0.1"), "mcp-http-client-n7");
-        assert_eq!(signed(call(None, false, None), "10.0.0.9"), "http-10.0.0.9-client");
-        assert_eq!(signed(call(Some("mine"), true, None), "10.0.0.9"), "mine");
-        assert_eq!(signed(call(None, false, codex("s")), "10.0.0.9"), "codex:s");
+        assert_eq!(instance_for(call(None, true, None), "127.0.0.1"), "mcp-http-client-n7");
+        assert_eq!(instance_for(call(None, false, None), "10.0.0.9"), "http-10.0.0.9-client");
+        assert_eq!(instance_for(call(Some("mine"), true, None), "10.0.0.9"), "mine");
+        assert_eq!(instance_for(call(None, false, codex("s")), "10.0.0.9"), "codex:s");
     }
 
     #[test]
@@ -462,7 +465,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         let named = call(None, false, claude("toolu_1"));
-        assert_eq!(incarnation(&named), Some(process_number("p")));
+        assert_eq!(incarnation(&named), Some(process_hash("p")));
         assert_eq!(incarnation(&ToolCall { process: None, ..named }), Some(3));
         assert_eq!(incarnation(&ToolCall { process: None, ..call(None, false, codex("s")) }), None);
     }
@@ -527,8 +530,8 @@ mod tests {
 
     #[test]
     fn process_hash_is_stable() {
-        assert_eq!(process_number(""), 0xcbf2_9ce4_8422_2325);
-        assert_eq!(process_number("a"), 0xaf63_dc4c_8601_ec8c);
-        assert_ne!(process_number("a"), process_number("b"));
+        assert_eq!(process_hash(""), 0xcbf2_9ce4_8422_2325);
+        assert_eq!(process_hash("a"), 0xaf63_dc4c_8601_ec8c);
+        assert_ne!(process_hash("a"), process_hash("b"));
     }
 }

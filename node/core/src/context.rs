@@ -381,8 +381,8 @@ impl Context {
             return self.marks(call, &fresh).stamp(&fresh.value?);
         };
         let committed = self.propose(call, command).await.map_err(errors::explain_missing)?;
-        let look = |view: &View<'_>| query(view, &committed.reply);
-        let after = self.read_after_write(call, &committed, look).await?;
+        let query_with_reply = |view: &View<'_>| query(view, &committed.reply);
+        let after = self.read_after_write(call, &committed, query_with_reply).await?;
         if !after.includes_write {
             let text = "it is done, but this node is too far behind to show it: look later";
             return Err(errors::done_but_not_visible(text, call.request_id));

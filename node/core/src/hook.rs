@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn events_map_to_activities() {
         let (idle, working) = (Activity::Status(Status::Idle), Activity::Status(Status::Working));
-        for (name, source, word, begins) in [
+        for (name, source, activity, starts) in [
             (SESSION_START, None, Some(idle), true),
             (SESSION_START, Some("startup"), Some(idle), true),
             (SESSION_START, Some("resume"), Some(idle), true),
@@ -325,7 +325,11 @@ mod tests {
             ("SubagentStop", None, None, false),
         ] {
             let event = claude(name, source);
-            assert_eq!((event.activity(), event.starts_run()), (word, begins), "{name} {source:?}");
+            assert_eq!(
+                (event.activity(), event.starts_run()),
+                (activity, starts),
+                "{name} {source:?}"
+            );
             let kind = if name == "SubagentStop" { "other" } else { name };
             assert_eq!((event.name(), event.id.as_str()), (kind, "claude:s-1"));
         }
@@ -369,7 +373,7 @@ mod tests {
 
     #[test]
     fn invalid_id_error_names_the_field() {
-        for (session_id, tool_use_id, begins) in [
+        for (session_id, tool_use_id, starts) in [
             ("", "t", "body is invalid: input.session_id: is empty; give 1 to 200"),
             ("a/b", "t", "body is invalid: input.session_id: contains '/'; give"),
             ("s", "", "body is invalid: input.tool_use_id: is empty; give 1 to 200 bytes"),
@@ -384,7 +388,7 @@ mod tests {
             };
             let error = parse(&HookCall { client: AgentKind::Claude, input }).unwrap_err();
             assert_eq!(error.code, ErrorCode::BadRequest);
-            assert!(error.to_string().starts_with(begins), "{error}");
+            assert!(error.to_string().starts_with(starts), "{error}");
         }
     }
 }

@@ -25,15 +25,15 @@ use tokio::sync::watch;
 const FOLDER: &str = "outbox";
 /// The maximum number of queued messages. Beyond it, the sender gets the error that it would get
 /// without an outbox.
-const WAITING_MAX: usize = 1_000;
+const QUEUED_MAX: usize = 1_000;
 /// The maximum total size of the queued texts.
-const WAITING_BYTES_MAX: usize = 16 << 20;
+const QUEUED_BYTES_MAX: usize = 16 << 20;
 /// The time after which a queued message expires.
 pub const QUEUE_TTL_MILLIS: u64 = 24 * 3600 * 1000;
 /// The retention of a sent message: as long as its request id may be retried.
-const SENT_KEPT_MILLIS: u64 = QUEUE_TTL_MILLIS;
+const SENT_RETENTION_MILLIS: u64 = QUEUE_TTL_MILLIS;
 /// The retention of an unsent message: its sender may be away over a weekend.
-const UNSENT_KEPT_MILLIS: u64 = 7 * QUEUE_TTL_MILLIS;
+const UNSENT_RETENTION_MILLIS: u64 = 7 * QUEUE_TTL_MILLIS;
 
 /// The maximum number of finished messages to keep, enough for several long outages.
 const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
@@ -42,7 +42,7 @@ const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
 #[derive(Debug, thiserror::Error)]
 pub enum OutboxError {
     /// The outbox is full.
-    #[error("{WAITING_MAX} messages wait on this machine already")]
+    #[error("{QUEUED_MAX} messages wait on this machine already")]
     Full,
     /// The message cannot be saved.
     #[error(transparent)]
@@ -193,30 +193,30 @@ impl Outbox {
 
     /// Returns the message that a sender queued under a request id.
     pub fn find_by_request_id(&self, sender: &str, request_id: &str) -> Option<QueuedMessage> {
-        let is_it = |message: &&QueuedMessage| {
+        let is_match = |message: &&QueuedMessage| {
             message.from.id == sender && message.request_id == request_id
         };
-        self.lock().values().find(is_it).cloned()
+        self.lock().values().find(is_match).cloned()
     }
 
     /// Returns a sender's failed messages that it has not been notified of, and marks them as
     /// notified.
     pub fn take_unnotified(&self, sender: &str) -> Vec<QueuedMessage> {
-        let mut untold = Vec::new();
+        let mut unnotified = Vec::new();
         for message in self.lock().values_mut() {
             if message.from.id == sender && message.needs_notification() {
                 message.was_notified = true;
-                untold.push(message.clone());
+                unnotified.push(message.clone());
             }
         }
-        for message in &untold {
+        for message in &unnotified {
             let (shared, number) = (Arc::clone(&self.shared), message.number);
             // The write is not awaited. If it fails, the sender is notified again after a restart.
             drop(self.jobs.blocking("told of queued message", move || {
                 shared.change(number, |message| message.was_notified = true)
             }));
         }
-        untold
+        unnotified
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, QueuedMessage>> {
@@ -226,13 +226,13 @@ impl Outbox {
 
 impl Shared {
     fn add(&self, mut message: QueuedMessage) -> Result<QueuedMessage, OutboxError> {
-        let _one_at_a_time = lock(&self.writing);
-        self.forget(message.queued_at);
+        let _guard = lock(&self.writing);
+        self.prune(message.queued_at);
         message.number = {
             let messages = lock(&self.messages);
             let waiting = || messages.values().filter(|message| message.is_queued());
             let bytes: usize = waiting().map(|message| message.post.text.len()).sum();
-            if waiting().count() >= WAITING_MAX || bytes >= WAITING_BYTES_MAX {
+            if waiting().count() >= QUEUED_MAX || bytes >= QUEUED_BYTES_MAX {
                 return Err(OutboxError::Full);
             }
             // Based on the time, so that a number is not reused after its message is removed.
@@ -250,7 +250,7 @@ impl Shared {
         number: u64,
         change: impl FnOnce(&mut QueuedMessage),
     ) -> Result<(), OutboxError> {
-        let _one_at_a_time = lock(&self.writing);
+        let _guard = lock(&self.writing);
         let Some(mut message) = lock(&self.messages).get(&number).cloned() else { return Ok(()) };
         change(&mut message);
         self.write(&message)?;
@@ -267,25 +267,25 @@ impl Shared {
     }
 
     /// Removes finished messages that are past their retention or over the limit.
-    fn forget(&self, now: u64) {
-        let mut gone = Vec::new();
+    fn prune(&self, now: u64) {
+        let mut removed = Vec::new();
         let mut messages = lock(&self.messages);
         let mut ended = messages.values().filter(|message| !message.is_queued()).count();
         messages.retain(|number, message| {
             let kept = match message.end {
                 None => return true,
-                Some(End::Sent { .. }) => SENT_KEPT_MILLIS,
-                Some(End::Expired | End::Refused { .. }) => UNSENT_KEPT_MILLIS,
+                Some(End::Sent { .. }) => SENT_RETENTION_MILLIS,
+                Some(End::Expired | End::Refused { .. }) => UNSENT_RETENTION_MILLIS,
             };
             let stays = ended <= ENDED_MAX && now < message.ended_at.saturating_add(kept);
             if !stays {
-                gone.push(*number);
+                removed.push(*number);
                 ended = ended.saturating_sub(1);
             }
             stays
         });
         drop(messages);
-        for number in gone {
+        for number in removed {
             let path = self.path(number);
             if let Err(error) = std::fs::remove_file(&path) {
                 tracing::warn!(path = %path.display(), %error, "queued message is not deleted");

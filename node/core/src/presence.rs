@@ -9,10 +9,10 @@
 mod bindings;
 mod file;
 mod liveness;
+mod marks;
 mod previews;
 mod queue;
 mod sessions;
-mod told;
 mod write;
 
 use std::collections::BTreeMap;
@@ -22,6 +22,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bindings::Bindings;
 use file::{PresenceFile, SavedReport, SavedState};
 use liveness::Liveness;
+pub use marks::Marks;
+use marks::MeetingMarksQueue;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
 use nexus_domain::{VERSION_REVISIONS, mail, system};
@@ -31,10 +33,8 @@ pub use previews::Position;
 use previews::Previews;
 pub use queue::Activity;
 use queue::{PendingReport, Queue};
-use sessions::{Past, SessionHistory, Sessions};
+use sessions::{PastMappings, SessionHistory, Sessions};
 use tokio::sync::Notify;
-pub use told::Marks;
-use told::ToldQueue;
 
 /// The maximum number of tracked client processes. An evicted one returns with its next prompt.
 const PROCESSES_MAX: usize = 4_096;
@@ -49,7 +49,7 @@ pub struct Presence {
     /// Signals that reports were added.
     reports_added: Notify,
     /// Signals activity of a conversation that is not registered yet.
-    newcomer: Notify,
+    new_conversation: Notify,
     /// Signals unsaved changes.
     unsaved: Notify,
     /// Signals that a binding or a preview must be saved without the usual pause.
@@ -59,13 +59,13 @@ pub struct Presence {
 #[derive(Debug, Default)]
 struct Inner {
     queue: Queue,
-    told: ToldQueue,
+    meeting_marks: MeetingMarksQueue,
     liveness: Liveness,
     bindings: Bindings,
     /// The current conversation of each client process.
     processes: BTreeMap<String, String>,
     sessions: Sessions,
-    past: Past,
+    past: PastMappings,
     previews: Previews,
 }
 
@@ -79,7 +79,7 @@ impl Inner {
     }
 
     fn continue_session(&mut self, session: &str, earlier: &str, now: u64) {
-        self.past.leave(&self.sessions, earlier, now);
+        self.past.record(&self.sessions, earlier, now);
         self.sessions.continue_session(session, earlier);
     }
 }
@@ -123,7 +123,7 @@ impl Presence {
             file,
             inner: Mutex::new(inner),
             reports_added: Notify::new(),
-            newcomer: Notify::new(),
+            new_conversation: Notify::new(),
             unsaved: Notify::new(),
             save_now: Notify::new(),
         };
@@ -136,9 +136,9 @@ impl Presence {
         let HookEvent { id, client, cwd, title, activity, starts_run } = event;
         let now = self.clock.boot_millis();
         // A read error is ignored here; other readers of the state report it.
-        let look =
+        let query =
             |view: &View<'_>| Ok((mail::unconfirmed(view, &id)?, caller_row(view, &id)?.is_some()));
-        let (unconfirmed, is_known) = self.cluster.read_local(look).unwrap_or((None, true));
+        let (unconfirmed, is_known) = self.cluster.read_local(query).unwrap_or((None, true));
         let awaited = self.awaited_status(&id);
         let mut inner = self.lock();
         inner.liveness.touch(&id, now);
@@ -165,7 +165,7 @@ impl Presence {
         inner.add_status(&id, report, awaited);
         drop(inner);
         if !is_known {
-            self.newcomer.notify_one();
+            self.new_conversation.notify_one();
         }
         self.reports_added.notify_one();
         self.unsaved.notify_one();
@@ -188,9 +188,9 @@ impl Presence {
 
     /// Returns a conversation's status in the state, if the end of its turn is awaited.
     fn awaited_status(&self, id: &str) -> Option<Status> {
-        let look =
+        let query =
             |view: &View<'_>| if is_awaited(view, id)? { caller_row(view, id) } else { Ok(None) };
-        self.cluster.read_local(look).ok().flatten().map(|row| row.status)
+        self.cluster.read_local(query).ok().flatten().map(|row| row.status)
     }
 
     /// Records that a conversation's client exited without an end event.
@@ -214,9 +214,9 @@ impl Presence {
     }
 
     /// Records whether a conversation has a waiter, which keeps it online.
-    pub fn record_wait(&self, id: &str, is_waited_for: bool) {
+    pub fn record_wait(&self, id: &str, has_waiter: bool) {
         let now = self.clock.boot_millis();
-        self.lock().liveness.note_wait(id, is_waited_for, now);
+        self.lock().liveness.note_wait(id, has_waiter, now);
     }
 
     /// Records how far messages have been announced to a conversation.
@@ -229,7 +229,7 @@ impl Presence {
         };
         let mut inner = self.lock();
         inner.queue.add(id, report);
-        inner.told.add(id, meetings);
+        inner.meeting_marks.add(id, meetings);
         drop(inner);
         self.reports_added.notify_one();
         self.unsaved.notify_one();

@@ -64,9 +64,9 @@ impl RecentCallers {
         inner.updates = inner.updates.saturating_add(1);
         let now = inner.updates;
         if !inner.callers.contains_key(id) && inner.callers.len() >= CALLERS_MAX {
-            let quietest = inner.callers.iter().min_by_key(|(_, caller)| caller.last_used);
-            if let Some(quietest) = quietest.map(|(id, _)| id.clone()) {
-                inner.callers.remove(&quietest);
+            let least_recent = inner.callers.iter().min_by_key(|(_, caller)| caller.last_used);
+            if let Some(least_recent) = least_recent.map(|(id, _)| id.clone()) {
+                inner.callers.remove(&least_recent);
             }
         }
         let caller = inner.callers.entry(id.to_owned()).or_default();

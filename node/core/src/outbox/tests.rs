@@ -1,7 +1,7 @@
 use super::*;
 
 /// A day and an hour, in milliseconds.
-const LATER: u64 = QUEUE_TTL_MILLIS + 3_600_000;
+const PAST_TTL_MILLIS: u64 = QUEUE_TTL_MILLIS + 3_600_000;
 
 fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
     QueuedMessage {
@@ -54,15 +54,15 @@ async fn outcome_is_reported_once_and_retained() {
     outbox.end(expired, End::Expired, 200).await;
     outbox.end(refused, End::Refused { why: "no".to_owned() }, 200).await;
     assert_eq!(outbox.waiting(), []);
-    let untold = outbox.take_unnotified("codex:a");
-    assert_eq!(untold.iter().map(|it| it.number).collect::<Vec<_>>(), [expired, refused]);
+    let unnotified = outbox.take_unnotified("codex:a");
+    assert_eq!(unnotified.iter().map(|it| it.number).collect::<Vec<_>>(), [expired, refused]);
     assert_eq!(outbox.take_unnotified("codex:a"), []);
     let known = outbox.of("codex:a");
     assert_eq!(known.iter().map(|it| it.number).collect::<Vec<_>>(), [refused, expired, sent]);
     assert!(known.last().unwrap().post.text.is_empty(), "the log has it now");
-    outbox.add(message("codex:a", "r-4", LATER)).await.unwrap();
+    outbox.add(message("codex:a", "r-4", PAST_TTL_MILLIS)).await.unwrap();
     assert_eq!(outbox.of("codex:a").len(), 3, "that it was sent is forgotten after a day");
-    outbox.add(message("codex:a", "r-5", 8 * LATER)).await.unwrap();
+    outbox.add(message("codex:a", "r-5", 8 * PAST_TTL_MILLIS)).await.unwrap();
     assert_eq!(outbox.of("codex:a").len(), 2, "that it was not, after a week");
     assert_eq!(open(data.path()).of("codex:a").len(), 2);
 }
@@ -75,9 +75,9 @@ async fn tried_message_does_not_expire_locally() {
     let second = outbox.add(message("codex:a", "r-2", 100)).await.unwrap().number;
     assert_eq!(outbox.expired_untried(200, 9), Vec::<u64>::new());
     assert_eq!(outbox.expired_untried(200, 10), [first, second], "the cluster's clock");
-    assert_eq!(outbox.expired_untried(LATER, 0), [first, second], "this machine's");
+    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS, 0), [first, second], "this machine's");
     outbox.set_tried(first).await.unwrap();
-    assert_eq!(outbox.expired_untried(LATER, 10), [second]);
+    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS, 10), [second]);
 }
 
 #[tokio::test]
@@ -100,7 +100,7 @@ async fn outbox_is_bounded_and_keeps_damaged_files() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     let long = |at| {
-        let post = Post::to_room(Address::Global, "x".repeat(WAITING_BYTES_MAX / 2), None);
+        let post = Post::to_room(Address::Global, "x".repeat(QUEUED_BYTES_MAX / 2), None);
         QueuedMessage { post, ..message("codex:a", "r", at) }
     };
     let first = outbox.add(long(1)).await.unwrap();

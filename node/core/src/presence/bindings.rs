@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 /// The lifetime of a binding before the tool runs. A permission prompt may stay open for hours.
-const BOUND_MILLIS: u64 = 24 * 60 * 60 * 1_000;
+const BINDING_TTL_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 /// The lifetime of a binding after the tool has run, which covers retries of the call.
-const DONE_MILLIS: u64 = 5 * 60 * 1_000;
+const FINISHED_TTL_MILLIS: u64 = 5 * 60 * 1_000;
 /// The time for which an instance is expected to have a conversation again.
-const LOST_MILLIS: u64 = 30 * 60 * 1_000;
+const IDENTIFIED_TTL_MILLIS: u64 = 30 * 60 * 1_000;
 /// The maximum number of bindings: an hour of fifty busy conversations. The oldest is evicted.
 const BINDINGS_MAX: usize = 16_384;
 /// The maximum number of instances. The oldest is evicted.
@@ -19,7 +19,7 @@ const INSTANCES_MAX: usize = 4_096;
 
 /// A tool use id and its process, which is empty if unknown. Some models number their tool uses
 /// from zero, so ids can repeat across processes.
-type Use = (String, String);
+type ToolUseKey = (String, String);
 
 /// The binding of one tool use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,18 +34,18 @@ struct Binding {
 
 impl Binding {
     /// Returns whether the binding has expired. A time in the future is from before a reboot.
-    fn is_over(&self, now: u64) -> bool {
-        let most = if self.is_done { DONE_MILLIS } else { BOUND_MILLIS };
-        now.checked_sub(self.at).is_none_or(|age| age >= most)
+    fn is_expired(&self, now: u64) -> bool {
+        let max = if self.is_done { FINISHED_TTL_MILLIS } else { BINDING_TTL_MILLIS };
+        now.checked_sub(self.at).is_none_or(|age| age >= max)
     }
 }
 
 /// The bindings that this node knows. Times are in milliseconds since the machine booted.
 #[derive(Debug, Default)]
 pub(super) struct Bindings {
-    bound: BTreeMap<Use, Binding>,
+    bound: BTreeMap<ToolUseKey, Binding>,
     /// The uses, oldest first.
-    order: VecDeque<Use>,
+    order: VecDeque<ToolUseKey>,
     identified: BTreeMap<String, u64>,
 }
 
@@ -53,8 +53,8 @@ impl Bindings {
     /// Binds a tool use to a conversation, replacing any earlier binding.
     pub(super) fn bind(&mut self, tool_use: &str, process: Option<&str>, id: &str, now: u64) {
         while let Some(oldest) = self.order.front() {
-            let over = self.bound.get(oldest).is_none_or(|bound| bound.is_over(now));
-            if !over && self.order.len() < BINDINGS_MAX {
+            let expired = self.bound.get(oldest).is_none_or(|bound| bound.is_expired(now));
+            if !expired && self.order.len() < BINDINGS_MAX {
                 break;
             }
             if let Some(oldest) = self.order.pop_front() {
@@ -87,7 +87,7 @@ impl Bindings {
         let uses = self.bound.range((tool_use.to_owned(), String::new())..);
         let uses = uses.take_while(|((id, _), _)| id == tool_use);
         let fits = |of: &str| of.is_empty() || process.is_none_or(|process| process == of);
-        let alive = uses.filter(|((_, of), bound)| fits(of) && !bound.is_over(now));
+        let alive = uses.filter(|((_, of), bound)| fits(of) && !bound.is_expired(now));
         alive.max_by_key(|(_, bound)| bound.at).map(|(_, bound)| bound.id.as_str())
     }
 
@@ -105,7 +105,7 @@ impl Bindings {
     /// Returns whether an instance had a conversation recently.
     pub(super) fn was_identified(&self, instance: &str, now: u64) -> bool {
         let age = self.identified.get(instance).and_then(|at| now.checked_sub(*at));
-        age.is_some_and(|age| age < LOST_MILLIS)
+        age.is_some_and(|age| age < IDENTIFIED_TTL_MILLIS)
     }
 
     /// Returns the newest `uses_max` uses, oldest first, and all instances.
@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(bindings.conversation_of("t-1", None, 0), None);
         bindings.bind("t-1", None, "claude:a", 1_000);
         bindings.bind("t-1", None, "claude:b", 2_000);
-        let end = 2_000 + BOUND_MILLIS;
+        let end = 2_000 + BINDING_TTL_MILLIS;
         assert_eq!(bindings.conversation_of("t-1", None, end - 1), Some("claude:b"), "the newest");
         assert_eq!(bindings.conversation_of("t-1", None, end), None);
         assert_eq!(
@@ -183,7 +183,7 @@ mod tests {
         );
         bindings.bind("t-1", None, "claude:a", end);
         bindings.finish("t-1", None, end + 9);
-        let done = end + 9 + DONE_MILLIS;
+        let done = end + 9 + FINISHED_TTL_MILLIS;
         assert_eq!(bindings.conversation_of("t-1", None, done - 1), Some("claude:a"));
         assert_eq!(bindings.conversation_of("t-1", None, done), None);
     }
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!((bindings.order.len(), bindings.bound.len()), (BINDINGS_MAX, BINDINGS_MAX));
         assert_eq!(bindings.conversation_of("0", None, 0), None);
         assert_eq!(bindings.conversation_of("1", None, 0), Some("claude:a"));
-        bindings.bind("new", None, "claude:b", BOUND_MILLIS);
+        bindings.bind("new", None, "claude:b", BINDING_TTL_MILLIS);
         assert_eq!((bindings.order.len(), bindings.bound.len()), (1, 1));
     }
 
@@ -217,8 +217,8 @@ mod tests {
         assert!(!bindings.was_identified("mcp-a", 0));
         bindings.note_identified("mcp-a", 5);
         assert!(bindings.was_identified("mcp-a", 5) && !bindings.was_identified("mcp-b", 5));
-        assert!(bindings.was_identified("mcp-a", 4 + LOST_MILLIS));
-        assert!(!bindings.was_identified("mcp-a", 5 + LOST_MILLIS));
+        assert!(bindings.was_identified("mcp-a", 4 + IDENTIFIED_TTL_MILLIS));
+        assert!(!bindings.was_identified("mcp-a", 5 + IDENTIFIED_TTL_MILLIS));
         for number in 0..INSTANCES_MAX {
             bindings.note_identified(&number.to_string(), 10);
         }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::bindings::SavedBindings;
 use super::previews::Previews;
 use super::queue::{Activity, PendingReport};
-use super::sessions::Past;
+use super::sessions::PastMappings;
 use crate::clients;
 
 /// The file's name.
@@ -40,7 +40,7 @@ pub(super) struct SavedState {
     pub(super) sessions: BTreeMap<String, String>,
     /// The earlier mappings of sessions.
     #[serde(default)]
-    pub(super) past: Past,
+    pub(super) past: PastMappings,
     /// Messages that were returned without a quorum.
     #[serde(default)]
     pub(super) previews: Previews,

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use nexus_domain::limits;
 
 /// The silence after which a conversation is offline. Clients do not always report an end.
-pub(super) const SILENT_MILLIS: u64 = 30 * 60 * 1_000;
+pub(super) const SILENCE_MILLIS_MAX: u64 = 30 * 60 * 1_000;
 /// The maximum age of an active conversation's last activity in the log.
-const REPORT_EVERY_MILLIS: u64 = limits::TOUCH_TICKS;
+const REPORT_INTERVAL_MILLIS: u64 = limits::TOUCH_TICKS;
 /// The maximum number of watched conversations, the same as in the state. Beyond it, the least
 /// recently active one is dropped.
 const WATCHED_MAX: usize = 100_000;
@@ -16,9 +16,9 @@ const WATCHED_MAX: usize = 100_000;
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     /// The time of its last activity.
-    last_heard: u64,
+    last_active: u64,
     /// Set while it has a waiter, which keeps it online even after the machine has slept.
-    is_waited_for: bool,
+    has_waiter: bool,
     /// The tick of its last activity in the state, and when this node first saw that tick there.
     recorded: Option<(u64, u64)>,
     /// The time at which a report of one of its calls was last queued.
@@ -33,7 +33,7 @@ struct Entry {
 
 impl Entry {
     fn is_silent(&self, now: u64) -> bool {
-        !self.is_waited_for && now.saturating_sub(self.last_heard) >= SILENT_MILLIS
+        !self.has_waiter && now.saturating_sub(self.last_active) >= SILENCE_MILLIS_MAX
     }
 }
 
@@ -45,18 +45,18 @@ impl Liveness {
     /// Notes that a conversation was heard from, and watches it from now on.
     pub(super) fn touch(&mut self, id: &str, now: u64) {
         if let Some(entry) = self.0.get_mut(id) {
-            entry.last_heard = now;
+            entry.last_active = now;
             return;
         }
         if self.0.len() >= WATCHED_MAX {
-            let quietest = self.0.iter().min_by_key(|(_, entry)| entry.last_heard);
-            if let Some(quietest) = quietest.map(|(id, _)| id.clone()) {
-                self.0.remove(&quietest);
+            let least_recent = self.0.iter().min_by_key(|(_, entry)| entry.last_active);
+            if let Some(least_recent) = least_recent.map(|(id, _)| id.clone()) {
+                self.0.remove(&least_recent);
             }
         }
         let entry = Entry {
-            last_heard: now,
-            is_waited_for: false,
+            last_active: now,
+            has_waiter: false,
             recorded: None,
             reported_call: None,
             caller: None,
@@ -75,16 +75,16 @@ impl Liveness {
     /// Notes that a conversation was heard from, if it is watched. Returns whether it is.
     pub(super) fn touch_if_watched(&mut self, id: &str, now: u64) -> bool {
         self.0.get_mut(id).is_some_and(|entry| {
-            entry.last_heard = now;
+            entry.last_active = now;
             true
         })
     }
 
     /// Records whether a watched conversation has a waiter.
-    pub(super) fn note_wait(&mut self, id: &str, is_waited_for: bool, now: u64) {
+    pub(super) fn note_wait(&mut self, id: &str, has_waiter: bool, now: u64) {
         if let Some(entry) = self.0.get_mut(id) {
-            entry.last_heard = now;
-            entry.is_waited_for = is_waited_for;
+            entry.last_active = now;
+            entry.has_waiter = has_waiter;
         }
     }
 
@@ -108,7 +108,7 @@ impl Liveness {
     }
 
     /// Returns whether the current run of a conversation has not made a call yet.
-    pub(super) fn is_uncalled(&self, id: &str) -> bool {
+    pub(super) fn has_no_calls(&self, id: &str) -> bool {
         self.0.get(id).is_some_and(|entry| entry.run.is_some() && entry.caller.is_none())
     }
 
@@ -145,7 +145,7 @@ impl Liveness {
         self.0.get_mut(id).is_some_and(|entry| {
             let is_due = entry
                 .reported_call
-                .is_none_or(|then| now.saturating_sub(then) >= REPORT_EVERY_MILLIS);
+                .is_none_or(|then| now.saturating_sub(then) >= REPORT_INTERVAL_MILLIS);
             if is_due {
                 entry.reported_call = Some(now);
             }
@@ -158,7 +158,9 @@ impl Liveness {
     pub(super) fn is_activity_stale(&mut self, id: &str, now: u64, tick: u64) -> bool {
         let Some(entry) = self.0.get_mut(id) else { return false };
         match entry.recorded {
-            Some((then, since)) if then == tick => now.saturating_sub(since) >= REPORT_EVERY_MILLIS,
+            Some((then, since)) if then == tick => {
+                now.saturating_sub(since) >= REPORT_INTERVAL_MILLIS
+            }
             Some(_) | None => {
                 entry.recorded = Some((tick, now));
                 false
@@ -177,18 +179,21 @@ mod tests {
         liveness.touch("a", 0);
         liveness.touch("b", 1);
         assert!(!liveness.touch_if_watched("c", 1));
-        assert_eq!(liveness.silent(SILENT_MILLIS - 1), [""; 0]);
-        assert_eq!(liveness.silent(SILENT_MILLIS), ["a"]);
-        assert!(liveness.is_silent("a", SILENT_MILLIS) && !liveness.is_silent("b", SILENT_MILLIS));
-        assert!(!liveness.is_silent("c", SILENT_MILLIS), "it is not watched");
-        assert!(liveness.touch_if_watched("a", SILENT_MILLIS));
-        assert_eq!(liveness.silent(SILENT_MILLIS + 1), ["b"]);
+        assert_eq!(liveness.silent(SILENCE_MILLIS_MAX - 1), [""; 0]);
+        assert_eq!(liveness.silent(SILENCE_MILLIS_MAX), ["a"]);
+        assert!(
+            liveness.is_silent("a", SILENCE_MILLIS_MAX)
+                && !liveness.is_silent("b", SILENCE_MILLIS_MAX)
+        );
+        assert!(!liveness.is_silent("c", SILENCE_MILLIS_MAX), "it is not watched");
+        assert!(liveness.touch_if_watched("a", SILENCE_MILLIS_MAX));
+        assert_eq!(liveness.silent(SILENCE_MILLIS_MAX + 1), ["b"]);
         liveness.forget("b");
         assert!(liveness.is_watched("a") && !liveness.is_watched("b"));
         assert_eq!(liveness.silent(u64::MAX), ["a"]);
-        liveness.watch("a", 2 * SILENT_MILLIS);
-        liveness.watch("b", 2 * SILENT_MILLIS);
-        assert_eq!(liveness.silent(2 * SILENT_MILLIS), ["a"], "its last word counts");
+        liveness.watch("a", 2 * SILENCE_MILLIS_MAX);
+        liveness.watch("b", 2 * SILENCE_MILLIS_MAX);
+        assert_eq!(liveness.silent(2 * SILENCE_MILLIS_MAX), ["a"], "its last word counts");
     }
 
     #[test]
@@ -199,9 +204,9 @@ mod tests {
         liveness.touch("a", 0);
         liveness.note_wait("a", true, 0);
         assert!(liveness.silent(u64::MAX).is_empty());
-        liveness.note_wait("a", false, SILENT_MILLIS);
-        assert!(!liveness.is_silent("a", 2 * SILENT_MILLIS - 1));
-        assert!(liveness.is_silent("a", 2 * SILENT_MILLIS));
+        liveness.note_wait("a", false, SILENCE_MILLIS_MAX);
+        assert!(!liveness.is_silent("a", 2 * SILENCE_MILLIS_MAX - 1));
+        assert!(liveness.is_silent("a", 2 * SILENCE_MILLIS_MAX));
     }
 
     #[test]
@@ -213,18 +218,18 @@ mod tests {
         );
         liveness.touch("a", 0);
         assert!(!liveness.is_activity_stale("a", 0, 5), "since when it stands is not known");
-        assert!(!liveness.is_activity_stale("a", REPORT_EVERY_MILLIS - 1, 5));
-        assert!(liveness.is_activity_stale("a", REPORT_EVERY_MILLIS, 5));
+        assert!(!liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS - 1, 5));
+        assert!(liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS, 5));
         assert!(
-            !liveness.is_activity_stale("a", REPORT_EVERY_MILLIS, 6),
+            !liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS, 6),
             "a command of its own was written"
         );
-        assert!(liveness.is_activity_stale("a", 2 * REPORT_EVERY_MILLIS, 6));
+        assert!(liveness.is_activity_stale("a", 2 * REPORT_INTERVAL_MILLIS, 6));
         assert!(
             liveness.should_report_call("a", 7)
-                && !liveness.should_report_call("a", 6 + REPORT_EVERY_MILLIS)
+                && !liveness.should_report_call("a", 6 + REPORT_INTERVAL_MILLIS)
         );
-        assert!(liveness.should_report_call("a", 7 + REPORT_EVERY_MILLIS));
+        assert!(liveness.should_report_call("a", 7 + REPORT_INTERVAL_MILLIS));
     }
 
     #[test]
@@ -237,10 +242,10 @@ mod tests {
         liveness.note_call("a", 7);
         assert!(liveness.confirms_delivery("a", 7) && !liveness.confirms_delivery("a", 8));
         liveness.start_run("a", 1);
-        assert!(!liveness.confirms_delivery("a", 7) && liveness.is_uncalled("a"));
+        assert!(!liveness.confirms_delivery("a", 7) && liveness.has_no_calls("a"));
         assert_eq!((liveness.run_id("a"), liveness.run_id("b")), (Some(1), None));
         liveness.note_call("a", 8);
-        assert!(!liveness.is_uncalled("a"));
+        assert!(!liveness.has_no_calls("a"));
         assert!(!liveness.confirms_delivery("a", 7) && liveness.confirms_delivery("a", 8));
     }
 

@@ -217,7 +217,7 @@ impl Queue {
         } else if self.reports.len() < PENDING_MAX {
             self.reports.insert(id.to_owned(), (revision, pending));
         } else {
-            tracing::warn!(most = PENDING_MAX, "presence: too many conversations wait");
+            tracing::warn!(max = PENDING_MAX, "presence: too many conversations wait");
         }
     }
 
@@ -230,12 +230,13 @@ impl Queue {
         } else {
             logged == Status::Working
         };
-        let rests = matches!(
+        let ends_turn = matches!(
             pending.activity,
             Activity::Status(Status::Idle | Status::Listening) | Activity::Ended
         );
         self.add(id, pending);
-        if let Some((revision, report)) = self.reports.get_mut(id).filter(|_| was_working && rests)
+        if let Some((revision, report)) =
+            self.reports.get_mut(id).filter(|_| was_working && ends_turn)
         {
             report.awaited_end = Some(*revision);
         }
@@ -342,13 +343,13 @@ mod tests {
 
     #[test]
     fn hook_registers_its_conversation_unless_outdated() {
-        let told = |activity| PendingReport {
+        let from_hook = |activity| PendingReport {
             client: Some(Client::Claude),
             cwd: "/a".into(),
             ..PendingReport::new(activity)
         };
         for activity in [WORKING, IDLE, Activity::Seen] {
-            let pending = told(activity);
+            let pending = from_hook(activity);
             for is_elsewhere in [false, true] {
                 assert_eq!(pending.registration(is_elsewhere), Some((Client::Claude, "/a")));
                 assert_eq!(
@@ -363,11 +364,11 @@ mod tests {
             let lost = CallerRow { cwd: String::new(), ..row(Status::Idle) };
             assert!(old.adds_cwd(&lost) && !old.adds_cwd(&row(Status::Idle)));
             assert!(!PendingReport::new(activity).adds_cwd(&lost));
-            old.merge(told(activity));
+            old.merge(from_hook(activity));
             assert_eq!(old.registration(true), Some((Client::Claude, "/a")));
         }
         assert_eq!(
-            (told(Activity::Ended).registration(false), told(SILENT).registration(true)),
+            (from_hook(Activity::Ended).registration(false), from_hook(SILENT).registration(true)),
             (None, None)
         );
     }

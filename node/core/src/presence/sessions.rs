@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of remapped sessions. Beyond it, some revert to their own conversation.
-const MOVED_MAX: usize = 4_096;
+const MAPPINGS_MAX: usize = 4_096;
 
 /// The sessions that are mapped to another conversation. All ids are conversation ids.
 #[derive(Debug, Default)]
@@ -39,8 +39,8 @@ impl Sessions {
     /// Swaps the conversations of a new session and an earlier one. The earlier session may be
     /// resumed, and two sessions must never share a conversation.
     pub(super) fn continue_session(&mut self, session: &str, earlier: &str) {
-        if self.0.len() >= MOVED_MAX {
-            self.give_back_first();
+        if self.0.len() >= MAPPINGS_MAX {
+            self.evict_first();
         }
         let conversation = self.conversation(earlier).to_owned();
         let left = self.conversation(session).to_owned();
@@ -49,7 +49,7 @@ impl Sessions {
     }
 
     /// Reverts the first mapping, and all others in its cycle of swaps.
-    fn give_back_first(&mut self) {
+    fn evict_first(&mut self) {
         let mut next = self.0.pop_first().map(|(_, conversation)| conversation);
         while let Some(session) = next {
             next = self.0.remove(&session);
@@ -59,7 +59,7 @@ impl Sessions {
 
 /// The earlier mappings of sessions, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Past(VecDeque<PastMapping>);
+pub(super) struct PastMappings(VecDeque<PastMapping>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct PastMapping {
@@ -76,10 +76,10 @@ pub struct SessionHistory {
     now: String,
 }
 
-impl Past {
+impl PastMappings {
     /// Records a session's mapping before it changes.
-    pub(super) fn leave(&mut self, sessions: &Sessions, session: &str, at: u64) {
-        if self.0.len() >= MOVED_MAX {
+    pub(super) fn record(&mut self, sessions: &Sessions, session: &str, at: u64) {
+        if self.0.len() >= MAPPINGS_MAX {
             self.0.pop_front();
         }
         let conversation = sessions.conversation(session).to_owned();
@@ -121,9 +121,9 @@ mod tests {
 
     #[test]
     fn history_maps_past_times_to_earlier_conversations() {
-        let (mut sessions, mut past) = (Sessions::default(), Past::default());
+        let (mut sessions, mut past) = (Sessions::default(), PastMappings::default());
         for (session, earlier, at) in [("b", "a", 10), ("c", "b", 20)] {
-            past.leave(&sessions, earlier, at);
+            past.record(&sessions, earlier, at);
             sessions.continue_session(session, earlier);
         }
         for (session, at, of) in [("a", 5, "a"), ("b", 15, "a"), ("c", 25, "a"), ("a", 25, "b")] {
@@ -134,9 +134,9 @@ mod tests {
     #[test]
     fn eviction_never_shares_a_conversation() {
         let mut sessions = Sessions::default();
-        for number in 0..MOVED_MAX {
+        for number in 0..MAPPINGS_MAX {
             sessions.continue_session(&format!("new-{number}"), &format!("old-{number}"));
-            assert!(sessions.0.len() <= MOVED_MAX);
+            assert!(sessions.0.len() <= MAPPINGS_MAX);
         }
         let mapped: std::collections::BTreeSet<_> = sessions.0.values().collect();
         assert_eq!(mapped, sessions.0.keys().collect());

@@ -13,7 +13,7 @@ use nexus_raft::{Config, Request, Start, View};
 use nexus_rt::{Jobs, ManualClock, SystemClock};
 use tokio::time::Instant;
 
-use super::liveness::SILENT_MILLIS;
+use super::liveness::SILENCE_MILLIS_MAX;
 use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,10 +49,10 @@ impl TestNode {
         // A new cluster writes entries about itself, which would be counted.
         let since = Instant::now();
         loop {
-            let look = |view: &View<'_>| {
+            let query = |view: &View<'_>| {
                 Ok((voters(view)?, member(view, 1)?, system::state_version(view)?))
             };
-            let (voters, own, version) = cluster.read_local(look).unwrap();
+            let (voters, own, version) = cluster.read_local(query).unwrap();
             let has_started = own.as_ref().is_some_and(|own| !own.software.is_empty());
             if voters == [1] && has_started && version == SUPPORTED {
                 break;
@@ -140,155 +140,155 @@ fn event(id: &str, activity: Activity) -> HookEvent {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_changes_are_written_to_the_log() {
-    let desk = TestNode::new().await;
-    desk.report("claude:a", IDLE);
-    desk.status("claude:a", Status::Idle).await;
-    let row = desk.row("claude:a").unwrap();
+    let node = TestNode::new().await;
+    node.report("claude:a", IDLE);
+    node.status("claude:a", Status::Idle).await;
+    let row = node.row("claude:a").unwrap();
     assert_eq!((row.name.as_str(), row.cwd.as_str(), row.home), ("claude@app", "/src/app", 1));
-    desk.presence.record_event(HookEvent { title: "Mend it".into(), ..event("claude:a", WORKING) });
-    desk.until("a title", "claude:a", |row| row.title == "Mend it").await;
-    desk.status("claude:a", Status::Working).await;
-    desk.written().await;
+    node.presence.record_event(HookEvent { title: "Mend it".into(), ..event("claude:a", WORKING) });
+    node.until("a title", "claude:a", |row| row.title == "Mend it").await;
+    node.status("claude:a", Status::Working).await;
+    node.written().await;
     // Further tool uses change nothing.
-    let before = desk.applied();
+    let before = node.applied();
     for _ in 0..100 {
-        desk.report("claude:a", WORKING);
+        node.report("claude:a", WORKING);
     }
-    desk.written().await;
-    assert_eq!(desk.applied(), before, "what is known was written");
-    desk.report("claude:a", Activity::Ended);
-    desk.status("claude:a", Status::Offline).await;
+    node.written().await;
+    assert_eq!(node.applied(), before, "what is known was written");
+    node.report("claude:a", Activity::Ended);
+    node.status("claude:a", Status::Offline).await;
     // A call that was running when the conversation ended does not bring it back; a later one does.
-    desk.presence.record_call("claude:a", 7, true);
-    desk.written().await;
-    assert!(!desk.presence.is_watched("claude:a"));
-    assert_eq!(desk.row("claude:a").unwrap().status, Status::Offline);
-    desk.presence.record_call("claude:a", 7, false);
-    desk.status("claude:a", Status::Working).await;
-    desk.report("claude:a", Activity::Ended);
-    desk.status("claude:a", Status::Offline).await;
+    node.presence.record_call("claude:a", 7, true);
+    node.written().await;
+    assert!(!node.presence.is_watched("claude:a"));
+    assert_eq!(node.row("claude:a").unwrap().status, Status::Offline);
+    node.presence.record_call("claude:a", 7, false);
+    node.status("claude:a", Status::Working).await;
+    node.report("claude:a", Activity::Ended);
+    node.status("claude:a", Status::Offline).await;
     // Any event brings it back. The end of an unknown conversation does not create one.
-    desk.report("claude:a", WORKING);
-    desk.status("claude:a", Status::Working).await;
-    desk.report("claude:never", Activity::Ended);
-    desk.written().await;
-    assert_eq!(desk.row("claude:never"), None);
+    node.report("claude:a", WORKING);
+    node.status("claude:a", Status::Working).await;
+    node.report("claude:never", Activity::Ended);
+    node.written().await;
+    assert_eq!(node.row("claude:never"), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_are_batched_into_few_entries() {
-    let desk = TestNode::new().await;
+    let node = TestNode::new().await;
     let ids: Vec<String> = (0..50).map(|number| format!("claude:{number}")).collect();
     for id in &ids {
-        desk.report(id, IDLE);
+        node.report(id, IDLE);
     }
     for id in &ids {
-        desk.status(id, Status::Idle).await;
+        node.status(id, Status::Idle).await;
     }
-    desk.written().await;
-    let (before, since) = (desk.applied(), Instant::now());
+    node.written().await;
+    let (before, since) = (node.applied(), Instant::now());
     for activity in [WORKING, IDLE, WORKING] {
         for id in &ids {
-            desk.report(id, activity);
+            node.report(id, activity);
         }
     }
     for id in &ids {
-        desk.status(id, Status::Working).await;
+        node.status(id, Status::Working).await;
     }
-    desk.written().await;
-    let entries = desk.applied() - before;
-    let most = 2 + since.elapsed().as_secs();
-    assert!(entries <= most, "{entries} entries of 150 events, at most {most} are right");
+    node.written().await;
+    let entries = node.applied() - before;
+    let max = 2 + since.elapsed().as_secs();
+    assert!(entries <= max, "{entries} entries of 150 events, at most {max} are right");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conversation_is_offline_after_thirty_silent_minutes() {
-    let desk = TestNode::new().await;
-    let half = Duration::from_millis(SILENT_MILLIS / 2);
-    desk.report("claude:a", WORKING);
-    desk.report("claude:b", WORKING);
-    desk.status("claude:b", Status::Working).await;
+    let node = TestNode::new().await;
+    let half = Duration::from_millis(SILENCE_MILLIS_MAX / 2);
+    node.report("claude:a", WORKING);
+    node.report("claude:b", WORKING);
+    node.status("claude:b", Status::Working).await;
     let register = ConversationCommand::Register {
         client: Client::Instance,
         cwd: String::new(),
         incarnation: 0,
     };
-    desk.propose("mcp-c", Command::Conversation(register)).await;
-    desk.presence.record_call("mcp-c", 0, false);
-    desk.clock.advance(half);
-    desk.report("claude:b", WORKING);
-    desk.clock.advance(half - Duration::from_millis(1));
-    desk.presence.reports_added.notify_one();
-    desk.written().await;
-    assert_eq!(desk.row("claude:a").unwrap().status, Status::Working);
-    desk.clock.advance(Duration::from_millis(1));
-    desk.presence.reports_added.notify_one();
-    desk.status("claude:a", Status::Offline).await;
-    desk.status("mcp-c", Status::Offline).await;
-    assert_eq!(desk.row("claude:b").unwrap().status, Status::Working);
+    node.propose("mcp-c", Command::Conversation(register)).await;
+    node.presence.record_call("mcp-c", 0, false);
+    node.clock.advance(half);
+    node.report("claude:b", WORKING);
+    node.clock.advance(half - Duration::from_millis(1));
+    node.presence.reports_added.notify_one();
+    node.written().await;
+    assert_eq!(node.row("claude:a").unwrap().status, Status::Working);
+    node.clock.advance(Duration::from_millis(1));
+    node.presence.reports_added.notify_one();
+    node.status("claude:a", Status::Offline).await;
+    node.status("mcp-c", Status::Offline).await;
+    assert_eq!(node.row("claude:b").unwrap().status, Status::Working);
     // A call brings its caller back.
-    desk.presence.record_call("mcp-c", 0, false);
-    desk.status("mcp-c", Status::Working).await;
-    desk.clock.advance(half);
-    desk.presence.reports_added.notify_one();
-    desk.status("claude:b", Status::Offline).await;
-    assert_eq!(desk.row("mcp-c").unwrap().status, Status::Working);
+    node.presence.record_call("mcp-c", 0, false);
+    node.status("mcp-c", Status::Working).await;
+    node.clock.advance(half);
+    node.presence.reports_added.notify_one();
+    node.status("claude:b", Status::Offline).await;
+    assert_eq!(node.row("mcp-c").unwrap().status, Status::Working);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silence_timeout_starts_over_after_a_restart() {
-    let mut desk = TestNode::new().await;
-    desk.report("claude:a", WORKING);
-    desk.status("claude:a", Status::Working).await;
-    desk.written().await;
-    desk.restart().await;
+    let mut node = TestNode::new().await;
+    node.report("claude:a", WORKING);
+    node.status("claude:a", Status::Working).await;
+    node.written().await;
+    node.restart().await;
     // The timeout counts from the restart, regardless of earlier activity.
     let since = Instant::now();
-    while desk.row("claude:a").unwrap().status != Status::Offline {
+    while node.row("claude:a").unwrap().status != Status::Offline {
         assert!(since.elapsed() < TIMEOUT, "never judged");
-        desk.clock.advance(Duration::from_millis(SILENT_MILLIS));
-        desk.presence.reports_added.notify_one();
+        node.clock.advance(Duration::from_millis(SILENCE_MILLIS_MAX));
+        node.presence.reports_added.notify_one();
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restart_keeps_bindings_and_pending_reports() {
-    let mut desk = TestNode::new().await;
-    desk.presence.bind("toolu_1", None, "claude:a");
-    desk.presence.note_identified("mcp-a");
+    let mut node = TestNode::new().await;
+    node.presence.bind("toolu_1", None, "claude:a");
+    node.presence.note_identified("mcp-a");
     // An event is reported, but the node goes down before it is written.
-    desk.jobs.shutdown(TIMEOUT).await;
-    desk.report("claude:a", WORKING);
-    let state = Presence::saved_state(&desk.presence.lock());
-    desk.presence.file.write(&state);
-    assert_eq!(desk.row("claude:a"), None);
-    desk.restart().await;
-    assert_eq!(desk.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
-    assert!(desk.presence.was_identified("mcp-a"));
-    desk.status("claude:a", Status::Working).await;
+    node.jobs.shutdown(TIMEOUT).await;
+    node.report("claude:a", WORKING);
+    let state = Presence::saved_state(&node.presence.lock());
+    node.presence.file.write(&state);
+    assert_eq!(node.row("claude:a"), None);
+    node.restart().await;
+    assert_eq!(node.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
+    assert!(node.presence.was_identified("mcp-a"));
+    node.status("claude:a", Status::Working).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_binding_ends_after_a_day_of_this_machines_clock() {
-    let mut desk = TestNode::new().await;
-    desk.presence.bind("toolu_1", None, "claude:a");
-    let most = Duration::from_secs(24 * 60 * 60);
-    desk.clock.advance(most - Duration::from_millis(1));
-    assert_eq!(desk.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
+    let mut node = TestNode::new().await;
+    node.presence.bind("toolu_1", None, "claude:a");
+    let max = Duration::from_secs(24 * 60 * 60);
+    node.clock.advance(max - Duration::from_millis(1));
+    assert_eq!(node.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
     // A restart in between does not extend it.
-    desk.restart().await;
-    assert_eq!(desk.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
-    desk.clock.advance(Duration::from_millis(1));
-    assert_eq!(desk.presence.conversation_of("toolu_1", None), None);
+    node.restart().await;
+    assert_eq!(node.presence.conversation_of("toolu_1", None).as_deref(), Some("claude:a"));
+    node.clock.advance(Duration::from_millis(1));
+    assert_eq!(node.presence.conversation_of("toolu_1", None), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn turn_end_is_notified_once() {
-    let desk = TestNode::new().await;
-    desk.report("claude:a", IDLE);
-    desk.report("claude:b", WORKING);
-    desk.status("claude:b", Status::Working).await;
+    let node = TestNode::new().await;
+    node.report("claude:a", IDLE);
+    node.report("claude:b", WORKING);
+    node.status("claude:b", Status::Working).await;
     let send = MailCommand::Send {
         to: "claude:b".into(),
         text: "tell me".into(),
@@ -296,30 +296,31 @@ async fn turn_end_is_notified_once() {
         wake: true,
         notify_when_idle: true,
     };
-    desk.propose("claude:a", Command::Mail(send)).await;
-    let told = || desk.cluster.read_local(|view| notices::pending(view, "claude:a", 0, 9)).unwrap();
+    node.propose("claude:a", Command::Mail(send)).await;
+    let pending_notices =
+        || node.cluster.read_local(|view| notices::pending(view, "claude:a", 0, 9)).unwrap();
     for activity in [WORKING, IDLE, WORKING, IDLE] {
-        desk.report("claude:b", activity);
+        node.report("claude:b", activity);
         let Activity::Status(status) = activity else { continue };
-        desk.status("claude:b", status).await;
+        node.status("claude:b", status).await;
     }
     let since = Instant::now();
-    while told().notices.is_empty() {
+    while pending_notices().notices.is_empty() {
         assert!(since.elapsed() < TIMEOUT, "nobody was told");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    desk.written().await;
-    let [notice] = &told().notices[..] else { panic!("{:?}", told()) };
+    node.written().await;
+    let [notice] = &pending_notices().notices[..] else { panic!("{:?}", pending_notices()) };
     let fact = Fact::Turn { conversation: "claude:b".into(), status: Status::Idle };
     assert_eq!(notice.fact, fact);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
-    let desk = TestNode::new().await;
+    let node = TestNode::new().await;
     for id in ["claude:a", "claude:b"] {
-        desk.report(id, IDLE);
-        desk.status(id, Status::Idle).await;
+        node.report(id, IDLE);
+        node.status(id, Status::Idle).await;
     }
     let send = || MailCommand::Send {
         to: "claude:b".into(),
@@ -333,59 +334,59 @@ async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
         Command::Conversation(ConversationCommand::Register { client, cwd, incarnation })
     };
     let take = Command::Mail(MailCommand::Take { limit: 1 });
-    let handed = || desk.cluster.read_local(|view| mail::unconfirmed(view, "claude:b")).unwrap();
+    let handed = || node.cluster.read_local(|view| mail::unconfirmed(view, "claude:b")).unwrap();
     for _ in 0..2 {
-        desk.propose("claude:a", Command::Mail(send())).await;
+        node.propose("claude:a", Command::Mail(send())).await;
     }
-    desk.propose("claude:b", register(7)).await;
-    desk.propose("claude:b", take.clone()).await;
-    desk.presence.record_call("claude:b", 7, true);
-    desk.report("claude:b", WORKING);
-    desk.written().await;
+    node.propose("claude:b", register(7)).await;
+    node.propose("claude:b", take.clone()).await;
+    node.presence.record_call("claude:b", 7, true);
+    node.report("claude:b", WORKING);
+    node.written().await;
     assert_eq!(handed(), None, "an event of the same run says that it arrived");
 
-    desk.propose("claude:b", take.clone()).await;
-    desk.presence.record_call("claude:b", 7, true);
+    node.propose("claude:b", take.clone()).await;
+    node.presence.record_call("claude:b", 7, true);
     // The client died and was restarted: what it was given may be lost.
     for activity in [Activity::Ended, IDLE, WORKING] {
-        desk.report("claude:b", activity);
-        desk.written().await;
+        node.report("claude:b", activity);
+        node.written().await;
     }
     let open = handed().unwrap();
     assert_eq!((open.upto, open.incarnation), (2, 7));
-    desk.propose("claude:b", register(8)).await;
-    let Reply::Taken { again, .. } = desk.propose("claude:b", take).await else { panic!() };
+    node.propose("claude:b", register(8)).await;
+    let Reply::Taken { again, .. } = node.propose("claude:b", take).await else { panic!() };
     assert_eq!((again.after, again.upto), (1, 2));
-    desk.presence.record_call("claude:b", 8, true);
-    desk.report("claude:b", WORKING);
-    desk.written().await;
+    node.presence.record_call("claude:b", 8, true);
+    node.report("claude:b", WORKING);
+    node.written().await;
     assert_eq!(handed(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_are_written_once_a_minute_at_most() {
-    let desk = TestNode::new().await;
-    desk.report("claude:a", IDLE);
-    desk.status("claude:a", Status::Idle).await;
-    desk.written().await;
-    let before = (desk.applied(), desk.row("claude:a").unwrap());
+    let node = TestNode::new().await;
+    node.report("claude:a", IDLE);
+    node.status("claude:a", Status::Idle).await;
+    node.written().await;
+    let before = (node.applied(), node.row("claude:a").unwrap());
     let minute = Duration::from_secs(60);
     for round in 0..4 {
         for _ in 0..20 {
-            desk.presence.record_call("claude:a", 7, true);
+            node.presence.record_call("claude:a", 7, true);
         }
-        desk.written().await;
+        node.written().await;
         if round < 3 {
-            desk.clock.advance(minute);
+            node.clock.advance(minute);
         }
     }
     // As the minutes pass, the cluster may write an entry or two of its own.
-    let entries = desk.applied() - before.0;
+    let entries = node.applied() - before.0;
     assert!((1..=5).contains(&entries), "{entries} entries in three minutes, for 80 calls");
-    let after = desk.row("claude:a").unwrap();
+    let after = node.row("claude:a").unwrap();
     assert_eq!(after.status, before.1.status, "a call says nothing of a turn");
     // The log's own clock moves by itself, in milliseconds.
     assert!(after.last_active_at >= before.1.last_active_at);
-    let all = desk.cluster.read_local(|view| conversations::walk(view, "", 9)).unwrap();
+    let all = node.cluster.read_local(|view| conversations::walk(view, "", 9)).unwrap();
     assert_eq!(all.len(), 1);
 }

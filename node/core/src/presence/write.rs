@@ -50,7 +50,8 @@ impl Presence {
     async fn write_loop(&self) {
         let mut pause = Backoff::new(WRITE_INTERVAL, RETRY_DELAY_MAX);
         loop {
-            let _woken = tokio::time::timeout(EXPIRE_INTERVAL, self.reports_added.notified()).await;
+            let _notified =
+                tokio::time::timeout(EXPIRE_INTERVAL, self.reports_added.notified()).await;
             self.expire_silent();
             match self.write().await {
                 Ok(false) => {}
@@ -58,8 +59,8 @@ impl Presence {
                     pause.reset();
                     // A new conversation can be messaged as soon as its hook returns, so it is
                     // registered without the usual delay.
-                    let newcomer = self.newcomer.notified();
-                    let _woken = tokio::time::timeout(WRITE_INTERVAL, newcomer).await;
+                    let new_conversation = self.new_conversation.notified();
+                    let _notified = tokio::time::timeout(WRITE_INTERVAL, new_conversation).await;
                     self.reports_added.notify_one();
                 }
                 // Usually there is no majority. If the proposal is written after all, reporting the
@@ -81,12 +82,12 @@ impl Presence {
             tokio::time::sleep(WRITE_INTERVAL).await;
         }
         loop {
-            self.watch_present().await;
+            self.watch_online().await;
             tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
 
-    async fn watch_present(&self) {
+    async fn watch_online(&self) {
         let (node, now) = (self.cluster.node(), self.clock.boot_millis());
         let mut after = String::new();
         loop {
@@ -135,12 +136,12 @@ impl Presence {
     /// Writes what is pending. Returns whether anything was written.
     async fn write(&self) -> Result<bool, ProposeError> {
         let reported = self.write_reports().await?;
-        Ok(self.write_told().await? || reported)
+        Ok(self.write_meeting_marks().await? || reported)
     }
 
     /// Writes as many meeting marks as fit into one entry.
-    async fn write_told(&self) -> Result<bool, ProposeError> {
-        let told = self.lock().told.take();
+    async fn write_meeting_marks(&self) -> Result<bool, ProposeError> {
+        let told = self.lock().meeting_marks.take();
         if told.is_empty() {
             return Ok(false);
         }
@@ -153,7 +154,7 @@ impl Presence {
                 Ok(true)
             }
             Err(error) => {
-                self.lock().told.put_back(told);
+                self.lock().meeting_marks.requeue(told);
                 Err(error)
             }
         }
@@ -213,7 +214,7 @@ impl Presence {
     /// Returns the next step for a pending report, given the local state.
     fn step(&self, id: &str, pending: &PendingReport) -> Result<Step, ProposeError> {
         let (node, now) = (self.cluster.node(), self.clock.boot_millis());
-        let look = |view: &View<'_>| -> Result<Step, Fault> {
+        let query = |view: &View<'_>| -> Result<Step, Fault> {
             let row = caller_row(view, id)?;
             let is_here = row.as_ref().is_some_and(|row| row.home == node);
             if !is_here || row.as_ref().is_some_and(|row| pending.adds_cwd(row)) {
@@ -223,19 +224,19 @@ impl Presence {
                 }
             }
             let Some(row) = row.filter(|_| is_here) else { return Ok(Step::Nothing) };
-            let (is_stale, is_uncalled) = {
+            let (is_stale, has_no_calls) = {
                 let liveness = &mut self.lock().liveness;
                 let is_stale = liveness.is_activity_stale(id, now, row.last_active_tick);
-                (is_stale, liveness.is_uncalled(id))
+                (is_stale, liveness.has_no_calls(id))
             };
             let mut pending = pending.clone();
-            pending.runs_anew &= is_uncalled && system::state_version(view)? >= VERSION_REVISIONS;
+            pending.runs_anew &= has_no_calls && system::state_version(view)? >= VERSION_REVISIONS;
             let has_unconfirmed_mail = mail::unconfirmed(view, id)?.is_some();
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })
         };
         self.cluster
-            .read_local(look)
+            .read_local(query)
             .map_err(|error| ProposeError::Fatal(nexus_rt::error_chain(&error)))
     }
 

@@ -42,9 +42,9 @@ impl Marks {
 
 /// The meeting marks that wait to be written, by conversation.
 #[derive(Debug, Default)]
-pub(super) struct ToldQueue(BTreeMap<String, Vec<DeliveredNews>>);
+pub(super) struct MeetingMarksQueue(BTreeMap<String, Vec<DeliveredNews>>);
 
-impl ToldQueue {
+impl MeetingMarksQueue {
     /// Adds a conversation's meeting marks.
     pub(super) fn add(&mut self, id: &str, told: Vec<DeliveredNews>) {
         if told.is_empty() || (self.0.len() >= PENDING_MAX && !self.0.contains_key(id)) {
@@ -71,7 +71,7 @@ impl ToldQueue {
     }
 
     /// Requeues marks that could not be written.
-    pub(super) fn put_back(&mut self, told: Vec<DeliveredNews>) {
+    pub(super) fn requeue(&mut self, told: Vec<DeliveredNews>) {
         for told in told {
             self.add(&told.conversation.clone(), vec![told]);
         }
@@ -96,9 +96,9 @@ mod tests {
 
     #[test]
     fn later_marks_replace_earlier_ones_and_entries_are_bounded() {
-        let mut queue = ToldQueue::default();
+        let mut queue = MeetingMarksQueue::default();
         queue.add("a", vec![told("a", "m", 3)]);
-        queue.put_back(vec![told("a", "m", 2), told("a", "n", 1)]);
+        queue.requeue(vec![told("a", "m", 2), told("a", "n", 1)]);
         assert_eq!(queue.take(), [told("a", "m", 3), told("a", "n", 1)]);
         for number in 0..limits::TOLD_MAX {
             let id = format!("{number:04}");
