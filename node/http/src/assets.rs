@@ -206,7 +206,7 @@ fn content_length(headers: &HeaderMap) -> Option<u64> {
 }
 
 fn asset_path(path: AssetPathResult, what: &str) -> Result<AssetPath, ApiError> {
-    let Path((project, name)) = path.map_err(|_words_about_types| {
+    let Path((project, name)) = path.map_err(|_error| {
         let text = "project or name in the path is not UTF-8: give them percent-encoded";
         ApiError::new(ErrorCode::BadRequest, text)
     })?;

@@ -24,7 +24,7 @@ const BUDGET_BYTES: usize = 32 << 20;
 /// The unit in which the budget is reserved.
 const BUDGET_UNIT_BYTES: usize = 1 << 10;
 /// The retry delay when the budget is used up.
-const BUSY_SECONDS: u64 = 1;
+const BUSY_RETRY_SECONDS: u64 = 1;
 
 /// The maximum number of bytes to drain: five times the longest call. A client that sends more gets
 /// a broken connection.
@@ -32,7 +32,7 @@ const DRAIN_BYTES_MAX: u64 = 32 << 20;
 
 /// The timeout for draining: enough for [`DRAIN_BYTES_MAX`] at 50 Mbit/s, and no longer than a
 /// stopping node waits for its connections.
-const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of concurrent drains, which limits what misbehaving clients can make the node
 /// read.
@@ -42,19 +42,19 @@ const DRAINS_MAX: usize = 64;
 #[derive(Debug)]
 pub struct BodyLimits {
     jobs: Jobs,
-    room: Arc<Semaphore>,
+    budget: Arc<Semaphore>,
     drains: Arc<Semaphore>,
 }
 
 /// Receives the body if it was dropped before its end.
 #[derive(Debug)]
-pub struct Unread(oneshot::Receiver<Body>);
+pub struct UnreadBody(oneshot::Receiver<Body>);
 
 impl BodyLimits {
     /// Creates the bounds. Bodies are drained by jobs of `jobs`.
     pub fn new(jobs: Jobs) -> Self {
-        let room = Arc::new(Semaphore::new(BUDGET_BYTES / BUDGET_UNIT_BYTES));
-        Self { jobs, room, drains: Arc::new(Semaphore::new(DRAINS_MAX)) }
+        let budget = Arc::new(Semaphore::new(BUDGET_BYTES / BUDGET_UNIT_BYTES));
+        Self { jobs, budget, drains: Arc::new(Semaphore::new(DRAINS_MAX)) }
     }
 
     /// Reserves the memory that a body needs until its request is answered. A body of unknown
@@ -66,11 +66,11 @@ impl BodyLimits {
         let length = HttpBody::size_hint(body).exact();
         let length = length.and_then(|length| usize::try_from(length).ok());
         let length = length.unwrap_or(CALL_BYTES_MAX).min(CALL_BYTES_MAX);
-        let steps = u32::try_from(length.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
-        Arc::clone(&self.room).try_acquire_many_owned(steps).map_err(|_full| {
+        let units = u32::try_from(length.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
+        Arc::clone(&self.budget).try_acquire_many_owned(units).map_err(|_full| {
             let text = "too many long requests are being read: send it again in a moment; nothing \
                         was done";
-            ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_SECONDS)
+            ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS)
         })
     }
 
@@ -78,23 +78,26 @@ impl BodyLimits {
     ///
     /// A client that waits for `100 Continue` has not sent anything yet, and must not be asked to.
     /// So its body does not come back.
-    pub fn watch(&self, headers: &HeaderMap, body: Body) -> (Body, Option<Unread>) {
+    pub fn watch(&self, headers: &HeaderMap, body: Body) -> (Body, Option<UnreadBody>) {
         if headers.contains_key(EXPECT) || body.is_end_stream() {
             return (body, None);
         }
-        let (to, unread) = oneshot::channel();
-        (Body::new(Watched { body: Some(body), to: Some(to) }), Some(Unread(unread)))
+        let (sender, unread) = oneshot::channel();
+        (
+            Body::new(WatchedBody { body: Some(body), sender: Some(sender) }),
+            Some(UnreadBody(unread)),
+        )
     }
 
     /// Drains the rest of the body, if the request was answered without reading all of it.
-    pub fn drain_unread(&self, unread: Option<Unread>) {
-        let Some(body) = unread.and_then(|Unread(mut unread)| unread.try_recv().ok()) else {
+    pub fn drain_unread(&self, unread: Option<UnreadBody>) {
+        let Some(body) = unread.and_then(|UnreadBody(mut unread)| unread.try_recv().ok()) else {
             return;
         };
         let Ok(permit) = Arc::clone(&self.drains).try_acquire_owned() else { return };
         self.jobs.spawn("rest of body", async move {
             // Errors and timeouts only end the drain.
-            drop(tokio::time::timeout(DRAIN_TIME_MAX, drain(body)).await);
+            drop(tokio::time::timeout(DRAIN_TIMEOUT, drain(body)).await);
             drop(permit);
         });
     }
@@ -112,22 +115,22 @@ async fn drain(mut body: Body) -> u64 {
 }
 
 /// A body that is handed back if it is dropped before its end.
-struct Watched {
+struct WatchedBody {
     /// `None` once it has ended.
     body: Option<Body>,
-    to: Option<oneshot::Sender<Body>>,
+    sender: Option<oneshot::Sender<Body>>,
 }
 
-impl Drop for Watched {
+impl Drop for WatchedBody {
     fn drop(&mut self) {
-        if let (Some(body), Some(to)) = (self.body.take(), self.to.take()) {
+        if let (Some(body), Some(sender)) = (self.body.take(), self.sender.take()) {
             // The receiver is gone if the whole request was dropped.
-            drop(to.send(body));
+            drop(sender.send(body));
         }
     }
 }
 
-impl HttpBody for Watched {
+impl HttpBody for WatchedBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -186,12 +189,15 @@ mod tests {
         let bodies = BodyLimits::new(Jobs::new());
         let long = Body::from(vec![b'x'; CALL_BYTES_MAX]);
         let mut held = Vec::new();
-        while let Ok(room) = bodies.admit(&long) {
-            held.push(room);
+        while let Ok(budget) = bodies.admit(&long) {
+            held.push(budget);
         }
         assert_eq!(held.len(), BUDGET_BYTES / CALL_BYTES_MAX);
         let refused = bodies.admit(&long).unwrap_err();
-        assert_eq!((refused.code, refused.retry_after), (ErrorCode::Busy, Some(BUSY_SECONDS)));
+        assert_eq!(
+            (refused.code, refused.retry_after),
+            (ErrorCode::Busy, Some(BUSY_RETRY_SECONDS))
+        );
         assert!(bodies.admit(&body()).is_ok() && bodies.admit(&Body::empty()).is_ok());
         held.pop();
         assert!(bodies.admit(&long).is_ok());

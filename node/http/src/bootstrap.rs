@@ -39,7 +39,7 @@ use crate::socket::HttpListener;
 /// The script that the joining machine runs.
 const SCRIPT: &str = include_str!("../../handout/join.sh");
 /// The folder with archives for other platforms.
-const PROGRAMS: &str = "programs";
+const ARCHIVE_FOLDER: &str = "programs";
 /// The interval between checks for an open invite.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum number of scripts to keep: one for each set of addresses that this machine had.
@@ -52,26 +52,26 @@ const PART_BYTES: usize = 64 * 1_024;
 /// Serves the binary while an invite is open.
 #[derive(Debug)]
 pub struct BootstrapServer {
-    programs: PathBuf,
+    binaries: PathBuf,
     cluster: Cluster,
     jobs: Jobs,
-    open: Arc<tokio::sync::Mutex<Option<Arc<Open>>>>,
+    open: Arc<tokio::sync::Mutex<Option<Arc<ServerState>>>>,
 }
 
 /// The state of the running server.
 #[derive(Debug)]
-struct Open {
+struct ServerState {
     port: u16,
-    programs: Vec<Program>,
+    binaries: Vec<Binary>,
     /// The scripts, by a prefix of their hash.
     scripts: Mutex<BTreeMap<String, String>>,
-    answers: Arc<Semaphore>,
+    downloads: Arc<Semaphore>,
     jobs: Jobs,
 }
 
 /// The binary for one platform.
 #[derive(Debug)]
-struct Program {
+struct Binary {
     /// The platform, as printed by `uname -s` and `uname -m`.
     system: String,
     hash: String,
@@ -90,7 +90,7 @@ enum Source {
     Archive(PathBuf),
 }
 
-impl Program {
+impl Binary {
     fn new(system: String, packed: &Packed, source: Source) -> Self {
         let Packed { hash, glibc, .. } = packed;
         let compressed = OnceCell::new();
@@ -133,7 +133,7 @@ impl Source {
 impl BootstrapServer {
     /// Creates the server, which does not listen yet.
     pub fn new(data: &std::path::Path, cluster: Cluster, jobs: Jobs) -> Self {
-        Self { programs: data.join(PROGRAMS), cluster, jobs, open: Arc::default() }
+        Self { binaries: data.join(ARCHIVE_FOLDER), cluster, jobs, open: Arc::default() }
     }
 
     /// Starts the server, and returns the command that downloads the binary and joins. Returns
@@ -141,7 +141,7 @@ impl BootstrapServer {
     pub async fn join_command(&self, node: &str, invite: &NewInvite) -> Option<String> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
         let addresses: Vec<SocketAddr> = addresses.collect();
-        let near = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;
+        let preferred = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;
         let open = match self.open().await {
             Ok(open) => open,
             Err(error) => {
@@ -149,9 +149,9 @@ impl BootstrapServer {
                 return None;
             }
         };
-        let url = format!("http://{}", SocketAddr::new(near.ip(), open.port));
+        let url = format!("http://{}", SocketAddr::new(preferred.ip(), open.port));
         let seeds: Vec<String> = addresses.iter().map(|at| format!("--seed {at}")).collect();
-        let script = script(node, &url, &seeds.join(" "), &open.programs);
+        let script = script(node, &url, &seeds.join(" "), &open.binaries);
         let hash = HEXLOWER.encode(&Sha256::digest(&script));
         let name: String = hash.chars().take(8).collect();
         let mut scripts = nexus_rt::lock(&open.scripts);
@@ -160,24 +160,24 @@ impl BootstrapServer {
         }
         scripts.insert(name.clone(), script);
         let code = &invite.code;
-        let silent = format!("{node} does not answer: has the invite ended?");
+        let no_answer = format!("{node} does not answer: has the invite ended?");
         // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
         let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
         Some(format!(
             "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
-             ! echo '{silent}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f {code}"
+             ! echo '{no_answer}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f {code}"
         ))
     }
 
     /// Returns the running server, starting it if needed.
-    async fn open(&self) -> io::Result<Arc<Open>> {
-        let mut present = self.open.lock().await;
-        if let Some(open) = &*present {
+    async fn open(&self) -> io::Result<Arc<ServerState>> {
+        let mut slot = self.open.lock().await;
+        if let Some(open) = &*slot {
             return Ok(Arc::clone(open));
         }
-        let folder = self.programs.clone();
-        let packing = self.jobs.blocking("pack program", move || Program::all(&folder));
-        let programs = packing.await.map_err(io::Error::other)??;
+        let folder = self.binaries.clone();
+        let packing = self.jobs.blocking("pack program", move || Binary::all(&folder));
+        let binaries = packing.await.map_err(io::Error::other)??;
         let mut address = self.cluster.address();
         let listener = match TcpListener::bind(address).await {
             Ok(listener) => listener,
@@ -186,28 +186,27 @@ impl BootstrapServer {
                 TcpListener::bind(address).await?
             }
         };
-        let open = Arc::new(Open {
+        let open = Arc::new(ServerState {
             port: listener.local_addr()?.port(),
-            programs,
+            binaries,
             scripts: Mutex::default(),
-            answers: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: self.jobs.clone(),
         });
-        *present = Some(Arc::clone(&open));
-        drop(present);
+        *slot = Some(Arc::clone(&open));
+        drop(slot);
         self.serve(listener, Arc::clone(&open));
         Ok(open)
     }
 
     /// Serves until no invite is open any more.
-    fn serve(&self, listener: TcpListener, open: Arc<Open>) {
+    fn serve(&self, listener: TcpListener, open: Arc<ServerState>) {
         let routes = Router::new()
-            .route("/program/{at}", get(send_program))
+            .route("/program/{at}", get(send_binary))
             .route("/{name}", get(send_script))
             .with_state(open);
         let ends = CancellationToken::new();
-        let (present, cluster, ended) =
-            (Arc::clone(&self.open), self.cluster.clone(), ends.clone());
+        let (slot, cluster, ended) = (Arc::clone(&self.open), self.cluster.clone(), ends.clone());
         let token = self.jobs.token();
         self.jobs.spawn("handout", async move {
             let closes = async move { ended.cancelled().await };
@@ -220,9 +219,9 @@ impl BootstrapServer {
             let over = async {
                 loop {
                     tokio::time::sleep(POLL_INTERVAL).await;
-                    let mut present = present.lock().await;
+                    let mut slot = slot.lock().await;
                     if !invites::any_open(&cluster) {
-                        *present = None;
+                        *slot = None;
                         return;
                     }
                 }
@@ -234,13 +233,13 @@ impl BootstrapServer {
 }
 
 /// Returns the script for a machine that reaches this one at `url`.
-fn script(node: &str, url: &str, seeds: &str, programs: &[Program]) -> String {
-    let cases = programs.iter().enumerate().map(|(at, program)| {
-        let Program { system, hash, glibc, .. } = program;
+fn script(node: &str, url: &str, seeds: &str, binaries: &[Binary]) -> String {
+    let cases = binaries.iter().enumerate().map(|(at, binary)| {
+        let Binary { system, hash, glibc, .. } = binary;
         format!("  \"{system}\") program={at} hash=\"{hash}\" glibc=\"{glibc}\" ;;")
     });
     let cases: Vec<String> = cases.collect();
-    let systems: Vec<&str> = programs.iter().map(|program| program.system.as_str()).collect();
+    let systems: Vec<&str> = binaries.iter().map(|binary| binary.system.as_str()).collect();
     SCRIPT
         .replace("@NODE@", node)
         .replace("@URL@", url)
@@ -273,33 +272,33 @@ fn system_of(archive: &str) -> Option<String> {
 }
 
 /// `GET /{name}`: a script.
-async fn send_script(State(open): State<Arc<Open>>, Path(name): Path<String>) -> Response {
+async fn send_script(State(open): State<Arc<ServerState>>, Path(name): Path<String>) -> Response {
     let found = nexus_rt::lock(&open.scripts).get(&name).cloned();
     found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), |script| script.into_response())
 }
 
 /// `GET /program/{at}`: the archive of a binary.
-async fn send_program(State(open): State<Arc<Open>>, Path(at): Path<usize>) -> Response {
-    let Some(program) = open.programs.get(at) else {
+async fn send_binary(State(open): State<Arc<ServerState>>, Path(at): Path<usize>) -> Response {
+    let Some(binary) = open.binaries.get(at) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     // A 20 MB download takes a second or two.
-    let Ok(place) = Arc::clone(&open.answers).acquire_owned().await else {
+    let Ok(permit) = Arc::clone(&open.downloads).acquire_owned().await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     let compress = || async {
-        let source = program.source.clone();
+        let source = binary.source.clone();
         let packing = open.jobs.blocking("compress program", move || source.compress());
         packing.await.map_err(io::Error::other)?
     };
-    match program.compressed.get_or_try_init(compress).await {
-        Ok(program) => {
+    match binary.compressed.get_or_try_init(compress).await {
+        Ok(binary) => {
             // The permit is held until the last part is sent.
-            let parts = stream::unfold((program.clone(), place), |(mut rest, place)| async move {
+            let parts = stream::unfold((binary.clone(), permit), |(mut rest, permit)| async move {
                 let part = rest.split_to(rest.len().min(PART_BYTES));
-                (!part.is_empty()).then_some((Ok::<_, Infallible>(part), (rest, place)))
+                (!part.is_empty()).then_some((Ok::<_, Infallible>(part), (rest, permit)))
             });
-            ([(CONTENT_LENGTH, program.len())], Body::from_stream(parts)).into_response()
+            ([(CONTENT_LENGTH, binary.len())], Body::from_stream(parts)).into_response()
         }
         Err(error) => {
             tracing::warn!(%error, "the program cannot be compressed");
@@ -318,9 +317,9 @@ mod tests {
 
     #[test]
     fn script_has_no_unfilled_placeholders() {
-        let own = Program::new(system(), &packed(Vec::new()), Source::Own(Arc::default()));
+        let own = Binary::new(system(), &packed(Vec::new()), Source::Own(Arc::default()));
         let other = Source::Archive(PathBuf::new());
-        let other = Program::new("Linux riscv64".to_owned(), &packed(Vec::new()), other);
+        let other = Binary::new("Linux riscv64".to_owned(), &packed(Vec::new()), other);
         let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &[own, other]);
         assert!(!script.contains('@'), "{script}");
         let (first, second) = (format!("\"{}\") program=0", system()), "riscv64\") program=1");
@@ -348,25 +347,25 @@ mod tests {
     async fn download_holds_its_slot_until_complete() {
         let tar: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
         let source = Source::Own(Arc::new(tar.clone()));
-        let open = Arc::new(Open {
+        let open = Arc::new(ServerState {
             port: 0,
-            programs: vec![Program::new(system(), &packed(Vec::new()), source)],
+            binaries: vec![Binary::new(system(), &packed(Vec::new()), source)],
             scripts: Mutex::default(),
-            answers: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: Jobs::new(),
         });
-        let mut answers = Vec::new();
+        let mut downloads = Vec::new();
         for _ in 0..DOWNLOADS_MAX {
-            answers.push(send_program(State(Arc::clone(&open)), Path(0)).await);
+            downloads.push(send_binary(State(Arc::clone(&open)), Path(0)).await);
         }
-        assert_eq!(open.answers.available_permits(), 0);
-        let answer = answers.remove(0);
-        let length = answer.headers()[CONTENT_LENGTH].to_str().unwrap().to_owned();
-        let sent = axum::body::to_bytes(answer.into_body(), usize::MAX).await.unwrap();
+        assert_eq!(open.downloads.available_permits(), 0);
+        let response = downloads.remove(0);
+        let length = response.headers()[CONTENT_LENGTH].to_str().unwrap().to_owned();
+        let sent = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
         assert_eq!(sent.len().to_string(), length);
         assert!(sent.len() > PART_BYTES && sent == binaries::compress(&tar).unwrap());
-        assert_eq!(open.answers.available_permits(), 1);
-        drop(answers);
-        assert_eq!(open.answers.available_permits(), DOWNLOADS_MAX);
+        assert_eq!(open.downloads.available_permits(), 1);
+        drop(downloads);
+        assert_eq!(open.downloads.available_permits(), DOWNLOADS_MAX);
     }
 }

@@ -33,7 +33,7 @@ impl query::QueryParams for DigestQuery {
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         (name == "wait").then(|| {
-            let not_index = |_words| query::bad_query("wait is not an index: give a whole number");
+            let not_index = |_error| query::bad_query("wait is not an index: give a whole number");
             self.index = Some(value.parse().map_err(not_index)?);
             Ok(())
         })

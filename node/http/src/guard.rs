@@ -70,7 +70,7 @@ impl Guard {
     }
 
     /// Returns whether a token is the node's.
-    pub(super) fn knows(&self, token: &str) -> bool {
+    pub(super) fn is_valid_token(&self, token: &str) -> bool {
         constant_time_eq(token.trim().as_bytes(), self.token.as_bytes())
     }
 
@@ -146,7 +146,7 @@ impl Guard {
         };
         let token = given.to_str().ok().and_then(bearer_token);
         match token {
-            Some(token) if self.knows(token) => Ok(()),
+            Some(token) if self.is_valid_token(token) => Ok(()),
             Some(_) => Err(refused("is wrong")),
             None => Err(refused("is not given as a bearer token")),
         }
@@ -163,9 +163,9 @@ fn bearer_token(value: &str) -> Option<&str> {
 }
 
 /// Compares in constant time, so that the time reveals only whether the lengths are equal.
-pub(super) fn constant_time_eq(given: &[u8], right: &[u8]) -> bool {
-    let difference = given.iter().zip(right).fold(0, |sum, (a, b)| sum | (a ^ b));
-    given.len() == right.len() && std::hint::black_box(difference) == 0
+pub(super) fn constant_time_eq(given: &[u8], expected: &[u8]) -> bool {
+    let difference = given.iter().zip(expected).fold(0, |sum, (a, b)| sum | (a ^ b));
+    given.len() == expected.len() && std::hint::black_box(difference) == 0
 }
 
 /// Returns the host of `HOST:PORT`, `[IPV6]:PORT` or either without a port.

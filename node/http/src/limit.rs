@@ -37,20 +37,20 @@ struct Buckets {
 struct KeyedBuckets<K: Clone + Eq + Hash> {
     buckets: DefaultKeyedRateLimiter<K>,
     /// The number of buckets that triggers the next sweep.
-    sweep_over: AtomicUsize,
+    sweep_threshold: AtomicUsize,
 }
 
 impl<K: Clone + Eq + Hash> KeyedBuckets<K> {
     fn new(quota: Quota) -> Self {
-        Self { buckets: RateLimiter::keyed(quota), sweep_over: AtomicUsize::new(BUCKETS_MAX) }
+        Self { buckets: RateLimiter::keyed(quota), sweep_threshold: AtomicUsize::new(BUCKETS_MAX) }
     }
 
     /// Takes one token out of a bucket.
     fn take(&self, key: &K) -> Result<(), NotUntil<Instant>> {
-        if self.buckets.len() > self.sweep_over.load(Ordering::Relaxed) {
+        if self.buckets.len() > self.sweep_threshold.load(Ordering::Relaxed) {
             self.buckets.retain_recent();
             let next = self.buckets.len().saturating_mul(2).max(BUCKETS_MAX);
-            self.sweep_over.store(next, Ordering::Relaxed);
+            self.sweep_threshold.store(next, Ordering::Relaxed);
         }
         self.buckets.check_key(key)
     }
@@ -78,16 +78,16 @@ impl Limiter {
     /// `rate_limited`, with the seconds to wait.
     pub fn take(&self, caller: &str, address: IpAddr) -> Result<(), ApiError> {
         let Some(Buckets { callers, addresses }) = &self.buckets else { return Ok(()) };
-        callers.take(&caller.to_owned()).map_err(|early| self.refused(&early))?;
+        callers.take(&caller.to_owned()).map_err(|not_until| self.refused(&not_until))?;
         let address = address.to_canonical();
         if address.is_loopback() {
             return Ok(());
         }
-        addresses.take(&address).map_err(|early| self.refused(&early))
+        addresses.take(&address).map_err(|not_until| self.refused(&not_until))
     }
 
-    fn refused(&self, early: &NotUntil<Instant>) -> ApiError {
-        let wait = early.wait_time_from(self.clock.now());
+    fn refused(&self, not_until: &NotUntil<Instant>) -> ApiError {
+        let wait = not_until.wait_time_from(self.clock.now());
         let seconds = wait.as_secs().saturating_add(u64::from(wait.subsec_nanos() > 0)).max(1);
         ApiError::rate_limit(seconds)
     }
@@ -118,11 +118,11 @@ mod tests {
     #[test]
     fn remote_addresses_are_rate_limited() {
         let limiter = Limiter::new(1, 1);
-        let far: IpAddr = "10.0.0.9".parse().unwrap();
+        let remote: IpAddr = "10.0.0.9".parse().unwrap();
         for caller in ["a", "b", "c", "d", "e"] {
-            limiter.take(caller, far).unwrap();
+            limiter.take(caller, remote).unwrap();
         }
-        assert!(limiter.take("f", far).is_err());
+        assert!(limiter.take("f", remote).is_err());
         limiter.take("f", LOCAL).unwrap_err();
         limiter.take("g", LOCAL).unwrap();
     }
@@ -130,8 +130,8 @@ mod tests {
     #[test]
     fn equivalent_addresses_share_a_bucket() {
         let limiter = Limiter::new(1, 1);
-        for (caller, far) in ["a", "b", "c", "d", "e"].into_iter().zip(["10.0.0.9"; 5]) {
-            limiter.take(caller, far.parse().unwrap()).unwrap();
+        for (caller, remote) in ["a", "b", "c", "d", "e"].into_iter().zip(["10.0.0.9"; 5]) {
+            limiter.take(caller, remote.parse().unwrap()).unwrap();
         }
         assert!(limiter.take("f", "::ffff:10.0.0.9".parse().unwrap()).is_err());
     }
@@ -143,7 +143,7 @@ mod tests {
             for key in 0..keys {
                 keyed.take(&key).unwrap();
             }
-            (keyed.buckets.len(), keyed.sweep_over.load(Ordering::Relaxed))
+            (keyed.buckets.len(), keyed.sweep_threshold.load(Ordering::Relaxed))
         };
         let keys = BUCKETS_MAX + 1;
         // None of these buckets fills up again during a test, so all of them stay.

@@ -63,7 +63,7 @@ pub(super) async fn post(
         Err(error) if error.status() == StatusCode::PAYLOAD_TOO_LARGE => {
             (streamable::body_too_large(), None)
         }
-        Err(_broke_off) => (streamable::body_incomplete(), None),
+        Err(_incomplete) => (streamable::body_incomplete(), None),
     };
     response.map(|body| Body::new(ResponseBody { body, delivery, unwritten: client.unwritten }))
 }

@@ -55,7 +55,7 @@ pub struct Node {
     /// Set once a linearizable read has succeeded.
     pub ready: AtomicBool,
     /// The time of the last check for a leader.
-    looked: Mutex<Option<Instant>>,
+    last_check: Mutex<Option<Instant>>,
     /// Cancelled to request a stop.
     pub stop: CancellationToken,
     /// Set if the node should restart after stopping.
@@ -98,7 +98,7 @@ impl Node {
             metrics,
             name: Mutex::new(name),
             ready: AtomicBool::new(false),
-            looked: Mutex::default(),
+            last_check: Mutex::default(),
             stop,
             restart_requested: AtomicBool::new(false),
             stopping: CancellationToken::new(),
@@ -118,7 +118,7 @@ impl Node {
             return Some(ApiError::new(ErrorCode::Starting, text).with_retry_after(1));
         }
         let reason = self.cluster.unavailable_reason()?;
-        self.look_again();
+        self.check_for_leader();
         let text = format!(
             "no majority of the voters answers: {reason}; reads answer from what this node knows, \
              messages wait, and nothing else can be written"
@@ -127,11 +127,11 @@ impl Node {
     }
 
     /// Checks whether a leader is back. Without calls, this node would not find out otherwise.
-    fn look_again(&self) {
-        let mut looked = nexus_rt::lock(&self.looked);
+    fn check_for_leader(&self) {
+        let mut last_check = nexus_rt::lock(&self.last_check);
         // Throttled, because any local process can trigger it.
-        if looked.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL) {
-            *looked = Some(Instant::now());
+        if last_check.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL) {
+            *last_check = Some(Instant::now());
             self.cluster.probe_leader();
         }
     }

@@ -73,7 +73,7 @@ pub(super) fn parse<T: QueryParams>(uri: &Uri) -> Result<T, ApiError> {
 /// If the value is not `true` or `false`.
 pub(super) fn parse_bool(name: &str, value: &str) -> Result<bool, ApiError> {
     let not_boolean =
-        |_words| bad_query(format!("{name} in the query is not a boolean: give true or false"));
+        |_error| bad_query(format!("{name} in the query is not a boolean: give true or false"));
     value.parse().map_err(not_boolean)
 }
 

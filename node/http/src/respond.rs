@@ -71,7 +71,7 @@ pub fn path_segment(
     segment: Result<Path<String>, PathRejection>,
     what: &str,
 ) -> Result<String, ApiError> {
-    let not_utf8 = |_words_about_types| {
+    let not_utf8 = |_error| {
         let text = format!("{what} in the path is not UTF-8: give it percent-encoded");
         ApiError::new(ErrorCode::BadRequest, text)
     };

@@ -24,7 +24,7 @@ use tokio::time::{Instant, Sleep};
 const CONNECTIONS_MAX: usize = 512;
 /// The idle timeout of a connection without an active request. Without it, idle clients could
 /// occupy all connections.
-const IDLE_MAX: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The HTTP listener.
 #[derive(Debug)]
@@ -36,11 +36,11 @@ pub struct HttpListener {
 impl HttpListener {
     /// Wraps a bound listener.
     pub fn new(listener: TcpListener) -> Self {
-        Self::up_to(listener, CONNECTIONS_MAX)
+        Self::with_limit(listener, CONNECTIONS_MAX)
     }
 
     /// Wraps a bound listener, with a custom connection limit.
-    pub(super) fn up_to(listener: TcpListener, connections_max: usize) -> Self {
+    pub(super) fn with_limit(listener: TcpListener, connections_max: usize) -> Self {
         Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
     }
 }
@@ -77,7 +77,7 @@ pub struct Connection {
 
 impl Connection {
     fn new(stream: TcpStream, permit: Option<OwnedSemaphorePermit>) -> Self {
-        let idle_timer = Box::pin(tokio::time::sleep(IDLE_MAX));
+        let idle_timer = Box::pin(tokio::time::sleep(IDLE_TIMEOUT));
         Self {
             stream,
             unwritten: UnwrittenResponses::default(),
@@ -106,14 +106,14 @@ impl Connection {
         outcome: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if outcome.is_ready() {
-            self.idle_timer.as_mut().reset(Instant::now() + IDLE_MAX);
+            self.idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
             return outcome;
         }
         while self.idle_timer.as_mut().poll(context).is_ready() {
             if !self.active.any() {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
-            self.idle_timer.as_mut().reset(Instant::now() + IDLE_MAX);
+            self.idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
         }
         Poll::Pending
     }

@@ -27,9 +27,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// next two are ready.
 const FILES_MAX: usize = 4;
 /// The retry delay if no slot is free.
-const BUSY_SECONDS: u64 = 5;
+const BUSY_RETRY_SECONDS: u64 = 5;
 /// The idle timeout while receiving, since a client may disappear silently.
-const IDLE_MAX: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The temporary copies of a file on each machine: the spool, the log, the state, and the state
 /// again during compaction.
 const COPIES: u64 = 4;
@@ -43,7 +43,7 @@ pub struct Spool {
     slots: Arc<Semaphore>,
     /// The expected total size of the files that are being received.
     expected: Arc<AtomicU64>,
-    idle_max: Duration,
+    idle_timeout: Duration,
 }
 
 /// A file's slot in the spool. Dropping it frees the slot.
@@ -73,7 +73,12 @@ impl Spool {
     /// Creates the spool in the data folder.
     pub fn new(folder: &Path) -> Self {
         let slots = Arc::new(Semaphore::new(FILES_MAX));
-        Self { folder: folder.to_owned(), slots, expected: Arc::default(), idle_max: IDLE_MAX }
+        Self {
+            folder: folder.to_owned(),
+            slots,
+            expected: Arc::default(),
+            idle_timeout: IDLE_TIMEOUT,
+        }
     }
 
     /// Receives a file. `length` is the length that its sender announced.
@@ -92,7 +97,7 @@ impl Spool {
             let text = format!(
                 "this node is already receiving {FILES_MAX} files: send it again in a moment"
             );
-            ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_SECONDS)
+            ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS)
         })?;
         let file = tempfile::tempfile_in(&self.folder).map_err(|error| write_error(&error))?;
         // The other files need space too, no matter how much of them is already on the disk.
@@ -105,7 +110,7 @@ impl Spool {
         let mut size: u64 = 0;
         let mut body = pin!(body);
         loop {
-            let Some(part) = next_part(&mut body, self.idle_max).await? else { break };
+            let Some(part) = next_part(&mut body, self.idle_timeout).await? else { break };
             size = size.saturating_add(to_u64(part.len()));
             if size > limits::ASSET_BYTES_MAX {
                 return Err(too_large());
@@ -122,9 +127,9 @@ impl Spool {
 
 async fn next_part<E>(
     body: &mut (impl Stream<Item = Result<Bytes, E>> + Unpin),
-    idle_max: Duration,
+    idle_timeout: Duration,
 ) -> Result<Option<Bytes>, ApiError> {
-    match tokio::time::timeout(idle_max, body.try_next()).await {
+    match tokio::time::timeout(idle_timeout, body.try_next()).await {
         Ok(Ok(part)) => Ok(part),
         Ok(Err(_broken)) => {
             let text = "body did not arrive whole: send it again; nothing was stored";
@@ -133,7 +138,7 @@ async fn next_part<E>(
         Err(_silent) => {
             let text = format!(
                 "no more of the body arrived for {} s: send it again; nothing was stored",
-                idle_max.as_secs()
+                idle_timeout.as_secs()
             );
             Err(ApiError::new(ErrorCode::BadRequest, text))
         }
@@ -203,11 +208,11 @@ mod tests {
     async fn body_is_spooled_with_length_and_hash() {
         let folder = tempfile::tempdir().unwrap();
         let spool = Spool::new(folder.path());
-        let kept = spool.receive(parts(vec![part(&[1, 2]), part(&[]), part(&[3])]), None).await;
-        let mut kept = kept.unwrap();
+        let spooled = spool.receive(parts(vec![part(&[1, 2]), part(&[]), part(&[3])]), None).await;
+        let mut spooled = spooled.unwrap();
         let expected: [u8; 32] = Sha256::digest([1, 2, 3]).into();
-        assert_eq!((kept.file.size, kept.file.sha256), (3, expected));
-        assert_eq!(kept.file.source.read(1, 2).await.unwrap(), [2, 3]);
+        assert_eq!((spooled.file.size, spooled.file.sha256), (3, expected));
+        assert_eq!(spooled.file.source.read(1, 2).await.unwrap(), [2, 3]);
         // It has no name, so a kill leaves nothing behind.
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
         let empty = spool.receive(parts(Vec::new()), Some(0)).await.unwrap();
@@ -218,25 +223,25 @@ mod tests {
     async fn oversized_or_incomplete_body_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let spool = Spool::new(folder.path());
-        let most = limits::ASSET_BYTES_MAX;
+        let size_max = limits::ASSET_BYTES_MAX;
         let code = async |body: Vec<Part>, length| {
-            spool.receive(parts(body), length).await.map(|_kept| ()).unwrap_err().code
+            spool.receive(parts(body), length).await.map(|_spooled| ()).unwrap_err().code
         };
-        assert_eq!(code(Vec::new(), Some(most + 1)).await, ErrorCode::TooLarge);
+        assert_eq!(code(Vec::new(), Some(size_max + 1)).await, ErrorCode::TooLarge);
         assert_eq!(code(vec![part(&[1]), Err("gone")], None).await, ErrorCode::BadRequest);
-        let mut kept = Vec::new();
+        let mut spooled = Vec::new();
         for _ in 0..FILES_MAX {
-            kept.push(spool.receive(parts(Vec::new()), Some(0)).await.unwrap());
+            spooled.push(spool.receive(parts(Vec::new()), Some(0)).await.unwrap());
         }
         assert_eq!(code(Vec::new(), Some(0)).await, ErrorCode::Busy);
-        kept.pop();
+        spooled.pop();
         assert!(spool.receive(parts(Vec::new()), Some(0)).await.is_ok());
     }
 
     #[tokio::test]
     async fn idle_sender_times_out() {
         let folder = tempfile::tempdir().unwrap();
-        let spool = Spool { idle_max: Duration::ZERO, ..Spool::new(folder.path()) };
+        let spool = Spool { idle_timeout: Duration::ZERO, ..Spool::new(folder.path()) };
         let error = spool.receive(stream::pending::<Part>(), None).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::BadRequest);
         assert!(error.to_string().starts_with("no more of the body arrived for 0 s"), "{error}");

@@ -55,11 +55,11 @@ impl Shared {
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
-        let told = call.conversation.clone().filter(|_| call.caller.is_none());
-        let told = told.filter(|id| !clients::has_hooks(id));
+        let hookless = call.conversation.clone().filter(|_| call.caller.is_none());
+        let hookless = hookless.filter(|id| !clients::has_hooks(id));
         let outcome = self.node.tools.call(call).await;
         record_metrics(tool, started, &outcome);
-        let Some(conversation) = told else { return outcome };
+        let Some(conversation) = hookless else { return outcome };
         outcome.map(|result| self.node.delivery.add_news(&conversation, result))
     }
 }

@@ -18,11 +18,11 @@ use crate::respond::ErrorResponse;
 
 /// The query: the machine to fetch the binary from.
 #[derive(Default)]
-pub(super) struct From {
+pub(super) struct SourceQuery {
     from: Option<String>,
 }
 
-impl QueryParams for From {
+impl QueryParams for SourceQuery {
     const USAGE: &str = "give from=NAME";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
@@ -36,7 +36,7 @@ impl QueryParams for From {
 /// `GET /api/program`.
 pub(super) async fn view(
     State(shared): State<Arc<Shared>>,
-    Query(From { from }): Query<From>,
+    Query(SourceQuery { from }): Query<SourceQuery>,
 ) -> Result<Json<BinaryView>, ErrorResponse> {
     Ok(Json(upgrade::program(&shared.node.context, from.as_deref()).await?))
 }
@@ -44,7 +44,7 @@ pub(super) async fn view(
 /// `GET /api/program/archive`.
 pub(super) async fn archive(
     State(shared): State<Arc<Shared>>,
-    Query(From { from }): Query<From>,
+    Query(SourceQuery { from }): Query<SourceQuery>,
 ) -> Result<Response, ErrorResponse> {
     let from = from.ok_or_else(|| bad_query("from is missing: give from=NAME".to_owned()))?;
     let (bytes, parts) = upgrade::archive(&shared.node.context, &from).await?;

@@ -68,7 +68,7 @@ impl BusPort {
         let routes = routes.with_state(Arc::clone(&server));
         let service = routes.into_make_service_with_connect_info::<Client>();
         let serving =
-            axum::serve(BusListener(HttpListener::up_to(listener, CONNECTIONS_MAX)), service)
+            axum::serve(BusListener(HttpListener::with_limit(listener, CONNECTIONS_MAX)), service)
                 .with_graceful_shutdown(stopping.clone().cancelled_owned());
         jobs.spawn_core("bus", async move {
             let sweeping = stopping.run_until_cancelled(server.registry.sweep());
@@ -91,21 +91,21 @@ struct Server {
 
 /// An error response in the form of 0xAgent.
 #[derive(Debug)]
-struct Refusal {
+struct BusError {
     status: u16,
     body: Value,
 }
 
 /// The body of a successful response, or an error response.
-type Answer = Result<Value, Refusal>;
+type Answer = Result<Value, BusError>;
 
-impl Refusal {
+impl BusError {
     fn new(status: u16, message: &str) -> Self {
         Self { status, body: json!({"error": message}) }
     }
 }
 
-impl From<ApiError> for Refusal {
+impl From<ApiError> for BusError {
     fn from(error: ApiError) -> Self {
         let status = if error.is(Reason::NotAllowed) { 403 } else { error.status() };
         Self::new(status, &error.to_string())
@@ -121,7 +121,7 @@ fn dispatched(dispatch: Dispatch) -> Answer {
                 Gate::Repeated | Gate::Unread => 409,
                 Gate::Rate | Gate::Lapping | Gate::Cap => 429,
             };
-            Err(Refusal { status, body })
+            Err(BusError { status, body })
         }
     }
 }
@@ -139,7 +139,7 @@ async fn handle(
         // `arrival` needs the close. Besides, the client of 0xAgent leaves the answer to a POST
         // unread, and so never uses or closes that connection.
         Ok(body) => ([(CONNECTION, "close")], Json(body)).into_response(),
-        Err(Refusal { status, body }) => {
+        Err(BusError { status, body }) => {
             let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             (status, Json(body)).into_response()
         }
@@ -149,71 +149,71 @@ async fn handle(
 impl Server {
     async fn answer(self: &Arc<Self>, client: &Client, parts: &Parts, body: Body) -> Answer {
         self.check(&parts.headers)?;
-        let asked: Value = query::pairs(&parts.uri)?.into_iter().collect();
+        let params: Value = query::pairs(&parts.uri)?.into_iter().collect();
         let (registry, given) = (&self.registry, self.read(client, body));
-        let no_uploads = || Err(Refusal::new(405, "Uploads not enabled"));
+        let no_uploads = || Err(BusError::new(405, "Uploads not enabled"));
         let answer = match (parts.method.as_str(), parts.uri.path()) {
             ("POST", "/register") => registry.register(&given.await?).await,
             ("POST", "/unregister") => registry.unregister(&given.await?).await,
             ("GET", "/agents") => registry.agents().await,
-            ("GET", "/resolve") => registry.resolve(&asked).await,
+            ("GET", "/resolve") => registry.resolve(&params).await,
             ("POST", "/channels/create") => registry.create(&given.await?).await,
             ("POST", "/channels/join") => registry.join(&given.await?).await,
             ("POST", "/channels/leave") => registry.leave(&given.await?).await,
             ("POST", "/channels/delete") => registry.delete(&given.await?).await,
             ("GET", "/channels") => registry.channels().await,
-            ("GET", "/channels/members") => registry.members(&asked).await,
+            ("GET", "/channels/members") => registry.members(&params).await,
             ("POST", "/relay") => return dispatched(registry.relay(&given.await?).await?),
             ("POST", "/broadcast") => return dispatched(registry.broadcast(&given.await?).await?),
-            ("GET", "/poll") => return self.poll(client, &asked).await,
+            ("GET", "/poll") => return self.poll(client, &params).await,
             ("GET", "/metrics") => registry.metrics().await,
             ("POST", "/llm-calls") | ("GET", "/llm-calls/stats") => {
-                return Err(Refusal::new(405, "Ledger not enabled"));
+                return Err(BusError::new(405, "Ledger not enabled"));
             }
             ("POST", "/upload") => return no_uploads(),
             ("GET", path) if path.starts_with("/files/") => return no_uploads(),
-            _ => return Err(Refusal::new(404, "Not found")),
+            _ => return Err(BusError::new(404, "Not found")),
         };
         Ok(answer?)
     }
 
     /// Checks the token, and keeps web pages out. A page can poll by a mere image, which has no
     /// `Origin`; but to loopback, called by its own name, browsers always send `Sec-Fetch-Site`.
-    fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
+    fn check(&self, headers: &HeaderMap) -> Result<(), BusError> {
         if let Some(token) = &self.settings.token {
             let given = headers.get("x-bus-token");
             if !given.is_some_and(|given| constant_time_eq(given.as_bytes(), token.as_bytes())) {
-                return Err(Refusal::new(401, "Unauthorized"));
+                return Err(BusError::new(401, "Unauthorized"));
             }
         } else {
             let host =
                 host_of(headers.get(HOST).and_then(|it| it.to_str().ok()).unwrap_or_default());
             if host != "localhost" && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
-                return Err(Refusal::new(403, "Foreign host: call localhost, or set busToken"));
+                return Err(BusError::new(403, "Foreign host: call localhost, or set busToken"));
             }
         }
         if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
-            return Err(Refusal::new(403, "Web pages may not call the bus"));
+            return Err(BusError::new(403, "Web pages may not call the bus"));
         }
         Ok(())
     }
 
     /// Reads a body, and counts it against the rate limit of its sender.
     async fn read(&self, client: &Client, body: Body) -> Answer {
-        let _room = self.shared.bodies.admit(&body)?;
+        let _permit = self.shared.bodies.admit(&body)?;
         let bytes = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX))
             .await
-            .map_err(|_elapsed| Refusal::new(408, "Body did not arrive"))?
-            .map_err(|_long| Refusal::new(413, "Body too large: send at most 256 KiB"))?;
+            .map_err(|_elapsed| BusError::new(408, "Body did not arrive"))?
+            .map_err(|_long| BusError::new(413, "Body too large: send at most 256 KiB"))?;
         let given = serde_json::from_slice(&bytes).ok().filter(Value::is_object);
-        let given = given.ok_or_else(|| Refusal::new(400, "Invalid JSON"))?;
+        let given = given.ok_or_else(|| BusError::new(400, "Invalid JSON"))?;
         let sender = format!("bus:{:.64}{:.64}", text(&given, "from"), text(&given, "agentId"));
         self.shared.limiter.take(&sender, client.address.ip())?;
         Ok(given)
     }
 
-    async fn poll(self: &Arc<Self>, client: &Client, asked: &Value) -> Answer {
-        let (messages, in_flight) = self.registry.poll(asked).await?;
+    async fn poll(self: &Arc<Self>, client: &Client, params: &Value) -> Answer {
+        let (messages, in_flight) = self.registry.poll(params).await?;
         let body = json!({"messages": messages});
         let Some(in_flight) = in_flight else { return Ok(body) };
         let (server, arrival) = (Arc::clone(self), client.arrival());

@@ -73,26 +73,26 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
 }
 
 /// An error response of these routes.
-enum Refusal {
+enum RouteError {
     /// An error of the coding agents, reported with the codes of nanoMuse.
     Coding(ApiError),
     /// An error that is reported with the general codes, like those of all other routes.
     General(ErrorResponse),
 }
 
-impl From<ApiError> for Refusal {
+impl From<ApiError> for RouteError {
     fn from(error: ApiError) -> Self {
         Self::Coding(error)
     }
 }
 
-impl From<ErrorResponse> for Refusal {
+impl From<ErrorResponse> for RouteError {
     fn from(error: ErrorResponse) -> Self {
         Self::General(error)
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for RouteError {
     fn into_response(self) -> Response {
         match self {
             Self::Coding(error) => {
@@ -130,16 +130,16 @@ impl QueryParams for Params {
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
-            let wrong = |_words| bad_query(format!("{name} in the query is not a number"));
+            let wrong = |_error| bad_query(format!("{name} in the query is not a number"));
             value.parse().map(Some).map_err(wrong)
         }
         let mut read = || {
             match name {
-                "agent" => self.agent = given(value.clone()),
-                "workspace" => self.workspace = given(value.clone()),
-                "id" => self.id = given(value.clone()),
+                "agent" => self.agent = non_empty(value.clone()),
+                "workspace" => self.workspace = non_empty(value.clone()),
+                "id" => self.id = non_empty(value.clone()),
                 "limit" => self.limit = number(name, &value)?,
-                "device" => self.device = given(value.clone()),
+                "device" => self.device = non_empty(value.clone()),
                 "fresh" => self.fresh = value == "1" || parse_bool(name, &value)?,
                 "elsewhere" => self.elsewhere = value == "1" || parse_bool(name, &value)?,
                 "before" => self.before = number(name, &value)?,
@@ -150,7 +150,7 @@ impl QueryParams for Params {
                     self.per = value.parse().map_err(|how| bad_query(format!("per: {how}")))?;
                 }
                 "days" => self.days = number(name, &value)?,
-                "by" => self.by = given(value.clone()),
+                "by" => self.by = non_empty(value.clone()),
                 _ => return Ok(false),
             }
             Ok(true)
@@ -183,12 +183,12 @@ fn parse_general<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Erro
     Ok(parse_body(body)?)
 }
 
-fn given(value: String) -> Option<String> {
+fn non_empty(value: String) -> Option<String> {
     Some(value).filter(|value| !value.is_empty())
 }
 
 /// Returns the given caller, or else the person who runs this node.
-fn asker(by: Option<String>) -> String {
+fn caller_or_owner(by: Option<String>) -> String {
     by.filter(|by| !by.is_empty())
         .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::person()))
 }
@@ -196,11 +196,11 @@ fn asker(by: Option<String>) -> String {
 async fn overview(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<AgentsView>, Refusal> {
-    let question = AgentRequest::Overview { fresh: params.fresh };
-    let (by, device) = (asker(params.by), params.device);
+) -> Result<Json<AgentsView>, RouteError> {
+    let request = AgentRequest::Overview { fresh: params.fresh };
+    let (by, device) = (caller_or_owner(params.by), params.device);
     let agents = &shared.node.agents;
-    let mut view: AgentsView = agents.router.ask(&by, device.as_deref(), question).await?;
+    let mut view: AgentsView = agents.router.ask(&by, device.as_deref(), request).await?;
     if params.elsewhere && device.is_none() {
         view.runs.extend(agents.remote_runs.started_by(&by, LISTED_RUNS_MAX).await);
         view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
@@ -213,9 +213,9 @@ async fn overview(
 async fn sessions(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<SessionList>, Refusal> {
+) -> Result<Json<SessionList>, RouteError> {
     let agents = &shared.node.agents;
-    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
+    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(params.by));
     let wanted =
         SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
@@ -233,27 +233,27 @@ async fn session(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<(String, String)>, PathRejection>,
     Query(params): Query<Params>,
-) -> Result<Json<Transcript>, Refusal> {
-    let (agent, id) = named(path)?;
-    let question = AgentRequest::Session {
+) -> Result<Json<Transcript>, RouteError> {
+    let (agent, id) = session_path(path)?;
+    let request = AgentRequest::Session {
         agent,
         id,
         before: params.before,
         limit: params.limit,
         since: params.since,
     };
-    let (by, device) = (asker(params.by), params.device);
+    let (by, device) = (caller_or_owner(params.by), params.device);
     let mut found: Transcript =
-        shared.node.agents.router.ask(&by, device.as_deref(), question).await?;
+        shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.session.device = device;
     Ok(Json(found))
 }
 
 /// Returns the session that a path names.
-fn named(
+fn session_path(
     path: Result<Path<(String, String)>, PathRejection>,
 ) -> Result<(AgentKind, String), ApiError> {
-    let no_text = |_words| ApiError::because(Reason::NoSession, "the path is not UTF-8");
+    let no_text = |_error| ApiError::because(Reason::NoSession, "the path is not UTF-8");
     let Path((agent, id)) = path.map_err(no_text)?;
     Ok((agent_kind(&agent)?, id))
 }
@@ -261,12 +261,12 @@ fn named(
 async fn search(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<SearchResult>, Refusal> {
+) -> Result<Json<SearchResult>, RouteError> {
     if params.words.trim().is_empty() {
         let text = "words are missing: give words=TEXT";
         return Err(ApiError::invalid(text).into());
     }
-    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
+    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(params.by));
     let agents = &shared.node.agents;
     Ok(Json(agents.lists.search(&by, &params.words, agent, limit).await))
 }
@@ -274,8 +274,8 @@ async fn search(
 async fn usage(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<UsageReport>, Refusal> {
-    let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
+) -> Result<Json<UsageReport>, RouteError> {
+    let (by, days) = (caller_or_owner(params.by), params.days.unwrap_or(DAYS));
     let device = params.device.as_deref().filter(|device| *device != ALL);
     Ok(Json(shared.node.agents.usage_reports.collect(&by, device, params.per, days).await?))
 }
@@ -292,17 +292,17 @@ async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) 
 async fn send(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Run>, Refusal> {
+) -> Result<Json<Run>, RouteError> {
     let mut request: SendRequest = parse_body(body)?;
     request.check_lengths()?;
-    let (by, device) = (asker(request.by.take()), request.device.take());
+    let (by, device) = (caller_or_owner(request.by.take()), request.device.take());
     let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
-    let order = AgentRequest::send(None, request);
-    let mut run: Run = agents.router.ask(&by, device.as_deref(), order).await?;
+    let send_request = AgentRequest::send(None, request);
+    let mut run: Run = agents.router.ask(&by, device.as_deref(), send_request).await?;
     while waits && run.ended_at.is_none() {
-        let news = AgentRequest::Run { id: run.id, after: Some(run.seq) };
-        run = agents.router.ask::<RunUpdate>(&by, device.as_deref(), news).await?.run;
+        let follow = AgentRequest::Run { id: run.id, after: Some(run.seq) };
+        run = agents.router.ask::<RunUpdate>(&by, device.as_deref(), follow).await?.run;
     }
     run.device = device;
     Ok(Json(run))
@@ -311,59 +311,64 @@ async fn send(
 async fn stop(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Stopped>, Refusal> {
+) -> Result<Json<Stopped>, RouteError> {
     let StopRequest { run, device, by } = parse_body(body)?;
     if run.trim().is_empty() {
         return Err(ApiError::invalid("run is empty: give the id of one").into());
     }
     let agents = &shared.node.agents;
-    Ok(Json(agents.router.ask(&asker(by), device.as_deref(), AgentRequest::Stop { run }).await?))
+    Ok(Json(
+        agents
+            .router
+            .ask(&caller_or_owner(by), device.as_deref(), AgentRequest::Stop { run })
+            .await?,
+    ))
 }
 
 async fn interrupt(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Stopped>, Refusal> {
+) -> Result<Json<Stopped>, RouteError> {
     let InterruptRequest { agent, session_id: id, close, device, by } = parse_general(body)?;
-    let question = AgentRequest::Interrupt { agent, id, close };
-    Ok(Json(shared.node.agents.router.ask(&asker(by), device.as_deref(), question).await?))
+    let request = AgentRequest::Interrupt { agent, id, close };
+    Ok(Json(shared.node.agents.router.ask(&caller_or_owner(by), device.as_deref(), request).await?))
 }
 
 async fn changes(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<(String, String)>, PathRejection>,
     Query(params): Query<Params>,
-) -> Result<Json<Changes>, Refusal> {
-    let (agent, id) = named(path)?;
-    let (by, device) = (asker(params.by), params.device);
-    let question = AgentRequest::Changes { agent, id };
-    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), question).await?))
+) -> Result<Json<Changes>, RouteError> {
+    let (agent, id) = session_path(path)?;
+    let (by, device) = (caller_or_owner(params.by), params.device);
+    let request = AgentRequest::Changes { agent, id };
+    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
 
 async fn move_session(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Moved>, Refusal> {
+) -> Result<Json<Moved>, RouteError> {
     let mut request: MoveRequest = parse_general(body)?;
-    let by = asker(request.by.take());
+    let by = caller_or_owner(request.by.take());
     Ok(Json(shared.node.agents.mover.move_session(&by, request).await?))
 }
 
 async fn copies(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<CopyList>, Refusal> {
-    let (by, device) = (asker(params.by), params.device);
-    let question = AgentRequest::Transfer(TransferStep::ListCopies);
-    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), question).await?))
+) -> Result<Json<CopyList>, RouteError> {
+    let (by, device) = (caller_or_owner(params.by), params.device);
+    let request = AgentRequest::Transfer(TransferStep::ListCopies);
+    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
 
 async fn copy(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<CopyList>, Refusal> {
+) -> Result<Json<CopyList>, RouteError> {
     let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
-    let (by, agents) = (asker(by), &shared.node.agents);
+    let (by, agents) = (caller_or_owner(by), &shared.node.agents);
     let copy = AgentRequest::Transfer(TransferStep::SetCopy { agent, id, keeper: on });
     agents.router.ask::<Value>(&by, device.as_deref(), copy).await?;
     let list = AgentRequest::Transfer(TransferStep::ListCopies);
@@ -374,12 +379,12 @@ async fn run(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
     Query(params): Query<Params>,
-) -> Result<Json<RunUpdate>, Refusal> {
+) -> Result<Json<RunUpdate>, RouteError> {
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
-    let question = AgentRequest::Run { id, after: params.after };
-    let (by, device) = (asker(params.by), params.device);
+    let request = AgentRequest::Run { id, after: params.after };
+    let (by, device) = (caller_or_owner(params.by), params.device);
     let mut found: RunUpdate =
-        shared.node.agents.router.ask(&by, device.as_deref(), question).await?;
+        shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.run.device = device;
     Ok(Json(found))
 }
@@ -387,7 +392,7 @@ async fn run(
 async fn audit(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<Audit>, Refusal> {
+) -> Result<Json<Audit>, RouteError> {
     if params.device.is_some() {
         let text = "each machine keeps its own notes; ask there";
         return Err(ApiError::invalid(text).with_field("device").into());
@@ -396,7 +401,7 @@ async fn audit(
     Ok(Json(Audit { entries: shared.node.agents.audit.latest(limit).await? }))
 }
 
-async fn unknown_action() -> Refusal {
+async fn unknown_action() -> RouteError {
     let text = "nothing of this name is done with coding agents: there are sessions, search, send, \
                 stop, interrupt, move, events, rights, approvals and audit";
     ApiError::because(Reason::UnknownAction, text).into()
@@ -409,7 +414,7 @@ async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, Er
 async fn grant(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<GrantList>, Refusal> {
+) -> Result<Json<GrantList>, RouteError> {
     // Unknown fields are ignored here, but a restriction must never be.
     let fields = body.as_ref().ok().and_then(|body| json::parse(&json::decode(body)).ok());
     let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
@@ -418,7 +423,7 @@ async fn grant(
         return Err(ApiError::invalid(text).into());
     }
     let mut request = RightsRequest::from(parse_general::<GrantRequest>(body)?);
-    let by = asker(request.by.take());
+    let by = caller_or_owner(request.by.take());
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await.map_err(ErrorResponse)?))
 }
 
@@ -427,7 +432,7 @@ async fn rights(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, ErrorResponse> {
     let mut request: RightsRequest = parse_general(body)?;
-    let by = asker(request.by.take());
+    let by = caller_or_owner(request.by.take());
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await?))
 }
 
@@ -435,7 +440,7 @@ async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {
-    let (approver, by) = (&shared.node.agents.approver, asker(params.by));
+    let (approver, by) = (&shared.node.agents.approver, caller_or_owner(params.by));
     let waiting = approver.pending_approvals(&by)?;
     Ok(Json(ApprovalList { approvals: approver.with_details(&by, waiting).await }))
 }
@@ -445,7 +450,7 @@ async fn answer(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let mut request: AnswerRequest = parse_general(body)?;
-    let by = asker(request.by.take());
+    let by = caller_or_owner(request.by.take());
     let answered = shared.node.agents.approver.answer(&by, request, None).await?;
     let text = format!("{} on {} has your answer", answered.agent, answered.device);
     Ok(Json(Done::new(text)))
@@ -466,14 +471,14 @@ async fn away(
 async fn add_endpoint(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<EndpointView>, Refusal> {
+) -> Result<Json<EndpointView>, RouteError> {
     Ok(Json(shared.node.agents.models.add_endpoint(parse_general(body)?).await?))
 }
 
 async fn remove_endpoint(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
-) -> Result<Json<Done>, Refusal> {
+) -> Result<Json<Done>, RouteError> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
     shared.node.agents.models.remove_endpoint(&name)?;
     shared.node.agents.worker.settings.withdraw_offers(&name).await.map_err(ErrorResponse)?;

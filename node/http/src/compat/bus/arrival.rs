@@ -34,30 +34,30 @@ pub(super) struct BusListener(pub(super) HttpListener);
 pub(super) struct BusConnection {
     /// `None` after the first error, or after shutdown.
     connection: Option<Connection>,
-    heir: Handoff,
+    handoff: Handoff,
 }
 
 /// The connection info that handlers receive.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) address: SocketAddr,
-    heir: Handoff,
+    handoff: Handoff,
 }
 
 impl Client {
     /// Returns whether the client has read the answer, which has to say `Connection: close`.
     pub(super) fn arrival(&self) -> impl Future<Output = bool> + use<> {
-        let (heir, written) = oneshot::channel();
-        *nexus_rt::lock(&self.heir) = Some(heir);
+        let (handoff, written) = oneshot::channel();
+        *nexus_rt::lock(&self.handoff) = Some(handoff);
         let closed = async {
             let Ok(connection) = written.await else { return false };
-            is_closed_in_order(connection).await
+            is_closed_cleanly(connection).await
         };
         async { tokio::time::timeout(ARRIVAL_TIMEOUT, closed).await.unwrap_or(false) }
     }
 }
 
-async fn is_closed_in_order(mut connection: Connection) -> bool {
+async fn is_closed_cleanly(mut connection: Connection) -> bool {
     if !matches!(connection.read(&mut [0]).await, Ok(0)) {
         return false;
     }
@@ -77,7 +77,7 @@ impl Listener for BusListener {
 
     async fn accept(&mut self) -> (BusConnection, SocketAddr) {
         let (connection, address) = self.0.accept().await;
-        (BusConnection { connection: Some(connection), heir: Handoff::default() }, address)
+        (BusConnection { connection: Some(connection), handoff: Handoff::default() }, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -87,7 +87,7 @@ impl Listener for BusListener {
 
 impl Connected<IncomingStream<'_, BusListener>> for Client {
     fn connect_info(stream: IncomingStream<'_, BusListener>) -> Self {
-        Self { address: *stream.remote_addr(), heir: Arc::clone(&stream.io().heir) }
+        Self { address: *stream.remote_addr(), handoff: Arc::clone(&stream.io().handoff) }
     }
 }
 
@@ -132,11 +132,11 @@ impl AsyncWrite for BusConnection {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         std::task::ready!(self.with(|connection| connection.poll_shutdown(context)))?;
-        let heir = nexus_rt::lock(&self.heir).take();
+        let handoff = nexus_rt::lock(&self.handoff).take();
         let connection = self.connection.take();
-        if let Some((heir, connection)) = heir.zip(connection) {
+        if let Some((handoff, connection)) = handoff.zip(connection) {
             // A dropped receiver has already counted the response as lost.
-            drop(heir.send(connection));
+            drop(handoff.send(connection));
         }
         Poll::Ready(Ok(()))
     }

@@ -53,8 +53,9 @@ pub(super) async fn socket(
     jobs.spawn("coding socket", async move {
         let serve = async {
             let connection = TokioIo::new(timeout(SOCKET_TIMEOUT, upgrade).await.ok()?.ok()?);
-            let most = Some(MESSAGE_BYTES_MAX);
-            let config = WebSocketConfig::default().max_message_size(most).max_frame_size(most);
+            let size_max = Some(MESSAGE_BYTES_MAX);
+            let config =
+                WebSocketConfig::default().max_message_size(size_max).max_frame_size(size_max);
             let socket = Socket::from_raw_socket(connection, Role::Server, Some(config)).await;
             Box::pin(serve(&shared, socket)).await
         };
@@ -88,7 +89,7 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
     let first = first.and_then(|it| serde_json::from_slice::<Value>(&it.into_data()).ok());
     let token = first.as_ref().filter(|it| it.get("kind") == Some(&json!("auth")));
     let token = token.and_then(|it| it.get("token")?.as_str());
-    if !token.is_some_and(|token| shared.guard.knows(token)) {
+    if !token.is_some_and(|token| shared.guard.is_valid_token(token)) {
         let reason = "begin with {\"kind\": \"auth\", \"token\": the file token of the node}";
         return close(socket, CloseCode::Policy, reason).await;
     }
@@ -106,7 +107,7 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
                 },
                 _ = alive.tick() => break Message::Ping(bytes::Bytes::new()),
                 // Reading answers pings and a close.
-                said = socket.next() => drop(said?.ok()?),
+                incoming = socket.next() => drop(incoming?.ok()?),
             }
         };
     }
