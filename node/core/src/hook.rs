@@ -12,7 +12,7 @@
 //!    (`node/tools/src/messaging/delivery.rs`) for the response, and queues a report with
 //!    `Presence::record_event`.
 //! 3. `react` loads the unannounced messages (`delivery/news.rs`), marks them as announced
-//!    (`delivery/marks.rs`) and formats them (`delivery/text.rs`). The hook prints the text. At the
+//!    (`delivery/state.rs`) and formats them (`delivery/text.rs`). The hook prints the text. At the
 //!    end of a turn, the response either continues the turn or tells the hook to wait.
 //! 4. A waiter long-polls `POST /api/wait` (`delivery/waits.rs`). `Delivery::run` wakes it whenever
 //!    an applied entry may concern it, and it then reads the state again.

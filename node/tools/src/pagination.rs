@@ -41,37 +41,37 @@ pub(crate) fn offset(args: &Value) -> usize {
 /// single item may have half as many again if it is whole then.
 pub(crate) fn part(
     spec: &ToolSpec,
-    mut answer: Map<String, Value>,
+    mut result: Map<String, Value>,
     offset: usize,
     bytes_max: Option<usize>,
 ) -> Map<String, Value> {
     let bytes_max = bytes_max.unwrap_or(usize::MAX);
-    if has_taken_several(spec, &answer) {
-        return answer;
+    if has_taken_several(spec, &result) {
+        return result;
     }
-    let size: usize = answer.values().map(json_bytes).fold(0, usize::saturating_add);
+    let size: usize = result.values().map(json_bytes).fold(0, usize::saturating_add);
     if offset > 0 || size > bytes_max {
-        let movable = answer.values().map(movable_bytes).fold(0, usize::saturating_add);
-        let room = bytes_max.saturating_sub(size.saturating_sub(movable)).max(PART_BYTES_MIN);
-        let mut part = Part { offset, position: 0, room, is_begun: false, end: None };
-        answer.retain(|_, field| part.cut(field));
-        correct_count(&mut answer);
+        let movable = result.values().map(movable_bytes).fold(0, usize::saturating_add);
+        let bytes_left = bytes_max.saturating_sub(size.saturating_sub(movable)).max(PART_BYTES_MIN);
+        let mut part = Part { offset, position: 0, bytes_left, has_content: false, end: None };
+        result.retain(|_, field| part.cut(field));
+        correct_count(&mut result);
         if let Some(end) = part.end {
-            answer.insert("more".into(), true.into());
-            let next = next_by_id(spec, &answer, &end).unwrap_or_else(|| {
+            result.insert("more".into(), true.into());
+            let next = next_by_id(spec, &result, &end).unwrap_or_else(|| {
                 if !spec.takes_offset() {
                     return "It is done, but the answer is too long to be shown whole.".to_owned();
                 }
-                answer.insert("nextOffset".into(), end.offset.into());
+                result.insert("nextOffset".into(), end.offset.into());
                 format!(
                     "There is more: call {} again with the same arguments and {OFFSET} {}.",
                     spec.name, end.offset
                 )
             });
-            answer.insert("next".into(), next.into());
+            result.insert("next".into(), next.into());
         }
     }
-    answer
+    result
 }
 
 /// Returns how many items fit into an answer, at least one; `None` if all do.
@@ -88,9 +88,9 @@ pub(crate) fn fitting<T: Serialize>(items: &[T], bytes_max: usize) -> Option<u32
 
 /// Returns whether these are unread messages. They are marked as read, so none may be left out;
 /// only a single one can be long.
-fn has_taken_several(spec: &ToolSpec, answer: &Map<String, Value>) -> bool {
-    let takes = spec.name == Read::NAME || answer.get("mode").is_some_and(|mode| mode == "unread");
-    let messages = answer.get("messages").and_then(Value::as_array);
+fn has_taken_several(spec: &ToolSpec, result: &Map<String, Value>) -> bool {
+    let takes = spec.name == Read::NAME || result.get("mode").is_some_and(|mode| mode == "unread");
+    let messages = result.get("messages").and_then(Value::as_array);
     takes && messages.is_some_and(|messages| messages.len() != 1)
 }
 
@@ -110,9 +110,9 @@ struct Part {
     /// The current position.
     position: usize,
     /// The number of bytes that still fit.
-    room: usize,
+    bytes_left: usize,
     /// Set once the part has an item or text.
-    is_begun: bool,
+    has_content: bool,
     /// The end, once the part is full.
     end: Option<End>,
 }
@@ -151,15 +151,15 @@ impl Part {
             return false;
         }
         let is_whole = start >= self.offset;
-        if is_whole && self.takes(size) {
+        if is_whole && self.reserve(size) {
             return true;
         }
-        if is_whole && self.is_begun {
+        if is_whole && self.has_content {
             self.end = Some(End { offset: start, item: None });
             return false;
         }
         self.position = start;
-        self.room = self.room.saturating_sub(size.saturating_sub(movable_bytes(item)));
+        self.bytes_left = self.bytes_left.saturating_sub(size.saturating_sub(movable_bytes(item)));
         let is_kept = self.cut(item);
         self.position = after;
         if let Some(end) = &mut self.end {
@@ -177,12 +177,12 @@ impl Part {
         }
         let begin = text.floor_char_boundary(self.offset.saturating_sub(start));
         let mut rest = text.split_off(begin);
-        if !self.takes(escaped_bytes(&rest)) {
-            if self.is_begun && self.room < PART_BYTES_MIN {
+        if !self.reserve(escaped_bytes(&rest)) {
+            if self.has_content && self.bytes_left < PART_BYTES_MIN {
                 self.end = Some(End { offset: start.saturating_add(begin), item: None });
                 return false;
             }
-            rest.truncate(fitting_text(&rest, self.room.max(PART_BYTES_MIN)));
+            rest.truncate(fitting_text(&rest, self.bytes_left.max(PART_BYTES_MIN)));
             let offset = start.saturating_add(begin).saturating_add(rest.len());
             self.end = Some(End { offset, item: None });
         }
@@ -191,21 +191,21 @@ impl Part {
     }
 
     /// Reserves `size` bytes if they fit, and returns whether they did.
-    fn takes(&mut self, size: usize) -> bool {
-        let extra = if self.is_begun { 0 } else { self.room / 2 };
-        let fits = size <= self.room.saturating_add(extra);
+    fn reserve(&mut self, size: usize) -> bool {
+        let extra = if self.has_content { 0 } else { self.bytes_left / 2 };
+        let fits = size <= self.bytes_left.saturating_add(extra);
         if fits {
-            self.room = self.room.saturating_sub(size);
-            self.is_begun = true;
+            self.bytes_left = self.bytes_left.saturating_sub(size);
+            self.has_content = true;
         }
         fits
     }
 }
 
 /// Returns the instructions for fetching the next part, if the list continues by id.
-fn next_by_id(spec: &ToolSpec, answer: &Map<String, Value>, end: &End) -> Option<String> {
+fn next_by_id(spec: &ToolSpec, result: &Map<String, Value>, end: &End) -> Option<String> {
     let tool = spec.name;
-    let last_of = |list: &str| answer.get(list)?.as_array()?.last();
+    let last_of = |list: &str| result.get(list)?.as_array()?.last();
     if let Some(start) = end.item {
         // The same call may not find a message again, or not in the same place.
         let message = last_of("messages")?;
@@ -217,7 +217,7 @@ fn next_by_id(spec: &ToolSpec, answer: &Map<String, Value>, end: &End) -> Option
             ));
         }
         let before = message.get("id")?.as_u64()?.saturating_sub(1);
-        let meeting = answer.get("meetingId").map(|id| format!("meetingId {}, ", text(Some(id))));
+        let meeting = result.get("meetingId").map(|id| format!("meetingId {}, ", text(Some(id))));
         let meeting = meeting.unwrap_or_default();
         return Some(format!(
             "The message goes on: call {tool} with {meeting}afterId {before}, count 1 and offset \
@@ -240,11 +240,11 @@ fn text(id: Option<&Value>) -> String {
 }
 
 /// Corrects the number of items that are listed, if the answer has one list.
-fn correct_count(answer: &mut Map<String, Value>) {
-    let mut lists = answer.values().filter_map(Value::as_array);
+fn correct_count(result: &mut Map<String, Value>) {
+    let mut lists = result.values().filter_map(Value::as_array);
     if let (Some(list), None) = (lists.next(), lists.next()) {
         let listed = list.len().into();
-        if let Some(count) = answer.get_mut("count") {
+        if let Some(count) = result.get_mut("count") {
             *count = listed;
         }
     }

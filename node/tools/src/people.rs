@@ -114,7 +114,7 @@ pub(crate) async fn pending_items(
     context: &Context,
     person: &str,
 ) -> Result<(Vec<Meeting>, Vec<Task>), ApiError> {
-    let look = |view: &View<'_>| {
+    let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
         for found in meetings::newest(view, Some(Phase::Active), None)?.take(SCANNED_MAX) {
@@ -125,12 +125,13 @@ pub(crate) async fn pending_items(
             }
         }
         let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
-        let own = pending.into_iter().filter(|task| task.work.is_none() && is_for(task, person));
+        let own =
+            pending.into_iter().filter(|task| task.work.is_none() && is_assigned_to(task, person));
         let own = crate::work::tasks::board::waiting_for(view, person)?.into_iter().chain(own);
         let own = own.map(|task| crate::work::tasks::to_task(view, &task));
         Ok((drafts, own.collect::<Result<_, _>>()?))
     };
-    Ok(context.read(look).await?.value)
+    Ok(context.read(query).await?.value)
 }
 
 /// Returns the texts of a person's queued messages to a meeting or the global chat.
@@ -162,7 +163,7 @@ fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMe
 }
 
 /// Returns whether a task's metadata names a person, by name or id.
-fn is_for(task: &tasks::Task, person: &str) -> bool {
+fn is_assigned_to(task: &tasks::Task, person: &str) -> bool {
     let Some(metadata) = task.metadata.as_ref().filter(|text| text.contains(ASSIGNEE)) else {
         return false;
     };

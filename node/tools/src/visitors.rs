@@ -9,7 +9,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 
 /// The time for which a person stays present after closing a page. The next one may be loading.
-pub(crate) const LINGER: Duration = Duration::from_secs(10);
+pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A page that a person has open, until this is dropped.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Drop for OpenPage {
         let (visitors, person) = (self.visitors.clone(), self.person.clone());
         let token = self.visitors.context.jobs.token();
         self.visitors.context.jobs.spawn("closed page", async move {
-            token.run_until_cancelled(tokio::time::sleep(LINGER)).await;
+            token.run_until_cancelled(tokio::time::sleep(LINGER_TIMEOUT)).await;
             visitors.close_page(&person);
         });
     }

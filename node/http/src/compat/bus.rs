@@ -75,7 +75,7 @@ impl BusPort {
             if let (Err(error), _) = tokio::join!(serving.into_future(), sweeping) {
                 tracing::error!(%error, "the bus broke off");
             }
-            server.registry.settle().await;
+            server.registry.flush().await;
             ended.send_replace(true);
         });
         served

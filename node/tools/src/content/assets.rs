@@ -83,7 +83,7 @@ pub(crate) async fn upload_project_asset(
     let UploadProjectAssetInput { project_id, file_name, base64_content, expected_updated_at } =
         input;
     let expected = revisions::expected(call, expected_updated_at.as_deref())?;
-    let bytes = BASE64.decode(base64_content.as_bytes()).map_err(|_words| {
+    let bytes = BASE64.decode(base64_content.as_bytes()).map_err(|_error| {
         let what = "its last characters do not make a whole byte; give base64 with \
                     padding, as in RFC 4648";
         ApiError::invalid_arguments(call.tool, Violation::new("base64Content", what))
@@ -95,8 +95,8 @@ pub(crate) async fn upload_project_asset(
     let generated =
         if size > limits::CHUNK_BYTES { uploads::generate_request_id(call) } else { None };
     let call = Call { request_id: call.request_id.or(generated.as_deref()), ..call.clone() };
-    let way = StoreOptions { field: "base64Content", timeouts: Timeouts::FOR_CALL };
-    let stored = store(context, &call, &path, file, expected.as_ref(), way).await?;
+    let options = StoreOptions { field: "base64Content", timeouts: Timeouts::FOR_CALL };
+    let stored = store(context, &call, &path, file, expected.as_ref(), options).await?;
     write_marks(&stored.committed).stamp(&UploadProjectAssetOutput {
         ok: true,
         project_id: path.project,
@@ -128,7 +128,7 @@ async fn store(
     expected: Option<&Expected>,
     StoreOptions { field, timeouts }: StoreOptions,
 ) -> Result<Stored, ApiError> {
-    let AssetPath { project, name } = known_form(context, path)?;
+    let AssetPath { project, name } = normalize_path(context, path)?;
     if expected.is_none() {
         check_same_file(context, call, (&project, &name)).await?;
     }
@@ -227,9 +227,9 @@ pub async fn put_asset(
     file: AssetFile,
 ) -> ToolResult {
     let (size, sha256) = (file.size, hex(&file.sha256));
-    let way = StoreOptions { field: "body", timeouts: Timeouts::FOR_FILE };
+    let options = StoreOptions { field: "body", timeouts: Timeouts::FOR_FILE };
     let expected = request.expected.as_ref();
-    let stored = store(context, &request.call(), path, file, expected, way).await?;
+    let stored = store(context, &request.call(), path, file, expected, options).await?;
     write_marks(&stored.committed).stamp(&StoredAsset {
         ok: true,
         project_id: path.project.clone(),
@@ -249,8 +249,8 @@ pub async fn delete_asset(
     request: &AssetRequest,
     path: &AssetPath,
 ) -> ToolResult {
-    let AssetPath { project, name } = known_form(context, path)?;
-    let kept = projects::clean_name(&name).unwrap_or_default();
+    let AssetPath { project, name } = normalize_path(context, path)?;
+    let stored_name = projects::clean_name(&name).unwrap_or_default();
     let delete = ProjectCommand::DeleteAsset { project, name };
     let command = revisions::command(request.expected.as_ref(), Revision::Project(delete));
     let committed = context.propose(&request.call(), command).await.map_err(|error| {
@@ -260,7 +260,7 @@ pub async fn delete_asset(
         let what = format!("asset {} of project {}", path.name, path.project);
         errors::explain_not_found(error, "fileName", &what, LISTING)
     })?;
-    let done = format!("{kept} of project {} is deleted", path.project);
+    let done = format!("{stored_name} of project {} is deleted", path.project);
     write_marks(&committed).stamp(&Done::new(done))
 }
 
@@ -289,7 +289,7 @@ pub async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, Ap
 }
 
 /// Returns the path with the name in the Unicode form of the stored file, or composed if it is new.
-fn known_form(context: &Context, path: &AssetPath) -> Result<AssetPath, ApiError> {
+fn normalize_path(context: &Context, path: &AssetPath) -> Result<AssetPath, ApiError> {
     let AssetPath { project, name } = path;
     let found = context.cluster.read_local(|view| find(view, project, name));
     let found = found.map_err(errors::read_failed)?;

@@ -16,8 +16,8 @@
 //!
 //! 1. `begin` proposes `BeginUpload` under the call's request id, and gets the upload's number.
 //! 2. `next_chunk` reads which chunk is missing, and `send_chunks` proposes each `UploadChunk`
-//!    (`raft/domain/src/bodies/uploads.rs`). Before each chunk, `keep_pace` waits for the slowest
-//!    online member (`raft/src/cluster/pace.rs`).
+//!    (`raft/domain/src/bodies/uploads.rs`). Before each chunk, `wait_for_slowest` waits for the
+//!    slowest online member (`raft/src/cluster/pace.rs`).
 //! 3. The final command commits the upload, under an id derived from the call's (`uploads/ids.rs`).
 //!
 //! A cancelled call aborts its upload (`uploads/open.rs`). A retry, on any node, resumes the upload
@@ -219,7 +219,7 @@ impl Uploader<'_> {
             if last_progress.elapsed() >= self.timeouts.step || !self.has_time() {
                 return Err(self.too_slow());
             }
-            self.keep_pace().await?;
+            self.wait_for_slowest().await?;
             let bytes = self.payload.chunk(place).await?;
             let upload = open.number();
             let command = Command::Project(ProjectCommand::UploadChunk { upload, place, bytes });
@@ -265,13 +265,13 @@ impl Uploader<'_> {
 
     /// Returns the error for an upload that took too long.
     fn too_slow(&self) -> ApiError {
-        let way = match self.payload.target {
+        let advice = match self.payload.target {
             UploadTarget::Asset { .. } => ", or send the file by PUT, which may take longer",
             UploadTarget::Text => "",
         };
         let text = format!(
             "{}: takes too long on its way to the other machines, and nothing was stored: call \
-             again in a moment{way}",
+             again in a moment{advice}",
             self.payload.field
         );
         let error = ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS);
@@ -279,7 +279,7 @@ impl Uploader<'_> {
     }
 
     /// Waits until the slowest online member has nearly caught up.
-    async fn keep_pace(&self) -> Result<(), ApiError> {
+    async fn wait_for_slowest(&self) -> Result<(), ApiError> {
         let since = Instant::now();
         while let Some(slowest) = self.context.cluster.slowest().await {
             if slowest.bytes < LAG_BYTES_MAX {

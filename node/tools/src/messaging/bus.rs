@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use errors::{not_found, unavailable, write_failed};
-use names::{DEFAULT, GATEWAY};
+use names::{DEFAULT_CHANNEL, GATEWAY};
 use nexus_contract::ApiError;
 use nexus_domain::bus::{self, Agent};
 use nexus_domain::command::presence::NodeState;
@@ -27,7 +27,7 @@ use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
 use nexus_node_core::caller::{Caller, CallerState, display_name};
 use nexus_node_core::{Call, Context};
 use nexus_raft::View;
-use polling::Seat;
+use polling::AgentState;
 use serde_json::{Value, json};
 
 /// The registry.
@@ -35,7 +35,7 @@ use serde_json::{Value, json};
 pub struct Registry {
     context: Context,
     /// The node-local state of each registered agent.
-    seats: Mutex<BTreeMap<String, Arc<Seat>>>,
+    agent_states: Mutex<BTreeMap<String, Arc<AgentState>>>,
 }
 
 /// The result of a request.
@@ -62,7 +62,7 @@ pub enum Dispatch {
 impl Registry {
     /// Creates the registry.
     pub fn new(context: Context) -> Self {
-        Self { context, seats: Mutex::default() }
+        Self { context, agent_states: Mutex::default() }
     }
 
     /// `POST /register`.
@@ -72,12 +72,12 @@ impl Registry {
     pub async fn register(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         let card = given.get("card").filter(|card| !card.is_null()).map(Value::to_string);
-        let (known, is_settled) = self.look_up(&id).await?;
+        let (known, is_listening_here) = self.look_up(&id).await?;
         let (url, card) = (text(given, "url"), card.or_else(|| known.as_ref()?.card.clone()));
-        if !is_settled || known.is_none_or(|known| known.url != url || known.card != card) {
-            self.arrive(&id, url.to_owned(), card).await?;
+        if !is_listening_here || known.is_none_or(|known| known.url != url || known.card != card) {
+            self.write_registration(&id, url.to_owned(), card).await?;
         }
-        self.enter(&id, DEFAULT).await?;
+        self.add_to_channel(&id, DEFAULT_CHANNEL).await?;
         Ok(json!({"ok": true}))
     }
 
@@ -88,7 +88,7 @@ impl Registry {
     pub async fn unregister(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         if self.look_up(&id).await?.0.is_some() {
-            let _turn = self.turn(&id).await?;
+            let _cursors = self.lock_cursors(&id).await?;
             self.write(&id, Command::Bus(BusCommand::Unregister { is_evicted: false })).await?;
         }
         Ok(json!({"ok": true}))
@@ -106,11 +106,11 @@ impl Registry {
                 if row.status == Status::Offline || node_state(view, row.home)? == NodeState::Down {
                     continue;
                 }
-                let seen = self.heard_at(&id).max(row.last_active_at);
+                let seen = self.last_seen_at(&id).max(row.last_active_at);
                 let mut shown =
                     json!({"agentId": names::agent(&id), "url": agent.url, "lastSeen": seen});
                 if let Some(card) = agent.card.and_then(|card| serde_json::from_str(&card).ok()) {
-                    shown = with(shown, "card", card);
+                    shown = with_field(shown, "card", card);
                 }
                 agents.push(shown);
             }
@@ -138,9 +138,9 @@ impl Registry {
         names::check_channel(channel)?;
         let is_new = self.read(|view| members(view, channel)).await?.is_none();
         if !agent.is_empty() {
-            self.enter(&names::conversation(agent)?, channel).await?;
+            self.add_to_channel(&names::conversation(agent)?, channel).await?;
         } else if is_new {
-            self.write(GATEWAY, opening(channel)).await?;
+            self.write(GATEWAY, open_command(channel)).await?;
         }
         Ok(json!({"ok": true, "created": is_new}))
     }
@@ -152,7 +152,7 @@ impl Registry {
     pub async fn join(&self, given: &Value) -> Answer {
         let channel = text(given, "channel");
         self.members_of(channel).await?;
-        self.enter(&names::conversation(text(given, "agentId"))?, channel).await?;
+        self.add_to_channel(&names::conversation(text(given, "agentId"))?, channel).await?;
         Ok(json!({"ok": true}))
     }
 
@@ -175,14 +175,14 @@ impl Registry {
     /// If the channel is the default one, or no majority answers.
     pub async fn delete(&self, given: &Value) -> Answer {
         let channel = channel_in(given);
-        if channel == DEFAULT {
+        if channel == DEFAULT_CHANNEL {
             return Err(ApiError::invalid("Cannot delete default channel"));
         }
-        let is_there = self.read(|view| members(view, channel)).await?.is_some();
-        if is_there {
+        let exists = self.read(|view| members(view, channel)).await?.is_some();
+        if exists {
             self.write(GATEWAY, Command::Bus(BusCommand::Close(names::room(channel)))).await?;
         }
-        Ok(json!({"ok": true, "deleted": is_there}))
+        Ok(json!({"ok": true, "deleted": exists}))
     }
 
     /// `GET /channels`.
@@ -192,9 +192,9 @@ impl Registry {
     pub async fn channels(&self) -> Answer {
         self.read(|view| {
             let open = rooms::list(view)?;
-            let others = open.iter().map(names::channel).filter(|name| *name != DEFAULT);
+            let others = open.iter().map(names::channel).filter(|name| *name != DEFAULT_CHANNEL);
             let mut channels = Vec::new();
-            for name in [DEFAULT].into_iter().chain(others) {
+            for name in [DEFAULT_CHANNEL].into_iter().chain(others) {
                 let count = members(view, name)?.unwrap_or_default().len();
                 channels.push(json!({"name": name, "members": count}));
             }
@@ -252,27 +252,32 @@ impl Registry {
     }
 
     /// Moves an agent's home to this node if needed. Returns whether the agent is registered.
-    async fn attend(&self, id: &str) -> Result<bool, ApiError> {
-        let (Some(agent), is_settled) = self.look_up(id).await? else { return Ok(false) };
-        if !is_settled {
-            self.arrive(id, agent.url, agent.card).await?;
+    async fn ensure_home(&self, id: &str) -> Result<bool, ApiError> {
+        let (Some(agent), is_listening_here) = self.look_up(id).await? else { return Ok(false) };
+        if !is_listening_here {
+            self.write_registration(id, agent.url, agent.card).await?;
         }
         Ok(true)
     }
 
-    async fn arrive(&self, id: &str, url: String, card: Option<String>) -> Result<(), ApiError> {
+    async fn write_registration(
+        &self,
+        id: &str,
+        url: String,
+        card: Option<String>,
+    ) -> Result<(), ApiError> {
         let name = nexus_domain::names::clean(&self.name_of(id));
         self.write(id, Command::Bus(BusCommand::Register { name, url, card })).await.map(drop)
     }
 
     /// Adds an agent to a channel. An unknown agent is registered first, so that it can be evicted.
-    async fn enter(&self, id: &str, channel: &str) -> Result<(), ApiError> {
-        if !self.attend(id).await? {
-            self.arrive(id, String::new(), None).await?;
+    async fn add_to_channel(&self, id: &str, channel: &str) -> Result<(), ApiError> {
+        if !self.ensure_home(id).await? {
+            self.write_registration(id, String::new(), None).await?;
         }
         let members = self.read(|view| members(view, channel)).await?.unwrap_or_default();
         if !members.iter().any(|member| member == id) {
-            self.write(id, opening(channel)).await?;
+            self.write(id, open_command(channel)).await?;
         }
         Ok(())
     }
@@ -304,7 +309,7 @@ pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
 }
 
 /// Sets a field of an object.
-fn with(mut object: Value, field: &str, value: Value) -> Value {
+fn with_field(mut object: Value, field: &str, value: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {
         fields.insert(field.to_owned(), value);
     }
@@ -312,7 +317,7 @@ fn with(mut object: Value, field: &str, value: Value) -> Value {
 }
 
 /// Truncates a text to `chars_max` characters, including an ellipsis.
-fn cut(text: &str, chars_max: usize) -> String {
+fn truncate(text: &str, chars_max: usize) -> String {
     let kept = chars_max.saturating_sub(1);
     if text.chars().nth(chars_max).is_none() {
         text.to_owned()
@@ -322,10 +327,10 @@ fn cut(text: &str, chars_max: usize) -> String {
 }
 
 fn channel_in(given: &Value) -> &str {
-    Some(text(given, "channel")).filter(|name| !name.is_empty()).unwrap_or(DEFAULT)
+    Some(text(given, "channel")).filter(|name| !name.is_empty()).unwrap_or(DEFAULT_CHANNEL)
 }
 
-fn opening(channel: &str) -> Command {
+fn open_command(channel: &str) -> Command {
     Command::Bus(BusCommand::Open { room: names::room(channel), channel: channel.to_owned() })
 }
 
@@ -335,5 +340,5 @@ fn members(view: &View<'_>, channel: &str) -> Result<Option<Vec<String>>, Fault>
     if meetings::meeting(view, &room)?.is_some_and(|it| it.phase == Phase::Active) {
         return rooms::members(view, &room).map(Some);
     }
-    Ok((channel == DEFAULT).then(Vec::new))
+    Ok((channel == DEFAULT_CHANNEL).then(Vec::new))
 }

@@ -41,7 +41,7 @@ pub(crate) async fn send_message(
 ) -> ToolResult {
     let identity = call.require_caller()?.identity();
     let SendMessageInput { message: text, category, meeting_id, draft } = input;
-    let meeting_id = meeting_id.as_deref().map(rooms::spelled);
+    let meeting_id = meeting_id.as_deref().map(rooms::normalize_name);
     let is_draft = draft == Some(true);
     if is_draft && meeting_id.as_deref() == Some(GLOBAL) {
         let what = "is global, and a draft needs a meeting; give the id of one";
@@ -74,7 +74,9 @@ pub(crate) async fn send_message(
         return Err(errors::unexpected_reply(call.tool));
     };
     let mut message = describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?;
-    message.extend(with_mentions.and_then(|text| rooms::unheard(context, &committed, &text)));
+    message.extend(
+        with_mentions.and_then(|text| rooms::unknown_mention_note(context, &committed, &text)),
+    );
     let undecided = if is_draft {
         let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
         found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))
@@ -126,7 +128,7 @@ fn describe_posted(
 ) -> Result<String, ApiError> {
     Ok(match meeting {
         "" if is_default => {
-            format!("Message {id} is posted to the global chat.{}", meeting_beside(context,)?)
+            format!("Message {id} is posted to the global chat.{}", active_meeting_hint(context,)?)
         }
         "" => format!("Message {id} is posted to the global chat."),
         room if nexus_domain::rooms::is_named(room) => {
@@ -148,7 +150,7 @@ fn describe_posted(
 
 /// Returns a hint for a post to the global chat while a meeting is active. In earlier versions,
 /// that meeting was the default room.
-fn meeting_beside(context: &Context) -> Result<String, ApiError> {
+fn active_meeting_hint(context: &Context) -> Result<String, ApiError> {
     let active = context.cluster.read_local(|view| meetings::default_meeting(view));
     let active = active.map_err(errors::read_failed)?;
     let hint = |id| {
@@ -159,12 +161,12 @@ fn meeting_beside(context: &Context) -> Result<String, ApiError> {
 
 /// Returns the one-time note for a reader whose unread messages were pruned.
 fn gap_note(context: &Context, pruned: u64) -> Result<String, ApiError> {
-    let look = |view: &View<'_>| {
+    let query = |view: &View<'_>| {
         let Some(last) = chat::last_pruning(view)? else { return Ok(None) };
         let name = caller_row(view, &last.by)?.map(|row| row.name);
         Ok(Some((last, name.filter(|name| !name.is_empty()))))
     };
-    let last = context.cluster.read_local(look).map_err(errors::read_failed)?;
+    let last = context.cluster.read_local(query).map_err(errors::read_failed)?;
     let by = last.map(|(last, name)| {
         let who = name.map_or_else(|| last.by.clone(), |name| format!("{name} ({})", last.by));
         format!(" by {who} at {}", time::text(last.at))
@@ -180,7 +182,7 @@ fn address_of(id: &str) -> Address {
 
 /// Returns the room that an id names.
 pub(crate) fn room_of(id: &str) -> command::Room {
-    let id = rooms::spelled(id);
+    let id = rooms::normalize_name(id);
     if id == GLOBAL { command::Room::Global } else { command::Room::Meeting(id) }
 }
 
@@ -265,9 +267,9 @@ async fn read_unread(
     source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> ToolResult {
-    let look = peek(context, call, source, input);
+    let preview = peek(context, call, source, input);
     let key = (call.require_caller()?.id.as_str(), source.meeting_id().unwrap_or(GLOBAL));
-    unread::read_unread(context, key, || take(context, call, source, input), look).await
+    unread::read_unread(context, key, || take(context, call, source, input), preview).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.

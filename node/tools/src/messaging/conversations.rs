@@ -161,10 +161,10 @@ pub(crate) async fn set_profile(
     let Reply::Named { name } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let look =
+    let query =
         |view: &View<'_>| Ok((OwnConversation::load(view, &caller.id)?, Machines::load(view)?));
     let AfterWrite { value: (own, machines), includes_write, marks } =
-        context.read_after_write(call, &committed, look).await?;
+        context.read_after_write(call, &committed, query).await?;
     let mut own = own.ok_or_else(|| {
         let text = format!(
             "the profile is set, and the name is {name}; this node is too far behind to show the \

@@ -8,16 +8,15 @@
 
 mod clients;
 mod introduction;
-mod marks;
 mod news;
 mod quoted;
+mod state;
 mod text;
 mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use marks::Memory;
 use news::News;
 use nexus_adapter::hook as client;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
@@ -31,14 +30,15 @@ use nexus_node_core::with_note;
 use nexus_raft::Cluster;
 use nexus_rt::Clock;
 use serde_json::{Map, Value};
-use text::Frame;
+use state::DeliveryState;
+use text::FormatOptions;
 use tokio::sync::Notify;
 
 /// The maximum number of attempts when a concurrent hook announces the same news.
 const ATTEMPTS_MAX: usize = 4;
 /// The maximum number of tracked conversations. Beyond it, those without a waiter are dropped;
 /// their marks have long been in the log.
-const REMEMBERED_MAX: usize = 4_096;
+const CONVERSATIONS_MAX: usize = 4_096;
 
 /// Announces news to this node's conversations.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub struct Delivery {
     turns_max: u32,
     inner: Mutex<Inner>,
     /// Signals that a client has started. It may need the name of one that has exited.
-    program_started: Notify,
+    client_started: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ struct Inner {
 /// The delivery state of one conversation, and the signal that wakes its waiters.
 #[derive(Debug, Default)]
 struct Conversation {
-    memory: Memory,
+    state: DeliveryState,
     client: clients::Client,
     news: Arc<Notify>,
 }
@@ -92,21 +92,21 @@ impl Delivery {
         clock: Arc<dyn Clock>,
         turns_max: u32,
     ) -> Self {
-        let (inner, program_started) = (Mutex::default(), Notify::new());
-        Self { cluster, presence, outbox, clock, turns_max, inner, program_started }
+        let (inner, client_started) = (Mutex::default(), Notify::new());
+        Self { cluster, presence, outbox, clock, turns_max, inner, client_started }
     }
 
     /// Returns the conversations that this machine's hooks have reported.
     pub fn status(&self) -> HookStatus {
         let now = self.clock.boot_millis();
         let inner = self.lock();
-        let conversations = inner.conversations.iter().filter_map(|(id, heard)| {
+        let conversations = inner.conversations.iter().filter_map(|(id, conversation)| {
             let client = nexus_node_core::clients::agent_with_hooks(id)?;
             Some(ConversationHookStatus {
                 id: id.clone(),
                 client,
-                is_working: heard.memory.is_working(),
-                waits: heard.memory.waits(now),
+                is_working: conversation.state.is_working(),
+                waits: conversation.state.waits(now),
             })
         });
         HookStatus { conversations: conversations.collect() }
@@ -120,58 +120,58 @@ impl Delivery {
         }
         let (id, now) = (event.id.as_str(), self.clock.boot_millis());
         if event.kind() != Kind::Other {
-            self.remember(id, |_| ());
+            self.with_state(id, |_| ());
             if let Some(known) = self.lock().conversations.get_mut(id) {
-                known.client.hear(event, now);
+                known.client.record_event(event, now);
             }
         }
         match event.kind() {
             Kind::Start => {
-                self.program_started.notify_one();
+                self.client_started.notify_one();
                 self.note_process(event);
                 if event.starts_run() {
-                    self.remember(id, |memory| memory.set_working(false));
+                    self.with_state(id, |state| state.set_working(false));
                 }
                 Reaction::context(event, self.introduce(event))
             }
             Kind::Prompt => {
                 self.note_process(event);
                 let automatic = event.automatic();
-                let (is_users, woke) = self.remember(id, |memory| {
-                    let woke = automatic.unwrap_or(false).then(|| memory.confirm(None)).flatten();
-                    (memory.note_prompt(automatic, now), woke)
+                let (is_from_user, woke) = self.with_state(id, |state| {
+                    let woke = automatic.unwrap_or(false).then(|| state.confirm(None)).flatten();
+                    (state.note_prompt(automatic, now), woke)
                 });
                 if let Some(marks) = woke {
                     self.presence.record_announced(id, marks);
                 }
                 self.wake(id);
-                let frame = Frame { counts_earlier: is_users, turn: None };
-                let mut reaction = Reaction::context(event, self.tell(id, frame));
+                let options = FormatOptions { counts_earlier: is_from_user, turn: None };
+                let mut reaction = Reaction::context(event, self.announce(id, options));
                 // If the turn is interrupted, no later hook can start a waiter.
-                reaction.answer.wait = waits_by_hook(event).then_some(WaitKind::Idle);
+                reaction.answer.wait = must_spawn_waiter(event).then_some(WaitKind::Idle);
                 reaction
             }
             Kind::AfterTool => {
-                self.remember(id, |memory| memory.set_working(true));
-                Reaction::context(event, self.tell(id, Frame::default()))
+                self.with_state(id, |state| state.set_working(true));
+                Reaction::context(event, self.announce(id, FormatOptions::default()))
             }
             Kind::Stop => self.stop(event),
             Kind::Interrupted => {
-                let waits = waits_by_hook(event);
-                self.remember(id, |memory| {
-                    memory.set_working(false);
+                let waits = must_spawn_waiter(event);
+                self.with_state(id, |state| {
+                    state.set_working(false);
                     // The hook checks whether the conversation can be woken now, and starts a new
                     // waiter if so.
                     if waits {
-                        memory.dismiss();
+                        state.dismiss();
                     }
                 });
                 self.wake(id);
                 let answer = HookAnswer { output: None, wait: waits.then_some(WaitKind::Idle) };
-                Reaction { answer, status: Some(self.resting(id)) }
+                Reaction { answer, status: Some(self.idle_status(id)) }
             }
             Kind::End => {
-                self.forget(id);
+                self.mark_ended(id);
                 Reaction::default()
             }
             Kind::BeforeTool | Kind::AfterTools | Kind::Other => Reaction::default(),
@@ -185,15 +185,15 @@ impl Delivery {
             answer: HookAnswer { output: None, wait },
             status: Some(status),
         };
-        let has_monitor = self.remember(id, |memory| memory.has_monitor(now));
+        let has_monitor = self.with_state(id, |state| state.has_monitor(now));
         if !has_monitor
             && !event.is_unattended()
-            && let Some(text) = self.hold(id)
+            && let Some(text) = self.continuation_text(id)
         {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
         }
-        self.remember(id, |memory| memory.set_working(false));
+        self.with_state(id, |state| state.set_working(false));
         // Waiters may deliver now that the turn has ended.
         self.wake(id);
         if has_monitor {
@@ -206,24 +206,24 @@ impl Delivery {
         if row.is_some_and(|row| row.listens == Some(true)) {
             return ended(Status::Listening, Some(WaitKind::Listen));
         }
-        ended(self.resting(id), waits_by_hook(event).then_some(WaitKind::Idle))
+        ended(self.idle_status(id), must_spawn_waiter(event).then_some(WaitKind::Idle))
     }
 
     /// Returns the text that continues a turn, if there is news that justifies it.
-    fn hold(&self, id: &str) -> Option<String> {
+    fn continuation_text(&self, id: &str) -> Option<String> {
         for _ in 0..ATTEMPTS_MAX {
-            let (news, revision, turns) = self.look_for_turn(id)?;
+            let (news, revision, turns) = self.load_waking_news(id)?;
             let (marks, counts, now) = (news.marks(true), news.counts(), self.clock.boot_millis());
-            let told = self.remember(id, |memory| {
-                let told = memory.tell(&marks, revision);
-                if told {
-                    memory.note_turn(counts, now);
+            let announced = self.with_state(id, |state| {
+                let announced = state.announce(&marks, revision);
+                if announced {
+                    state.note_turn(counts, now);
                 }
-                told
+                announced
             });
-            if told {
+            if announced {
                 self.presence.record_announced(id, marks);
-                return Some(text::news(&news, self.frame(turns, counts)));
+                return Some(text::news(&news, self.options(turns, counts)));
             }
         }
         None
@@ -231,7 +231,7 @@ impl Delivery {
 
     /// Adds a conversation's news to a tool result, for a client without hooks.
     pub fn add_news(&self, id: &str, result: Map<String, Value>) -> Map<String, Value> {
-        with_note(result, self.tell(id, Frame::default()))
+        with_note(result, self.announce(id, FormatOptions::default()))
     }
 
     /// Records a hook event, and returns its answer.
@@ -243,30 +243,30 @@ impl Delivery {
     }
 
     /// Returns the announcement to attach to an event that reaches the model anyway.
-    fn tell(&self, id: &str, frame: Frame) -> Option<String> {
+    fn announce(&self, id: &str, options: FormatOptions) -> Option<String> {
         let unsent = text::unsent(&self.outbox.take_unnotified(id));
-        let news = self.tell_news(id, frame);
+        let news = self.announce_news(id, options);
         let texts: Vec<String> = unsent.into_iter().chain(news).collect();
         (!texts.is_empty()).then(|| texts.join("\n"))
     }
 
-    fn tell_news(&self, id: &str, frame: Frame) -> Option<String> {
+    fn announce_news(&self, id: &str, options: FormatOptions) -> Option<String> {
         let now = self.clock.boot_millis();
         for _ in 0..ATTEMPTS_MAX {
-            let (news, revision, turns) = self.look(id)?;
+            let (news, revision, turns) = self.load_news(id)?;
             // A monitor has announced it, or is about to.
-            let is_monitors = news.wakes(self.is_limit(turns))
-                && self.remember(id, |memory| memory.has_monitor(now));
-            if is_monitors {
+            let is_for_monitor = news.wakes(self.is_at_limit(turns))
+                && self.with_state(id, |state| state.has_monitor(now));
+            if is_for_monitor {
                 return None;
             }
             if news.is_empty() {
-                return Some(text::news(&news, frame)).filter(|text| !text.is_empty());
+                return Some(text::news(&news, options)).filter(|text| !text.is_empty());
             }
             let marks = news.marks(false);
-            if self.remember(id, |memory| memory.tell(&marks, revision)) {
+            if self.with_state(id, |state| state.announce(&marks, revision)) {
                 self.presence.record_announced(id, marks);
-                return Some(text::news(&news, frame)).filter(|text| !text.is_empty());
+                return Some(text::news(&news, options)).filter(|text| !text.is_empty());
             }
         }
         None
@@ -274,51 +274,51 @@ impl Delivery {
 
     /// Returns a conversation's news, the revision of its marks, and the number of automatic turns.
     /// Returns `None` on a read error, which other readers of the state report.
-    fn look(&self, id: &str) -> Option<(News, u64, u32)> {
+    fn load_news(&self, id: &str) -> Option<(News, u64, u32)> {
         let now = self.clock.boot_millis();
-        let ((told, revision), turns) =
-            self.remember(id, |memory| (memory.told(now), memory.turns()));
+        let ((announced, revision), turns) =
+            self.with_state(id, |state| (state.announced(now), state.turns()));
         let session = self.presence.session_of(id);
         let (agent, session) = session.split_once(':').unwrap_or_default();
         let news = self.cluster.read_local(|view| {
             // The copy that a moved session left behind must not consume its news.
             let holder = agents::session_owner(view, agent, session)?;
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
-            is_here.then(|| News::load(view, id, &told)).transpose()
+            is_here.then(|| News::load(view, id, &announced)).transpose()
         });
         Some((news.ok()??, revision, turns))
     }
 
-    /// Like [`Self::look`], but only for news that may start or continue a turn. At the automatic
-    /// turn limit, messages and notices are left for the next prompt or tool use.
-    fn look_for_turn(&self, id: &str) -> Option<(News, u64, u32)> {
-        let (news, revision, turns) = self.look(id)?;
-        let news = if self.is_limit(turns) { news.of_meetings() } else { news };
+    /// Like [`Self::load_news`], but only for news that may start or continue a turn. At the
+    /// automatic turn limit, messages and notices are left for the next prompt or tool use.
+    fn load_waking_news(&self, id: &str) -> Option<(News, u64, u32)> {
+        let (news, revision, turns) = self.load_news(id)?;
+        let news = if self.is_at_limit(turns) { news.of_meetings() } else { news };
         news.wakes(false).then_some((news, revision, turns))
     }
 
     /// Returns whether the automatic turn limit is reached.
-    fn is_limit(&self, turns: u32) -> bool {
+    fn is_at_limit(&self, turns: u32) -> bool {
         self.turns_max > 0 && turns >= self.turns_max
     }
 
     /// Returns the frame for an announcement after `turns` automatic turns.
-    fn frame(&self, turns: u32, counts: bool) -> Frame {
+    fn options(&self, turns: u32, counts: bool) -> FormatOptions {
         let turn =
             (self.turns_max > 0 && counts).then(|| (turns.saturating_add(1), self.turns_max));
-        Frame { counts_earlier: false, turn }
+        FormatOptions { counts_earlier: false, turn }
     }
 
     /// Returns the status of a conversation between turns: listening or idle.
-    fn resting(&self, id: &str) -> Status {
+    fn idle_status(&self, id: &str) -> Status {
         let now = self.clock.boot_millis();
-        let is_heard = self.remember(id, |memory| memory.has_waiter(now));
-        if is_heard { Status::Listening } else { Status::Idle }
+        let is_listening = self.with_state(id, |state| state.has_waiter(now));
+        if is_listening { Status::Listening } else { Status::Idle }
     }
 
     /// Returns the introduction for a conversation that starts or resumes.
     fn introduce(&self, event: &ParsedHook) -> Option<String> {
-        let own = introduction::Own {
+        let own = introduction::NewConversation {
             id: &event.id,
             client: event.client(),
             cwd: event.cwd().unwrap_or_default(),
@@ -339,21 +339,21 @@ impl Delivery {
     }
 
     /// Updates the delivery state of a conversation.
-    fn remember<T>(&self, id: &str, change: impl FnOnce(&mut Memory) -> T) -> T {
+    fn with_state<T>(&self, id: &str, change: impl FnOnce(&mut DeliveryState) -> T) -> T {
         let now = self.clock.boot_millis();
         let mut inner = self.lock();
-        if !inner.conversations.contains_key(id) && inner.conversations.len() >= REMEMBERED_MAX {
-            inner.conversations.retain(|_, conversation| conversation.memory.has_waiter(now));
+        if !inner.conversations.contains_key(id) && inner.conversations.len() >= CONVERSATIONS_MAX {
+            inner.conversations.retain(|_, conversation| conversation.state.has_waiter(now));
         }
-        change(&mut inner.conversations.entry(id.to_owned()).or_default().memory)
+        change(&mut inner.conversations.entry(id.to_owned()).or_default().state)
     }
 
     /// Marks an ended conversation as not working, and wakes its waiters.
-    fn forget(&self, id: &str) {
+    fn mark_ended(&self, id: &str) {
         let mut inner = self.lock();
         let ended = inner.conversations.get_mut(id);
         if let Some(ended) = ended {
-            ended.memory.set_working(false);
+            ended.state.set_working(false);
             ended.news.notify_waiters();
         }
     }
@@ -372,6 +372,6 @@ impl Delivery {
 }
 
 /// Returns true if the hook must spawn a process that waits for news.
-fn waits_by_hook(event: &ParsedHook) -> bool {
+fn must_spawn_waiter(event: &ParsedHook) -> bool {
     event.hooks().needs_waiter && !event.is_unattended()
 }

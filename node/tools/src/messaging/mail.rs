@@ -37,7 +37,7 @@ const ID_DIGITS: usize = 12;
 /// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The maximum number of offline conversations to suggest for an unknown name.
-const NAMESAKES_MAX: usize = 5;
+const SUGGESTIONS_MAX: usize = 5;
 
 /// `send`.
 pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
@@ -46,8 +46,9 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     if to.contains(':') {
         context.wait_for_registration(&to).await;
     }
-    let meant = context.cluster.read_local(|view| meant(view, &to)).ok().flatten();
-    let to = meant.unwrap_or(to);
+    let resolved =
+        context.cluster.read_local(|view| resolve_ignoring_case(view, &to)).ok().flatten();
+    let to = resolved.unwrap_or(to);
     let address = Address::Conversation(to.clone());
     let post = Post { to: address, text, category: None, expects_reply, wake, notify_when_idle };
     match posting::post(context, call, post).await {
@@ -94,8 +95,8 @@ pub(crate) async fn read(context: &Context, call: &Call<'_>, input: ReadInput) -
     if let Some(id) = &input.message_id {
         return read_again(context, call, caller, id).await;
     }
-    let look = peek(context, call, caller, &input);
-    unread::read_unread(context, (&caller.id, ""), || take(context, call, caller, &input), look)
+    let preview = peek(context, call, caller, &input);
+    unread::read_unread(context, (&caller.id, ""), || take(context, call, caller, &input), preview)
         .await
 }
 
@@ -112,7 +113,7 @@ async fn take(
         Err(error) => return Err(error),
     }
     let take = |limit| Command::Mail(MailCommand::Take { limit });
-    let look = |view: &View<'_>| {
+    let query = |view: &View<'_>| {
         let candidates = call.take_limits(input.count).map(take);
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
@@ -125,7 +126,7 @@ async fn take(
         }
         Ok(Some(take(take_limit(view, call, caller, input.count)?)))
     };
-    let fresh = context.read(look).await?;
+    let fresh = context.read(query).await?;
     if fresh.stale.is_some() {
         return Ok(None);
     }
@@ -318,12 +319,12 @@ async fn sent_output(
         return Err(errors::unexpected_reply(call.tool));
     };
     let sender = call.require_caller()?;
-    let look = |view: &View<'_>| {
+    let query = |view: &View<'_>| {
         let reader = caller_row(view, to)?;
         Ok((reader, mail::receipt(view, &sender.id, *message)?, Machines::load(view)?))
     };
-    let looked = context.read_after_write(call, committed, look).await?;
-    let (reader, receipt, machines) = looked.value;
+    let after = context.read_after_write(call, committed, query).await?;
+    let (reader, receipt, machines) = after.value;
     let reader = reader.ok_or_else(|| {
         let text = format!(
             "message {} to {to} is sent, do not send it again; this node is too far behind to show \
@@ -335,18 +336,18 @@ async fn sent_output(
     let state = match receipt {
         Some(receipt) => from_state(receipt.state),
         // An inbox keeps only a thousand of the messages that were read long ago.
-        None if looked.includes_write => Receipt::Seen,
+        None if after.includes_write => Receipt::Seen,
         None => Receipt::Accepted,
     };
     let to = recipient(&reader, &machines);
-    let is_away = to.status == Status::Offline && reader.status != command::Status::Offline;
-    let delivery = if is_away {
+    let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
+    let delivery = if is_machine_down {
         "when its machine is back: it does not answer now"
     } else {
         expected_delivery(&reader, to.status, wakes)
     };
     let delivery = delivery.to_owned();
-    looked.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
+    after.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
 }
 
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only
@@ -380,7 +381,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
 
 /// Resolves a name or id that differs only in case, if there is no exact match and only one
 /// candidate.
-fn meant(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
+fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
     if conversations::by_name(view, to)?.is_some() || caller_row(view, to)?.is_some() {
         return Ok(None);
     }
@@ -391,10 +392,10 @@ fn meant(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
         return Ok(Some(person));
     }
     let known = conversations::peers(view, to.contains(':').then_some(0), usize::MAX)?;
-    let mut alike = known
+    let mut matching = known
         .into_iter()
         .filter(|row| row.id.to_lowercase() == given || row.name.to_lowercase() == given);
-    Ok(alike.next().filter(|_| alike.next().is_none()).map(|row| row.id))
+    Ok(matching.next().filter(|_| matching.next().is_none()).map(|row| row.id))
 }
 
 fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
@@ -407,7 +408,7 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     if to.contains(':') {
         return Ok(errors::not_found("to", &format!("conversation {to}"), Listing::AllPeers));
     }
-    let fresh = context.read(|view| namesakes(view, to)).await?;
+    let fresh = context.read(|view| offline_with_name(view, to)).await?;
     let hint = if fresh.value.is_empty() {
         Listing::Peers.into()
     } else {
@@ -420,10 +421,10 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
 
 /// Returns the ids of conversations that had this name until they went offline, the most recent
 /// first.
-fn namesakes(view: &View<'_>, name: &str) -> Result<Vec<String>, Fault> {
+fn offline_with_name(view: &View<'_>, name: &str) -> Result<Vec<String>, Fault> {
     let known = conversations::peers(view, Some(0), usize::MAX)?;
     let named = known.into_iter().filter(|row| row.name == name);
-    Ok(named.map(|row| row.id).take(NAMESAKES_MAX).collect())
+    Ok(named.map(|row| row.id).take(SUGGESTIONS_MAX).collect())
 }
 
 /// Formats the id of a message.

@@ -231,10 +231,11 @@ pub(crate) async fn join_meeting(
         return Err(errors::unexpected_reply(call.tool));
     };
     let mode = view::mode(mode);
-    let uncounted = match reasons::unasked(who.client, approver) {
+    let uncounted = match reasons::not_required(who.client, approver) {
         None if decision == 0 => {
-            let late = context.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
-            late.map_err(errors::read_failed)?.map(reasons::late)
+            let joined_late =
+                context.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
+            joined_late.map_err(errors::read_failed)?.map(reasons::joined_late)
         }
         reason => reason,
     };

@@ -42,13 +42,13 @@ pub(crate) enum Posted {
 }
 
 /// The outcome of the first attempt to send a message that is now queued.
-enum Tried {
+enum FirstAttempt {
     /// It was certainly not sent.
-    Not,
+    NotSent,
     /// It may have been sent under the request id that its sender gave.
     AsGiven,
     /// It may have been sent under an id that this node made.
-    UnderOwnId(GeneratedId),
+    UnderGeneratedId(GeneratedId),
 }
 
 /// Returns the number of messages that are queued on this machine.
@@ -69,27 +69,27 @@ pub(crate) async fn post(
             let reused = ProposeError::Rejected(Rejection::RequestReused);
             return Err(WriteError::new(call.tool, reused));
         }
-        if queued.is_queued() && !is_next(context, &caller.id).await {
+        if queued.is_queued() && !wait_for_earlier(context, &caller.id).await {
             return Ok(Posted::Queued(queued));
         }
         let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
         return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
     }
-    if context.outbox.is_on() && !is_next(context, &caller.id).await {
-        let queued = queue(context, call, caller, &post, Tried::Not).await?;
+    if context.outbox.is_on() && !wait_for_earlier(context, &caller.id).await {
+        let queued = queue(context, call, caller, &post, FirstAttempt::NotSent).await?;
         if let Some(queued) = queued {
             return Ok(Posted::Queued(queued));
         }
     }
-    let (failed, tried) = match send_now(context, call, &post).await {
+    let (failed, attempt) = match send_now(context, call, &post).await {
         Ok(Some(committed)) => return Ok(Posted::Sent(committed)),
-        Ok(None) => (None, Tried::AsGiven),
-        Err(error) => match tried(context, call, &error) {
-            Some(tried) if context.outbox.is_on() => (Some(error), tried),
+        Ok(None) => (None, FirstAttempt::AsGiven),
+        Err(error) => match classify_attempt(context, call, &error) {
+            Some(attempt) if context.outbox.is_on() => (Some(error), attempt),
             Some(_) | None => return Err(error),
         },
     };
-    match (queue(context, call, caller, &post, tried).await?, failed) {
+    match (queue(context, call, caller, &post, attempt).await?, failed) {
         (Some(queued), _) => Ok(Posted::Queued(queued)),
         (None, Some(error)) => Err(error),
         (None, None) => context.propose(call, command(&post, &post.to)).await.map(Posted::Sent),
@@ -97,15 +97,19 @@ pub(crate) async fn post(
 }
 
 /// Classifies a failed attempt. Returns `None` if the message must not be queued.
-fn tried(context: &Context, call: &Call<'_>, error: &WriteError) -> Option<Tried> {
+fn classify_attempt(
+    context: &Context,
+    call: &Call<'_>,
+    error: &WriteError,
+) -> Option<FirstAttempt> {
     match (error.code(), &error.error.request_id) {
-        (ErrorCode::NoQuorum, _) => Some(Tried::Not),
+        (ErrorCode::NoQuorum, _) => Some(FirstAttempt::NotSent),
         (ErrorCode::UnknownOutcome, Some(id)) if Some(id.as_str()) == call.request_id => {
-            Some(Tried::AsGiven)
+            Some(FirstAttempt::AsGiven)
         }
         (ErrorCode::UnknownOutcome, Some(id)) => {
             let id = GeneratedId { nonce: context.cluster.nonce(), open: Some(id.clone()) };
-            Some(Tried::UnderOwnId(id))
+            Some(FirstAttempt::UnderGeneratedId(id))
         }
         (_, _) => None,
     }
@@ -136,7 +140,7 @@ async fn send_now(
 }
 
 /// Waits until no earlier message of a sender is queued, and returns whether that is so.
-async fn is_next(context: &Context, sender: &str) -> bool {
+async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
     let mut changes = context.outbox.changes();
     let sent = async {
         while context.outbox.has_waiting(sender) {
@@ -155,7 +159,7 @@ async fn queue(
     call: &Call<'_>,
     caller: &Caller,
     post: &Post,
-    tried: Tried,
+    attempt: FirstAttempt,
 ) -> Result<Option<QueuedMessage>, ApiError> {
     let own = context.cluster.node();
     let known = context.cluster.read_local(|view| {
@@ -169,10 +173,10 @@ async fn queue(
         let unique: [u8; 8] = nexus_rt::unique_bytes();
         format!("outbox-{:016x}", u64::from_le_bytes(unique))
     };
-    let (was_tried, generated_id) = match tried {
-        Tried::Not => (false, None),
-        Tried::AsGiven => (true, None),
-        Tried::UnderOwnId(id) => (true, Some(id)),
+    let (was_tried, generated_id) = match attempt {
+        FirstAttempt::NotSent => (false, None),
+        FirstAttempt::AsGiven => (true, None),
+        FirstAttempt::UnderGeneratedId(id) => (true, Some(id)),
     };
     let message = QueuedMessage {
         number: 0,
@@ -211,10 +215,10 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
                 }
                 continue;
             }
-            let answers = context.cluster.ready(QUORUM_TIMEOUT).await;
-            context.outbox.set_cut_off(!answers);
+            let has_quorum = context.cluster.ready(QUORUM_TIMEOUT).await;
+            context.outbox.set_cut_off(!has_quorum);
             expire(&context).await;
-            if !answers || !send_waiting(&context).await {
+            if !has_quorum || !flush_queue(&context).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
@@ -232,7 +236,7 @@ async fn expire(context: &Context) {
 
 /// Sends all queued messages, and returns whether none is left. A message that cannot be sent yet
 /// blocks the later ones of its sender.
-async fn send_waiting(context: &Context) -> bool {
+async fn flush_queue(context: &Context) -> bool {
     let mut blocked = BTreeSet::new();
     let mut ended = 0_usize;
     for message in context.outbox.waiting() {
@@ -278,7 +282,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         ..Call::new("send", CallerState::Known(caller))
     };
     let outcome = match &message.generated_id {
-        Some(id) => send_under_own_id(context, &call, message, id.clone()).await,
+        Some(id) => send_under_generated_id(context, &call, message, id.clone()).await,
         None => send_as_given(context, &call, message).await,
     };
     match outcome {
@@ -286,7 +290,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
             Some(End::Refused { why: gates::advice(gate) })
         }
         Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
-        Ok(Err(ProposeError::Rejected(rejection))) => end_of(&rejection),
+        Ok(Err(ProposeError::Rejected(rejection))) => outcome_of(&rejection),
         Ok(Err(_)) => None,
         Err(error) => {
             (!error.code.is_retryable()).then_some(End::Refused { why: error.to_string() })
@@ -301,15 +305,15 @@ async fn send_as_given(
     message: &QueuedMessage,
 ) -> Result<Result<Committed, ProposeError>, ApiError> {
     // Uses the original address, unless it now resolves to another recipient.
-    let means = |view: &View<'_>| recipient(view, &message.from.id, &message.post.to);
-    let meant = context.cluster.read_local(means).ok().flatten();
+    let resolve = |view: &View<'_>| recipient(view, &message.from.id, &message.post.to);
+    let resolved = context.cluster.read_local(resolve).ok().flatten();
     let (given, exact) = (&message.post.to, &message.to);
-    let addresses = if meant.as_ref() == Some(exact) { [given, exact] } else { [exact, given] };
+    let addresses = if resolved.as_ref() == Some(exact) { [given, exact] } else { [exact, given] };
     let outcome = propose_post(context, call, &message.post, addresses).await?;
     match outcome {
         Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) => {
             let generated_id = GeneratedId { nonce: context.cluster.nonce(), open: None };
-            send_under_own_id(context, call, message, generated_id).await
+            send_under_generated_id(context, call, message, generated_id).await
         }
         outcome => Ok(outcome),
     }
@@ -317,7 +321,7 @@ async fn send_as_given(
 
 /// Sends a message under a generated request id, because its sender has reached the daily limit.
 /// The id does not survive a restart, so a message that was in flight then is not resent.
-async fn send_under_own_id(
+async fn send_under_generated_id(
     context: &Context,
     call: &Call<'_>,
     message: &QueuedMessage,
@@ -327,17 +331,25 @@ async fn send_under_own_id(
         let what = "this machine went down while the message was sent: look whether it arrived";
         return Err(ApiError::new(ErrorCode::Conflict, what));
     }
-    note_own_id(context, message.number, id.clone()).await?;
+    save_generated_id(context, message.number, id.clone()).await?;
     let command = command(&message.post, &message.to);
     let outcome = context.try_propose(call, id.open.clone(), &command).await?;
     if let Err(ProposeError::Unknown { request, .. }) = &outcome {
-        note_own_id(context, message.number, GeneratedId { open: Some(request.clone()), ..id })
-            .await?;
+        save_generated_id(
+            context,
+            message.number,
+            GeneratedId { open: Some(request.clone()), ..id },
+        )
+        .await?;
     }
     Ok(outcome)
 }
 
-async fn note_own_id(context: &Context, number: u64, id: GeneratedId) -> Result<(), ApiError> {
+async fn save_generated_id(
+    context: &Context,
+    number: u64,
+    id: GeneratedId,
+) -> Result<(), ApiError> {
     context.outbox.set_generated_id(number, id).await.map_err(|error| {
         tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
         ApiError::new(ErrorCode::Busy, "the outbox cannot be written")
@@ -363,7 +375,7 @@ async fn propose_post(
 }
 
 /// Returns the outcome for a rejection; `None` if a retry may succeed.
-fn end_of(rejection: &Rejection) -> Option<End> {
+fn outcome_of(rejection: &Rejection) -> Option<End> {
     match rejection {
         Rejection::TooLate | Rejection::RequestExpired => Some(End::Expired),
         Rejection::NotHere { .. }
@@ -439,9 +451,9 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_a_message_unless_it_may_be_accepted_later() {
-        assert_eq!(end_of(&Rejection::TooLate), Some(End::Expired));
-        assert_eq!(end_of(&Rejection::TooManyRequests { limit: 1 }), None);
-        let refused = end_of(&Rejection::Full { what: "the inbox is full".into() });
+        assert_eq!(outcome_of(&Rejection::TooLate), Some(End::Expired));
+        assert_eq!(outcome_of(&Rejection::TooManyRequests { limit: 1 }), None);
+        let refused = outcome_of(&Rejection::Full { what: "the inbox is full".into() });
         assert_eq!(refused, Some(End::Refused { why: "the inbox is full".into() }));
     }
 }

@@ -13,7 +13,7 @@ use super::chat::room_of;
 
 /// `room`.
 pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) -> ToolResult {
-    let name = spelled(&input.name.unwrap_or_default());
+    let name = normalize_name(&input.name.unwrap_or_default());
     let (command, message) = match input.action {
         Action::List => (None, "Give a name as meetingId to speak or read there.".to_owned()),
         Action::Join => {
@@ -46,14 +46,18 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
 }
 
 /// Normalizes a room name to its id. Meeting ids begin with a digit, and are unchanged.
-pub(crate) fn spelled(given: &str) -> String {
+pub(crate) fn normalize_name(given: &str) -> String {
     let name = given.trim_start_matches('#').to_ascii_lowercase();
     if rooms::is_named(&name) { name } else { given.to_owned() }
 }
 
 /// Returns a note if a posted text mentions an unknown name. A lagging node cannot tell, and
 /// returns `None`.
-pub(crate) fn unheard(context: &Context, posted: &Committed, text: &str) -> Option<String> {
+pub(crate) fn unknown_mention_note(
+    context: &Context,
+    posted: &Committed,
+    text: &str,
+) -> Option<String> {
     let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
     Some(format!(" Nobody is called @{name:.60}, so that wakes nobody; peers shows the names."))

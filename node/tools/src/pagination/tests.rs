@@ -7,17 +7,17 @@ use super::*;
 
 const BYTES_MAX: usize = 30_000;
 
-fn cut(tool: &str, answer: &Value, offset: usize) -> Map<String, Value> {
+fn cut(tool: &str, result: &Value, offset: usize) -> Map<String, Value> {
     let spec = catalog::find(tool).unwrap();
-    part(spec, answer.as_object().unwrap().clone(), offset, Some(BYTES_MAX))
+    part(spec, result.as_object().unwrap().clone(), offset, Some(BYTES_MAX))
 }
 
 /// Reads an answer from its beginning to its end, and checks the length of each part.
-fn all_parts(tool: &str, answer: &Value) -> Vec<Map<String, Value>> {
+fn all_parts(tool: &str, result: &Value) -> Vec<Map<String, Value>> {
     let mut parts = Vec::new();
     let mut offset = 0;
     loop {
-        let part = cut(tool, answer, offset);
+        let part = cut(tool, result, offset);
         let size = json!(part).to_string().len();
         assert!(size <= BYTES_MAX * 3 / 2 + 500, "{size} bytes at {offset}");
         let next = part.get("nextOffset").and_then(Value::as_u64);
@@ -31,16 +31,16 @@ fn all_parts(tool: &str, answer: &Value) -> Vec<Map<String, Value>> {
 
 #[test]
 fn short_result_is_unchanged() {
-    let answer = json!({"count": 2, "events": [{"action": "a"}, {"action": "b"}]});
-    assert_eq!(json!(cut("list_events", &answer, 0)), answer);
+    let result = json!({"count": 2, "events": [{"action": "a"}, {"action": "b"}]});
+    assert_eq!(json!(cut("list_events", &result, 0)), result);
 }
 
 #[test]
 fn long_text_is_split_without_loss() {
     for line in ["Zeile mit \"ü\" und 字\n", "no end of line "] {
         let text = line.repeat(600_000 / line.len());
-        let answer = json!({"docId": "spec", "title": "Spec", "content": text});
-        let parts = all_parts("get_global_doc", &answer);
+        let result = json!({"docId": "spec", "title": "Spec", "content": text});
+        let parts = all_parts("get_global_doc", &result);
         assert!((10..40).contains(&parts.len()), "{}", parts.len());
         let read: String = parts.iter().map(|part| part["content"].as_str().unwrap()).collect();
         assert!(read == text, "the parts are not the text");
@@ -61,34 +61,34 @@ fn long_text_is_split_without_loss() {
 #[test]
 fn every_item_is_in_one_part() {
     let event = |at: usize| json!({"action": format!("a.{at}"), "detail": "d".repeat(at % 900)});
-    let answer = json!({"count": 500, "events": (0..500).map(event).collect::<Vec<_>>()});
-    let parts = all_parts("list_events", &answer);
+    let result = json!({"count": 500, "events": (0..500).map(event).collect::<Vec<_>>()});
+    let parts = all_parts("list_events", &result);
     let read: Vec<&Value> =
         parts.iter().flat_map(|part| part["events"].as_array().unwrap()).collect();
-    assert_eq!(json!(read), answer["events"]);
+    assert_eq!(json!(read), result["events"]);
     assert_eq!(parts[0]["count"], parts[0]["events"].as_array().unwrap().len());
     // Projects are listed by id.
     let project = |at: usize| (format!("web_{at:04}"), json!({"summary": "s".repeat(300)}));
     let projects: Map<String, Value> = (0..400).map(project).collect();
-    let answer = json!({"mode": "list", "summary": {"totalProjects": 400}, "projects": projects});
-    let parts = all_parts("get_global_topology", &answer);
+    let result = json!({"mode": "list", "summary": {"totalProjects": 400}, "projects": projects});
+    let parts = all_parts("get_global_topology", &result);
     let read: Map<String, Value> =
         parts.iter().flat_map(|part| part["projects"].as_object().unwrap().clone()).collect();
-    assert_eq!(json!(read), answer["projects"]);
+    assert_eq!(json!(read), result["projects"]);
 }
 
 #[test]
 fn lists_continue_after_the_last_id() {
     let task = |at: usize| json!({"id": at.to_string(), "metadata": "m".repeat(1_000)});
-    let answer = json!({"count": 50, "tasks": (0..50).rev().map(task).collect::<Vec<_>>()});
-    let part = cut("list_tasks", &answer, 0);
+    let result = json!({"count": 50, "tasks": (0..50).rev().map(task).collect::<Vec<_>>()});
+    let part = cut("list_tasks", &result, 0);
     let last = &part["tasks"].as_array().unwrap().last().unwrap()["id"];
     let next =
         format!("There is more: call list_tasks again with before {}.", last.as_str().unwrap());
     assert_eq!((&part["next"], &part["more"]), (&json!(next), &json!(true)));
     let message = |at: usize| json!({"id": at, "text": "m".repeat(20_000)});
-    let answer = json!({"mode": "history", "messages": [message(7), message(8)], "count": 2});
-    let part = cut("read_messages", &answer, 0);
+    let result = json!({"mode": "history", "messages": [message(7), message(8)], "count": 2});
+    let part = cut("read_messages", &result, 0);
     let next = "There is more: call read_messages again with afterId 7, without latest.";
     assert_eq!((&part["next"], &part["count"]), (&json!(next), &json!(1)));
 }
@@ -110,10 +110,10 @@ fn oversized_message_is_continued() {
             "The message goes on: call read_messages with afterId 8, count 1 and offset ",
         ),
     ] {
-        let answer = json!({"mode": mode, "messages": [message], "remaining": 0});
+        let result = json!({"mode": mode, "messages": [message], "remaining": 0});
         let (mut read, mut offset) = (String::new(), 0);
         loop {
-            let part = cut(tool, &answer, offset);
+            let part = cut(tool, &result, offset);
             read.push_str(part["messages"][0]["text"].as_str().unwrap());
             let Some(said) = part.get("next").and_then(Value::as_str) else { break };
             let at = said.strip_prefix(next).unwrap().strip_suffix('.').unwrap();
@@ -126,8 +126,8 @@ fn oversized_message_is_continued() {
 #[test]
 fn messages_that_were_taken_are_never_left_out() {
     let message = json!({"messageId": "dm-1", "text": "m".repeat(30_000)});
-    let answer = json!({"messages": [message, message], "remaining": 0});
-    assert_eq!(json!(cut("read", &answer, 0)), answer);
+    let result = json!({"messages": [message, message], "remaining": 0});
+    assert_eq!(json!(cut("read", &result, 0)), result);
     let items = ["m".repeat(9_000), "m".repeat(9_000), "m".repeat(20_000)];
     assert_eq!(fitting(&items, BYTES_MAX), Some(2));
     assert_eq!(fitting(&items[..2], BYTES_MAX), None);
@@ -137,16 +137,16 @@ fn messages_that_were_taken_are_never_left_out() {
 #[test]
 fn a_project_is_read_with_its_notes_and_files() {
     let file = |at: usize| json!({"fileName": format!("{at}.png"), "sha256": "0".repeat(64)});
-    let answer = json!({
+    let result = json!({
         "manifest": {"id": "web", "techStack": ["rust"], "apiSpec": vec!["GET /"; 3_000]},
         "internalDocs": "notes\n".repeat(20_000),
         "assets": (0..1_000).map(file).collect::<Vec<_>>(),
     });
-    let parts = all_parts("get_project", &answer);
+    let parts = all_parts("get_project", &result);
     let notes = parts.iter().filter_map(|part| part.get("internalDocs")?.as_str());
-    assert!(notes.collect::<String>() == answer["internalDocs"], "the notes differ");
+    assert!(notes.collect::<String>() == result["internalDocs"], "the notes differ");
     let files = parts.iter().filter_map(|part| part.get("assets")?.as_array()).flatten();
-    assert_eq!(json!(files.collect::<Vec<_>>()), answer["assets"]);
+    assert_eq!(json!(files.collect::<Vec<_>>()), result["assets"]);
     assert!(parts.iter().all(|part| part["manifest"]["techStack"] == json!(["rust"])));
 }
 

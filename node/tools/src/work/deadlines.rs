@@ -13,18 +13,20 @@ pub(crate) fn parse_at(
     given: &str,
 ) -> Result<TimeSpec, ApiError> {
     let now = context.clock.wall_millis();
-    let fault = match moment(given, now, TimeZone::system()) {
+    let problem = match moment(given, now, TimeZone::system()) {
         None => "is no time",
-        Some(at) if !at.is_from_now && at.millis < now.saturating_sub(LATE_MILLIS) => "is past",
+        Some(at) if !at.is_from_now && at.millis < now.saturating_sub(PAST_TOLERANCE_MILLIS) => {
+            "is past"
+        }
         Some(at) => return Ok(at),
     };
-    let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
-    let violation = Violation::new("at", format!("{given:?} {fault}; {right}"));
+    let advice = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
+    let violation = Violation::new("at", format!("{given:?} {problem}; {advice}"));
     Err(ApiError::invalid_arguments(call.tool, violation))
 }
 
 /// Parses a duration field into milliseconds.
-pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
+pub(crate) fn parse_duration(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
     millis(&given.trim().to_lowercase()).ok_or_else(|| {
         let what = format!("{given:?} is no length of time; give 90s, 20m, 2h or 1d");
         ApiError::invalid_arguments(call.tool, Violation::new(field, what))
@@ -32,4 +34,4 @@ pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, A
 }
 
 /// The tolerance for a time in the past, which covers clock skew and retries.
-pub(crate) const LATE_MILLIS: u64 = 10 * 60_000;
+pub(crate) const PAST_TOLERANCE_MILLIS: u64 = 10 * 60_000;

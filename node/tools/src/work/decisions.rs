@@ -14,7 +14,7 @@ use nexus_node_core::names::composed;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
 
-use super::deadlines::length;
+use super::deadlines::parse_duration;
 use crate::messaging::chat::room_of;
 
 /// The maximum number of closed decisions to list after the open ones.
@@ -60,7 +60,7 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
             question: input.question.unwrap_or_default(),
             options: input.options.iter().map(|option| composed(option)).collect(),
             default: composed(&input.default.unwrap_or_default()),
-            ticks: length(call, "within", input.within.as_deref().unwrap_or("5m"))?,
+            ticks: parse_duration(call, "within", input.within.as_deref().unwrap_or("5m"))?,
             percent: input.percent.unwrap_or(51),
             criterion: text,
         }),
@@ -74,13 +74,17 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
 
 fn list(state: &impl Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> {
     type Found = Result<decisions::Decision, Fault>;
-    let is_there =
+    let is_in_room =
         |it: &Found| !it.as_ref().is_ok_and(|it| room.is_some_and(|room| *room != it.motion.room));
-    let is_made = |it: &Found| {
+    let is_closed = |it: &Found| {
         !it.as_ref().is_ok_and(|it| matches!(it.phase, Phase::Voting | Phase::Escalated))
     };
-    let made = decisions::newest(state).filter(is_there).filter(is_made).take(DECIDED_MAX);
-    decisions::open(state).filter(is_there).chain(made).map(|it| to_decision(state, &it?)).collect()
+    let closed = decisions::newest(state).filter(is_in_room).filter(is_closed).take(DECIDED_MAX);
+    decisions::open(state)
+        .filter(is_in_room)
+        .chain(closed)
+        .map(|it| to_decision(state, &it?))
+        .collect()
 }
 
 fn describe(decision: &Decision) -> String {

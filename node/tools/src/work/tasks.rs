@@ -55,7 +55,7 @@ pub(crate) async fn create_task(
         let text = "list_meetings shows the existing meetings; or leave it out".to_owned();
         errors::explain_not_found(error, "source_meeting_id", &what, Hint::Text { text })
     })?;
-    let create = |_unknown, by: &Signature| {
+    let create = |_unknown, by: &Author| {
         Some(tasks::Task {
             id: changed.id,
             status: command::TaskStatus::Pending,
@@ -80,7 +80,7 @@ pub(crate) async fn create_task(
     // Its text is left out: the caller has just written it.
     let (task, marks) = read_changed(context, call, &changed, create).await?;
     let mut message = format!("Task {} is created and pending.", changed.id);
-    message.extend(changed.same_target.map(same_work));
+    message.extend(changed.same_target.map(duplicate_note));
     if lacks_criteria {
         message.push_str(
             " It has no criteria, so owner, approver, depends_on, risk, project, lease and \
@@ -96,14 +96,14 @@ pub(crate) async fn create_task(
 }
 
 /// Returns the sentence about another task with the same target.
-pub(crate) fn same_work(other: u64) -> String {
+pub(crate) fn duplicate_note(other: u64) -> String {
     format!(
         " Task {other} has the same target and is not finished: check whether it is the same work."
     )
 }
 
 /// Returns a task with its text.
-pub(crate) fn whole(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+pub(crate) fn task_with_text(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     Ok(Some(Task { text: tasks::text(state, id)?, ..to_task(state, &row)? }))
 }
@@ -115,7 +115,7 @@ pub(crate) async fn get_task(
     input: GetTaskInput,
 ) -> ToolResult {
     let id = parse_task_id("taskId", &input.task_id)?;
-    let fresh = context.read(|view| whole(view, id)).await?;
+    let fresh = context.read(|view| task_with_text(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), LISTING)
@@ -190,9 +190,8 @@ async fn changed_output(
     confirmed: &ConfirmedChange,
     change: &TaskChange,
 ) -> ToolResult {
-    let apply = |known: Option<tasks::Task>, by: &Signature| {
-        Some(apply_change(known?, confirmed, change, by))
-    };
+    let apply =
+        |known: Option<tasks::Task>, by: &Author| Some(apply_change(known?, confirmed, change, by));
     let (task, marks) = read_changed(context, call, confirmed, apply).await?;
     // An agent that claims a task gets its instructions from this result.
     let text = match &change.text {
@@ -215,7 +214,7 @@ struct ConfirmedChange {
 }
 
 /// The author of a change.
-struct Signature {
+struct Author {
     id: String,
     /// Its name; empty for an instance.
     name: String,
@@ -239,7 +238,7 @@ async fn read_changed(
     context: &Context,
     call: &Call<'_>,
     changed: &ConfirmedChange,
-    apply: impl FnOnce(Option<tasks::Task>, &Signature) -> Option<tasks::Task>,
+    apply: impl FnOnce(Option<tasks::Task>, &Author) -> Option<tasks::Task>,
 ) -> Result<(Task, ReadMarks), ApiError> {
     let not_visible = || {
         let ConfirmedChange { id, status, updated_at, .. } = changed;
@@ -250,20 +249,20 @@ async fn read_changed(
         );
         errors::visible_later(&text, call.request_id, "get_task")
     };
-    let look = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
-    let looked = context.read_after_write(call, &changed.committed, look).await?;
+    let query = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
+    let after = context.read_after_write(call, &changed.committed, query).await?;
     let to_task = |row: &tasks::Task| {
         context.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
     };
-    if looked.includes_write {
-        return Ok((to_task(&looked.value.ok_or_else(not_visible)?)?, looked.marks));
+    if after.includes_write {
+        return Ok((to_task(&after.value.ok_or_else(not_visible)?)?, after.marks));
     }
     let caller = call.require_caller()?;
     let name = context.cluster.read_local(|view| caller_row(view, &caller.id));
     let name = name.map_err(errors::read_failed)?.map(|known| known.name);
-    let by = Signature { id: caller.id.clone(), name: name.unwrap_or_default() };
-    let row = apply(looked.value, &by).ok_or_else(not_visible)?;
-    Ok((to_task(&row)?, looked.marks))
+    let by = Author { id: caller.id.clone(), name: name.unwrap_or_default() };
+    let row = apply(after.value, &by).ok_or_else(not_visible)?;
+    Ok((to_task(&row)?, after.marks))
 }
 
 /// Applies a change to a task as this node knew it before.
@@ -271,7 +270,7 @@ fn apply_change(
     mut known: tasks::Task,
     changed: &ConfirmedChange,
     change: &TaskChange,
-    by: &Signature,
+    by: &Author,
 ) -> tasks::Task {
     known.status = changed.status;
     known.updated_at = changed.updated_at;

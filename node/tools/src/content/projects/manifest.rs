@@ -46,32 +46,32 @@ pub(super) fn into_patch(given: contract::ManifestPatch) -> domain::Patch {
 }
 
 /// Converts a manifest of the log for its reader.
-pub fn from_command(kept: domain::Manifest) -> contract::Manifest {
+pub fn from_command(stored: domain::Manifest) -> contract::Manifest {
     contract::Manifest {
-        id: kept.id,
-        name: kept.name,
-        description: kept.description,
-        tech_stack: kept.tech_stack,
-        relations: convert_all(kept.relations, |relation| contract::Relation {
+        id: stored.id,
+        name: stored.name,
+        description: stored.description,
+        tech_stack: stored.tech_stack,
+        relations: convert_all(stored.relations, |relation| contract::Relation {
             target_id: relation.target,
             kind: from_relation_kind(relation.kind),
         }),
-        repository_url: kept.repository_url,
-        local_path: kept.local_path,
-        endpoints: convert_all(kept.endpoints, |domain::Endpoint { name, url, description }| {
+        repository_url: stored.repository_url,
+        local_path: stored.local_path,
+        endpoints: convert_all(stored.endpoints, |domain::Endpoint { name, url, description }| {
             contract::Endpoint { name, url, description }
         }),
-        api_spec: convert_all(kept.api_spec, |domain::Operation { method, path, summary }| {
+        api_spec: convert_all(stored.api_spec, |domain::Operation { method, path, summary }| {
             contract::Operation { method, path, summary }
         }),
-        billing: kept
+        billing: stored
             .billing
             .map(|domain::Billing { plain, price }| contract::Billing { plain, price }),
-        last_updated: kept.last_updated,
-        api_dependencies: kept.api_dependencies,
-        gateway_compatibility: kept.gateway_compatibility,
-        api_versions: kept.api_versions,
-        feature_tier: match kept.feature_tier {
+        last_updated: stored.last_updated,
+        api_dependencies: stored.api_dependencies,
+        gateway_compatibility: stored.gateway_compatibility,
+        api_versions: stored.api_versions,
+        feature_tier: match stored.feature_tier {
             domain::FeatureTier::Unspecified => None,
             domain::FeatureTier::Standard => Some(contract::FeatureTier::Standard),
             domain::FeatureTier::Advanced => Some(contract::FeatureTier::Advanced),

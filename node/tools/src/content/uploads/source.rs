@@ -58,8 +58,8 @@ impl Payload {
     }
 
     /// Returns the chunk with this number, counted from 0.
-    pub(super) async fn chunk(&mut self, place: u64) -> Result<Vec<u8>, ApiError> {
-        let from = place.saturating_mul(limits::CHUNK_BYTES);
+    pub(super) async fn chunk(&mut self, index: u64) -> Result<Vec<u8>, ApiError> {
+        let from = index.saturating_mul(limits::CHUNK_BYTES);
         let bytes = self.size.saturating_sub(from).min(limits::CHUNK_BYTES);
         self.source.read(from, bytes).await
     }
@@ -118,8 +118,8 @@ mod tests {
             let mut payload = Payload::new("content", UploadTarget::Text, size, sha256, source);
             assert_eq!(payload.chunks(), 3);
             let mut all = Vec::new();
-            for place in [2, 0, 1] {
-                all.push((place, payload.chunk(place).await.unwrap()));
+            for index in [2, 0, 1] {
+                all.push((index, payload.chunk(index).await.unwrap()));
             }
             all.sort();
             let all: Vec<u8> = all.into_iter().flat_map(|(_, chunk)| chunk).collect();

@@ -12,8 +12,8 @@ use nexus_node_format::{time, to_u64};
 use nexus_raft::View;
 use serde_json::{Value, json};
 
-use super::names::{self, DEFAULT, GATEWAY, LETTER};
-use super::{cut, with};
+use super::names::{self, DEFAULT_CHANNEL, GATEWAY, MESSAGE_ID_PREFIX};
+use super::{truncate, with_field};
 
 /// The maximum number of messages from one room in a poll or a hold.
 const LINES_MAX: u32 = 50;
@@ -30,14 +30,20 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
     for room in bus::rooms_of(view, id)? {
         open.extend(meetings::meeting(view, &room)?.filter(|it| it.phase == Phase::Active));
     }
-    let home = open.iter().map(names::channel).find(|name| *name != DEFAULT).unwrap_or(DEFAULT);
+    let home = open
+        .iter()
+        .map(names::channel)
+        .find(|name| *name != DEFAULT_CHANNEL)
+        .unwrap_or(DEFAULT_CHANNEL);
     let reader = Reader { view, id, home };
     let (mut found, mut marks) = (Vec::new(), ReadPositions::default());
     let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
     let range = IdRange { after: offer.again.after, upto: offer.fresh.upto };
-    for letter in mail::load(view, id, range, usize::MAX)? {
-        marks.mail = letter.number;
-        found.extend(reader.letter(&letter)?.map(|envelope| (letter.envelope.at, envelope)));
+    for message in mail::load(view, id, range, usize::MAX)? {
+        marks.mail = message.number;
+        found.extend(
+            reader.direct_message(&message)?.map(|envelope| (message.envelope.at, envelope)),
+        );
     }
     let has_task_in_progress = tasks::has_task_in_progress(view, id)?;
     for meeting in &open {
@@ -70,15 +76,15 @@ pub(super) fn unseen(
     let after = range.after.max(range.upto.saturating_sub(LINES_MAX.into()));
     let lines = chat::load(view, room, IdRange { after, ..range }, id, usize::MAX)?;
     let shown = |line: &chat::Message| {
-        let text = cut(&line.text, LINE_CHARS_MAX);
-        json!({"seq": line.id, "from": speaker(line), "text": text})
+        let text = truncate(&line.text, LINE_CHARS_MAX);
+        json!({"seq": line.id, "from": author(line), "text": text})
     };
     Ok(lines.iter().map(shown).collect())
 }
 
 /// Turns an envelope into a request or a response.
 pub(super) fn correlated(envelope: Value, kind: &str, request: &str) -> Value {
-    with(with(envelope, "type", kind.into()), "correlationId", request.into())
+    with_field(with_field(envelope, "type", kind.into()), "correlationId", request.into())
 }
 
 /// Returns an event of the gateway for a conversation.
@@ -110,18 +116,18 @@ impl Reader<'_> {
             sent
         } else {
             let channel = self.channel(rooms::id_of(room))?;
-            let payload = talk(&channel, &line.from, &speaker(line), &line.text);
-            let payload = with(payload, "context", self.context(room, line.id)?.into());
+            let payload = chat_payload(&channel, &line.from, &author(line), &line.text);
+            let payload = with_field(payload, "context", self.context(room, line.id)?.into());
             let id = format!("{GATEWAY}-line-{}-{}", rooms::id_of(room), line.id);
             event(&id, self.id, &channel, line.at, &payload)
         };
-        Ok(with(envelope, "seq", line.id.into()))
+        Ok(with_field(envelope, "seq", line.id.into()))
     }
 
     /// Returns the envelope of a direct message, unless its request is obsolete.
-    fn letter(&self, letter: &mail::Message) -> Result<Option<Value>, Fault> {
-        let mail::Message { envelope: head, text, .. } = letter;
-        let id = format!("{LETTER}{}", head.id);
+    fn direct_message(&self, message: &mail::Message) -> Result<Option<Value>, Fault> {
+        let mail::Message { envelope: head, text, .. } = message;
+        let id = format!("{MESSAGE_ID_PREFIX}{}", head.id);
         let wrap = |payload: Value| {
             let channel = payload.get("room").and_then(Value::as_str).unwrap_or(self.home);
             event(&id, self.id, channel, head.at, &payload)
@@ -132,15 +138,17 @@ impl Reader<'_> {
             Some(Subject::Work(task, epoch)) => self.work(*task, *epoch)?.map(ask),
             Some(Subject::Vote(decision, round)) => self.vote(*decision, *round)?.map(ask),
             Some(Subject::Promise(task)) => self.promise(*task)?.map(ask),
-            Some(Subject::Reminder(_)) => Some(ask(talk(self.home, &head.from, "reminder", text))),
+            Some(Subject::Reminder(_)) => {
+                Some(ask(chat_payload(self.home, &head.from, "reminder", text)))
+            }
             Some(Subject::Mention(room, number)) => {
                 let found = chat::after(self.view, room, number.saturating_sub(1), 1)?.pop();
                 let Some(line) = found.filter(|it| it.id == *number) else { return Ok(None) };
-                let said = self.line(room, &line)?;
-                if super::text(&said, "from") != GATEWAY {
-                    Some(said)
+                let mention = self.line(room, &line)?;
+                if super::text(&mention, "from") != GATEWAY {
+                    Some(mention)
                 } else if head.wake {
-                    said.get("payload").cloned().map(ask)
+                    mention.get("payload").cloned().map(ask)
                 } else {
                     Some(wrap(json!({"kind": "notice", "text": text})))
                 }
@@ -152,11 +160,11 @@ impl Reader<'_> {
                 if let Some(relayed) = names::agent(&head.from).and_then(|_| parsed(text)) {
                     return Ok(Some(relayed));
                 }
-                let payload = talk(self.home, &head.from, &head.from_name, text);
-                Some(match self.request_behind(head)? {
+                let payload = chat_payload(self.home, &head.from, &head.from_name, text);
+                Some(match self.original_request(head)? {
                     Some(request) => {
                         let response = correlated(wrap(payload), "response", &request);
-                        with(response, "from", head.from_name.as_str().into())
+                        with_field(response, "from", head.from_name.as_str().into())
                     }
                     // The agent would answer an event in the room.
                     None => ask(payload),
@@ -166,7 +174,7 @@ impl Reader<'_> {
     }
 
     /// Returns the id of the agent's request, if this direct message is the first reply to it.
-    fn request_behind(&self, reply: &mail::Envelope) -> Result<Option<String>, Fault> {
+    fn original_request(&self, reply: &mail::Envelope) -> Result<Option<String>, Fault> {
         let Some(asked) = reply.reply_to else { return Ok(None) };
         let question = mail::message(self.view, &reply.from, asked)?.map(|it| it.envelope);
         if !question.is_some_and(|it| it.expects_reply && it.answered_by == Some(reply.id)) {
@@ -193,8 +201,8 @@ impl Reader<'_> {
         for step in tasks::steps(self.view, id) {
             let step = step?;
             if matches!(step.kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused) {
-                let payload = with(payload, "action", "rework".into());
-                return Ok(Some(with(payload, "note", step.text.into())));
+                let payload = with_field(payload, "action", "rework".into());
+                return Ok(Some(with_field(payload, "note", step.text.into())));
             }
         }
         Ok(Some(payload))
@@ -241,7 +249,7 @@ impl Reader<'_> {
         let range = IdRange { after: upto.saturating_sub(LINES_MAX.into()), upto };
         let (mut lines, mut chars) = (Vec::new(), 0);
         for line in chat::load(self.view, room, range, "", usize::MAX)?.iter().rev() {
-            let line = format!("{}: {}", speaker(line), cut(&line.text, LINE_CHARS_MAX));
+            let line = format!("{}: {}", author(line), truncate(&line.text, LINE_CHARS_MAX));
             chars += line.chars().count();
             if chars > CONTEXT_CHARS_MAX {
                 break;
@@ -256,12 +264,12 @@ impl Reader<'_> {
 }
 
 /// Returns the chat payload for a message from conversation `id`.
-fn talk(room: &str, id: &str, from: &str, text: &str) -> Value {
+fn chat_payload(room: &str, id: &str, from: &str, text: &str) -> Value {
     let human = people::is_person(id);
     json!({"kind": "chat", "room": room, "from": from, "human": human, "text": text, "context": []})
 }
 
-fn speaker(line: &chat::Message) -> String {
+fn author(line: &chat::Message) -> String {
     let name = names::agent(&line.from).or_else(|| line.sender_name.clone());
     name.unwrap_or_else(|| line.from.clone())
 }

@@ -10,13 +10,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use sha2::{Digest as _, Sha256};
 
 /// The channel that always exists.
-pub(super) const DEFAULT: &str = "default";
+pub(super) const DEFAULT_CHANNEL: &str = "default";
 /// The sender name of the cluster itself.
 pub(super) const GATEWAY: &str = "web-gateway";
 /// The recipient of a broadcast.
-pub(super) const EVERYBODY: &str = "broadcast";
+pub(super) const BROADCAST: &str = "broadcast";
 /// The prefix of an envelope id for a direct message. The message's id follows.
-pub(super) const LETTER: &str = "web-gateway-letter-";
+pub(super) const MESSAGE_ID_PREFIX: &str = "web-gateway-letter-";
 
 /// The maximum length of an agent id, which must fit a conversation id when fully escaped.
 const AGENT_BYTES_MAX: usize = 64;
@@ -28,7 +28,7 @@ pub(super) fn conversation(agent: &str) -> Result<String, ApiError> {
     if agent.is_empty() {
         return Err(ApiError::invalid("Missing agentId"));
     }
-    if agent.len() > AGENT_BYTES_MAX || [GATEWAY, EVERYBODY, chat::CLUSTER].contains(&agent) {
+    if agent.len() > AGENT_BYTES_MAX || [GATEWAY, BROADCAST, chat::CLUSTER].contains(&agent) {
         let rule =
             "Invalid agentId: give at most 64 bytes, and not web-gateway, broadcast or n2n-nexus";
         return Err(ApiError::invalid(rule));

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::errors::{forbidden, is_final, not_found};
-use super::names::{self, EVERYBODY, GATEWAY, LETTER};
-use super::{Answer, Dispatch, Held, Registry, channel_in, cut, envelopes, text, with};
+use super::names::{self, BROADCAST, GATEWAY, MESSAGE_ID_PREFIX};
+use super::{Answer, Dispatch, Held, Registry, channel_in, envelopes, text, truncate, with_field};
 
 /// Shown in place of an answer without text.
 const EMPTY_ANSWER: &str = "(empty answer)";
@@ -46,10 +46,13 @@ impl Registry {
             // Otherwise an agent's start-up greeting would use up its turn in the round.
             return Ok(Dispatch::Queued(json!({"queued": 0})));
         }
-        let action =
-            BusAction::Say { room: sent.room(), text: sent.words(), envelope: Some(sent.kept()?) };
-        drop(self.turn(&sent.from).await?);
-        let reply = self.act(&sent, action).await?;
+        let action = BusAction::Say {
+            room: sent.room(),
+            text: sent.display_text(),
+            envelope: Some(sent.stored_envelope()?),
+        };
+        drop(self.lock_cursors(&sent.from).await?);
+        let reply = self.submit(&sent, action).await?;
         Ok(match self.held(&sent, reply).await? {
             Some(held) => Dispatch::Held(held),
             None => Dispatch::Queued(json!({"queued": sent.members.len().saturating_sub(1)})),
@@ -62,17 +65,17 @@ impl Registry {
     /// If the envelope is invalid, either party is not in the channel, or no majority answers.
     pub async fn relay(&self, envelope: &Value) -> Result<Dispatch, ApiError> {
         let to = text(envelope, "to");
-        if to.is_empty() || to == EVERYBODY {
+        if to.is_empty() || to == BROADCAST {
             return Err(ApiError::invalid("Invalid target"));
         }
         let sent = self.admit(envelope).await?;
         let held = match (to, text(envelope, "type"), text(&sent.payload, "kind")) {
             (GATEWAY, "response", _) => self.respond(&sent).await?,
             (GATEWAY, "request", "reminder") => self.remind(&sent).await.map(|()| None)?,
-            (GATEWAY, "event", "chat") => self.say(&sent, sent.room()).await?,
+            (GATEWAY, "event", "chat") => self.post(&sent, sent.room()).await?,
             // The gateway of 0xAgent ignores these, too.
             (GATEWAY, ..) => None,
-            _ => self.mail(&sent, to).await.map(|()| None)?,
+            _ => self.send_direct(&sent, to).await.map(|()| None)?,
         };
         Ok(held.map_or_else(|| Dispatch::Queued(json!({"queued": true})), Dispatch::Held))
     }
@@ -80,7 +83,7 @@ impl Registry {
     async fn admit<'a>(&self, envelope: &'a Value) -> Result<Sent<'a>, ApiError> {
         let members = self.members_of(channel_in(envelope)).await?;
         let from = names::conversation(text(envelope, "from")).unwrap_or_default();
-        if !members.contains(&from) || !self.attend(&from).await? {
+        if !members.contains(&from) || !self.ensure_home(&from).await? {
             return Err(forbidden("Sender not in channel"));
         }
         let mut payload = envelope.get("payload").cloned().unwrap_or_default();
@@ -91,38 +94,39 @@ impl Registry {
         Ok(Sent { envelope, payload, from, members })
     }
 
-    async fn mail(&self, sent: &Sent<'_>, to: &str) -> Result<(), ApiError> {
+    async fn send_direct(&self, sent: &Sent<'_>, to: &str) -> Result<(), ApiError> {
         let agent = names::conversation(to).ok().filter(|id| sent.members.contains(id));
         let named = || sent.members.iter().find(|id| *id == to || self.name_of(id) == to).cloned();
         let to = agent.or_else(named).ok_or_else(|| forbidden("Target not in channel"))?;
         let expects_reply = text(sent.envelope, "type") == "request";
-        let text = if to.starts_with(bus::PREFIX) { sent.kept()? } else { sent.words() };
+        let text =
+            if to.starts_with(bus::PREFIX) { sent.stored_envelope()? } else { sent.display_text() };
         let send =
             MailCommand::Send { to, text, expects_reply, wake: true, notify_when_idle: false };
-        self.act(sent, BusAction::Mail(send)).await.map(drop)
+        self.submit(sent, BusAction::Mail(send)).await.map(drop)
     }
 
     async fn respond(&self, sent: &Sent<'_>) -> Result<Option<Held>, ApiError> {
-        let named = text(sent.envelope, "correlationId").strip_prefix(LETTER);
+        let named = text(sent.envelope, "correlationId").strip_prefix(MESSAGE_ID_PREFIX);
         let message = named.and_then(|id| id.parse().ok()).unwrap_or_default();
-        let letter = self.read(|view| mail::message(view, &sent.from, message)).await?;
+        let request = self.read(|view| mail::message(view, &sent.from, message)).await?;
         let unknown = || not_found("Request not found");
-        let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, &sent.payload);
-        let action = match letter.subject {
-            Some(Subject::Mention(room, _)) => return self.say(sent, room).await,
-            Some(Subject::Reminder(_)) => return self.say(sent, sent.room()).await,
-            Some(Subject::Work(task, epoch)) => delivery(task, epoch, payload)?,
+        let (request, payload) = (request.ok_or_else(unknown)?.envelope, &sent.payload);
+        let action = match request.subject {
+            Some(Subject::Mention(room, _)) => return self.post(sent, room).await,
+            Some(Subject::Reminder(_)) => return self.post(sent, sent.room()).await,
+            Some(Subject::Work(task, epoch)) => task_action(task, epoch, payload)?,
             Some(Subject::Promise(task)) => {
                 let yes = Move::Promise { by: None, at: None };
                 let what = if is_true(payload, "confirm") { yes } else { Move::Decline };
-                let text = cut(text(payload, "note"), team::NOTE_CHARS_MAX);
+                let text = truncate(text(payload, "note"), team::NOTE_CHARS_MAX);
                 BusAction::Move { task, epoch: None, text, what }
             }
             // The agent abstains.
             Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(None),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
-                let why = cut(text(payload, "rationale"), team::LINE_CHARS_MAX);
+                let why = truncate(text(payload, "rationale"), team::LINE_CHARS_MAX);
                 BusAction::Decide(DecisionCommand::Vote { decision, round, option, why })
             }
             Some(
@@ -132,30 +136,30 @@ impl Registry {
             }
             None => {
                 // Bus agents reply to everything, even to thanks, so a plain reply wakes no one.
-                let wake = letter.expects_reply || letter.reply_to.is_none();
+                let wake = request.expects_reply || request.reply_to.is_none();
                 BusAction::Mail(MailCommand::Reply {
                     message,
-                    text: sent.words(),
+                    text: sent.display_text(),
                     expects_reply: false,
                     wake,
                 })
             }
         };
-        self.act(sent, action).await.map(|_reply| None)
+        self.submit(sent, action).await.map(|_reply| None)
     }
 
     /// Posts a response. Agents never resend one, so it is retried if it is held for unread
     /// messages.
-    async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<Option<Held>, ApiError> {
-        let action = BusAction::Say { room, text: sent.words(), envelope: None };
-        drop(self.turn(&sent.from).await?);
-        let mut reply = self.act(sent, action.clone()).await?;
+    async fn post(&self, sent: &Sent<'_>, room: Room) -> Result<Option<Held>, ApiError> {
+        let action = BusAction::Say { room, text: sent.display_text(), envelope: None };
+        drop(self.lock_cursors(&sent.from).await?);
+        let mut reply = self.submit(sent, action.clone()).await?;
         // Each hold means that another agent has posted, which is bounded within a round.
         for _ in 0..team::ROUND_MAX {
             if !matches!(reply, Reply::Held { gate: Gate::Unread, .. }) {
                 break;
             }
-            reply = self.act(sent, action.clone()).await?;
+            reply = self.submit(sent, action.clone()).await?;
         }
         self.held(sent, reply).await
     }
@@ -186,7 +190,7 @@ impl Registry {
             millis.ok_or_else(|| ApiError::invalid("at: must be milliseconds since 1970"))?;
         let (to, at) = (Some(names::conversation(agent)?), TimeSpec { millis, is_from_now: false });
         let set = ReminderCommand::Set { to, text: prompt.to_owned(), at };
-        let Reply::Numbered { id } = self.act(sent, BusAction::Remind(set)).await? else {
+        let Reply::Numbered { id } = self.submit(sent, BusAction::Remind(set)).await? else {
             return Err(ApiError::new(ErrorCode::Conflict, "id: was used for another envelope"));
         };
         Ok(json!({
@@ -200,7 +204,7 @@ impl Registry {
         }))
     }
 
-    async fn act(&self, sent: &Sent<'_>, action: BusAction) -> Result<Reply, ApiError> {
+    async fn submit(&self, sent: &Sent<'_>, action: BusAction) -> Result<Reply, ApiError> {
         let id = text(sent.envelope, "id").to_owned();
         self.write(&sent.from, Command::Bus(BusCommand::Send { id, hash: sent.hash(), action }))
             .await
@@ -215,7 +219,7 @@ impl Registry {
                 self.read(|view| envelopes::unseen(view, &room, unread, &sent.from)).await?;
             // The returned messages count as seen, so the token is never checked.
             let token = format!("shown-{}", unread.upto);
-            body = with(with(body, "unseen", unseen), "token", token.into());
+            body = with_field(with_field(body, "unseen", unseen), "token", token.into());
         }
         Ok(Some(Held { gate, body }))
     }
@@ -227,27 +231,28 @@ impl Sent<'_> {
     }
 
     /// Returns the text that conversations and people see.
-    fn words(&self) -> String {
-        let said = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
+    fn display_text(&self) -> String {
+        let original = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
         let error = text(&self.payload, "error");
-        let words = match said {
-            Some(said) if !said.trim().is_empty() => said.to_owned(),
+        let shown = match original {
+            Some(original) if !original.trim().is_empty() => original.to_owned(),
             _ if !error.is_empty() => format!("Error: {error}"),
             None if !self.payload.is_null() => self.payload.to_string(),
             Some(_) | None => EMPTY_ANSWER.to_owned(),
         };
-        shorten(&words, excess(&words))
+        shorten(&shown, excess(&shown))
     }
 
     /// Returns the envelope to store for other bus agents. An oversized response is truncated,
     /// because agents never resend one.
-    fn kept(&self) -> Result<String, ApiError> {
-        let mut kept = with(self.envelope.clone(), "channel", channel_in(self.envelope).into());
+    fn stored_envelope(&self) -> Result<String, ApiError> {
+        let mut kept =
+            with_field(self.envelope.clone(), "channel", channel_in(self.envelope).into());
         if text(self.envelope, "type") == "response" {
             let over = excess(&kept.to_string());
             let pointer = if self.payload.is_string() { "/payload" } else { "/payload/text" };
-            if let Some(Value::String(said)) = kept.pointer_mut(pointer) {
-                *said = shorten(said, over);
+            if let Some(Value::String(original)) = kept.pointer_mut(pointer) {
+                *original = shorten(original, over);
             }
         }
         let kept = kept.to_string();
@@ -270,16 +275,16 @@ impl Sent<'_> {
 }
 
 /// Converts the response to a task into a board action.
-fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<BusAction, ApiError> {
+fn task_action(task: u64, epoch: u64, payload: &Value) -> Result<BusAction, ApiError> {
     let what = match text(payload, "action") {
         "submit" => {
-            let output = cut(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
+            let output = truncate(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
             Move::Submit(Evidence { output, ..Evidence::default() })
         }
         "failed" => Move::Release,
         _ => return Err(ApiError::invalid("Invalid action: give submit or failed")),
     };
-    let text = cut(text(payload, "error"), team::NOTE_CHARS_MAX);
+    let text = truncate(text(payload, "error"), team::NOTE_CHARS_MAX);
     Ok(BusAction::Move { task, epoch: Some(epoch), text, what })
 }
 
@@ -302,7 +307,7 @@ fn remove_control_characters(value: &mut Value) {
     match value {
         Value::String(text) => {
             remove_terminal_codes(text);
-            text.retain(|letter| !letter.is_control() || letter.is_ascii_whitespace());
+            text.retain(|character| !character.is_control() || character.is_ascii_whitespace());
         }
         Value::Array(items) => items.iter_mut().for_each(remove_control_characters),
         Value::Object(fields) => fields.values_mut().for_each(remove_control_characters),

@@ -14,7 +14,7 @@ use super::Delivery;
 
 /// The silence after which a working conversation's status file is read. Hooks run at every step,
 /// but a tool may take long.
-const SILENT_MILLIS: u64 = 2 * 1_000;
+const STATUS_CHECK_MILLIS: u64 = 2 * 1_000;
 /// How long reading such a file may take: the user's home may be on another machine.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of bytes to read from the end. The file may hold the whole session.
@@ -26,13 +26,13 @@ pub(super) struct Client {
     process: Option<Process>,
     status: Option<StatusFile>,
     /// The time of the last hook event.
-    heard: u64,
+    last_event_at: u64,
 }
 
 impl Client {
     /// Records the process and the status file from an event.
-    pub(super) fn hear(&mut self, event: &ParsedHook, now: u64) {
-        self.heard = now;
+    pub(super) fn record_event(&mut self, event: &ParsedHook, now: u64) {
+        self.last_event_at = now;
         if let Some(process) = event.process() {
             self.process = process.parse().ok();
             self.status = event.status_file().map(|path| StatusFile {
@@ -74,27 +74,27 @@ async fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
 
 impl Delivery {
     /// Records ended turns and exited clients that no hook reported.
-    pub(super) async fn look_after_clients(&self) {
+    pub(super) async fn check_clients(&self) {
         let now = self.clock.boot_millis();
         let clients: Vec<(String, bool, Client)> = {
             let inner = self.lock();
             let all = inner.conversations.iter();
-            all.map(|(id, it)| (id.clone(), it.memory.is_working(), it.client.clone())).collect()
+            all.map(|(id, it)| (id.clone(), it.state.is_working(), it.client.clone())).collect()
         };
         for (id, is_working, client) in clients {
             if client.process.as_ref().and_then(process::is_running) == Some(false) {
                 tracing::debug!(id, "the program of a conversation has gone");
-                self.remember(&id, |memory| memory.set_working(false));
+                self.with_state(&id, |state| state.set_working(false));
                 self.lock().conversations.remove(&id);
                 self.presence.record_gone(&id);
                 continue;
             }
-            let is_silent = now.saturating_sub(client.heard) >= SILENT_MILLIS;
+            let is_silent = now.saturating_sub(client.last_event_at) >= STATUS_CHECK_MILLIS;
             let Some(file) = client.status.filter(|_| is_working && is_silent) else { continue };
             if file.is_working().await == Some(false) {
-                self.remember(&id, |memory| memory.set_working(false));
+                self.with_state(&id, |state| state.set_working(false));
                 self.wake(&id);
-                self.presence.record_status(&id, self.resting(&id));
+                self.presence.record_status(&id, self.idle_status(&id));
             }
         }
     }

@@ -14,7 +14,7 @@ use super::quoted::{plain, quoted};
 
 /// The conversation that starts, as its hook shows it. The log may not know it yet.
 #[derive(Debug)]
-pub(super) struct Own<'a> {
+pub(super) struct NewConversation<'a> {
     /// Its id.
     pub(super) id: &'a str,
     /// Its client.
@@ -31,7 +31,7 @@ pub(super) struct Own<'a> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub(super) fn text(view: &View<'_>, own: &Own<'_>) -> Result<String, Fault> {
+pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String, Fault> {
     let machines = Machines::load(view)?;
     let name = match caller_row(view, own.id)? {
         Some(row) => row.name,
@@ -72,17 +72,21 @@ pub(super) fn text(view: &View<'_>, own: &Own<'_>) -> Result<String, Fault> {
 }
 
 /// Lists the other online conversations, most recently active first.
-fn others(view: &View<'_>, own: &Own<'_>, machines: &Machines) -> Result<String, Fault> {
+fn others(
+    view: &View<'_>,
+    own: &NewConversation<'_>,
+    machines: &Machines,
+) -> Result<String, Fault> {
     let all = conversations::peers(view, None, usize::MAX)?;
-    let mut there = all
+    let mut online = all
         .iter()
         .filter(|row| row.id != own.id && !matches!(machines.status(row), Status::Offline));
     let listed: Vec<String> =
-        there.by_ref().take(LISTED_MAX).map(|row| other(row, machines)).collect();
+        online.by_ref().take(LISTED_MAX).map(|row| other(row, machines)).collect();
     if listed.is_empty() {
         return Ok("No other conversation is there now.".to_owned());
     }
-    let more = match there.count() {
+    let more = match online.count() {
         0 => String::new(),
         more => format!("; and {more} more"),
     };
@@ -90,7 +94,7 @@ fn others(view: &View<'_>, own: &Own<'_>, machines: &Machines) -> Result<String,
 }
 
 fn other(row: &CallerRow, machines: &Machines) -> String {
-    let does = match machines.status(row) {
+    let status = match machines.status(row) {
         Status::Working => "working, sees a message at its next step",
         Status::Listening => "reacts to a message at once",
         Status::Idle => "idle, sees a message at its next prompt",
@@ -101,5 +105,5 @@ fn other(row: &CallerRow, machines: &Machines) -> String {
         "" => String::new(),
         title => format!(", {}", quoted(title)),
     };
-    format!("{} on {}{title} ({does})", plain(&row.name), machines.name(row.home))
+    format!("{} on {}{title} ({status})", plain(&row.name), machines.name(row.home))
 }

@@ -27,11 +27,11 @@ pub(super) struct News {
 }
 
 impl News {
-    /// Loads the news after the marks in `told`.
-    pub(super) fn load(view: &View<'_>, id: &str, told: &Marks) -> Result<Self, Fault> {
-        let mail = mail::waiting(view, id, told.mail, LISTED_MAX)?;
-        let notices = notices::pending(view, id, told.notices, usize::MAX)?;
-        let meetings = meetings::news(view, id, &told.meetings)?;
+    /// Loads the news after the marks in `announced`.
+    pub(super) fn load(view: &View<'_>, id: &str, announced: &Marks) -> Result<Self, Fault> {
+        let mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
+        let notices = notices::pending(view, id, announced.notices, usize::MAX)?;
+        let meetings = meetings::news(view, id, &announced.meetings)?;
         let mut names = BTreeMap::new();
         for notice in notices.notices.iter().take(LISTED_MAX) {
             let about = match &notice.fact {
@@ -70,15 +70,15 @@ impl News {
     /// Returns the marks to record after the announcement. `woke` is set if it started or continued
     /// a turn.
     pub(super) fn marks(&self, woke: bool) -> Marks {
-        let told = |news: &MeetingNews| {
-            let mut told = news.told.clone();
-            told.woke = woke && news.wakes;
-            told
+        let announced = |news: &MeetingNews| {
+            let mut announced = news.told.clone();
+            announced.woke = woke && news.wakes;
+            announced
         };
         Marks {
             mail: self.mail.last,
             notices: self.notices.last,
-            meetings: self.meetings.iter().map(told).collect(),
+            meetings: self.meetings.iter().map(announced).collect(),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::messaging::receipts;
 
 /// Additional information in an announcement.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Frame {
+pub(super) struct FormatOptions {
     /// Includes the count of messages that were announced earlier and are still unread.
     pub(super) counts_earlier: bool,
     /// The number of this automatic turn and the limit, if there is a limit.
@@ -25,9 +25,9 @@ pub(super) struct Frame {
 }
 
 /// Formats the news. Returns an empty string if there is none.
-pub(super) fn news(news: &News, frame: Frame) -> String {
+pub(super) fn news(news: &News, options: FormatOptions) -> String {
     let mut lines = Vec::new();
-    mail(news, frame, &mut lines);
+    mail(news, options, &mut lines);
     notices(news, &mut lines);
     for meeting in news.meetings.iter().take(LISTED_MAX) {
         lines.extend(about_meeting(meeting));
@@ -39,8 +39,8 @@ pub(super) fn news(news: &News, frame: Frame) -> String {
     if lines.is_empty() {
         return String::new();
     }
-    if let Some((turn, most)) = frame.turn {
-        lines.push(format!("Automatic turn {turn} of {most}."));
+    if let Some((turn, max)) = options.turn {
+        lines.push(format!("Automatic turn {turn} of {max}."));
     }
     format!("{NOTICE} {}", lines.join("\n"))
 }
@@ -54,7 +54,7 @@ pub(super) fn unsent(messages: &[QueuedMessage]) -> Option<String> {
             "The message {} to {}, queued at {}, has failed: {}.",
             view.message_id,
             plain(&view.to),
-            minute(message.queued_at),
+            clock_time(message.queued_at),
             plain(&why)
         )
     };
@@ -66,7 +66,7 @@ pub(super) fn unsent(messages: &[QueuedMessage]) -> Option<String> {
     (!lines.is_empty()).then(|| format!("{NOTICE} {}", lines.join("\n")))
 }
 
-fn mail(news: &News, frame: Frame, lines: &mut Vec<String>) {
+fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
     let mail = &news.mail;
     if mail.fresh > 0 {
         let from = if mail.headings.iter().all(|heading| heading.envelope.subject.is_some()) {
@@ -89,7 +89,7 @@ fn mail(news: &News, frame: Frame, lines: &mut Vec<String>) {
         };
         lines.push(format!("The tool {tools}."));
     }
-    if frame.counts_earlier && mail.announced > 0 {
+    if options.counts_earlier && mail.announced > 0 {
         let verb = if mail.announced == 1 {
             "message, announced earlier, is"
         } else {
@@ -118,12 +118,12 @@ fn heading(heading: &Heading) -> String {
     } else {
         " (no reply needed)"
     };
-    let (at, text) = (minute(envelope.at), quoted(&heading.first_line));
+    let (at, text) = (clock_time(envelope.at), quoted(&heading.first_line));
     format!("- {}, {at}: {text}{mark}", plain(name))
 }
 
 /// Formats a time as hours and minutes in UTC.
-fn minute(millis: u64) -> String {
+fn clock_time(millis: u64) -> String {
     let text = time::text(millis);
     format!("{} UTC", text.get(11..16).unwrap_or_default())
 }
@@ -228,14 +228,14 @@ fn about_meeting(news: &MeetingNews) -> Vec<String> {
 }
 
 fn about_stance(stance: &Stance, news: &MeetingNews) -> String {
-    let did = match stance.opinion {
+    let verb = match stance.opinion {
         Opinion::Endorse => "endorses",
         Opinion::Object => "objects to",
         Opinion::Withdraw => "has withdrawn its stance on",
     };
     let note = stance.note.as_deref().filter(|note| !note.trim().is_empty());
     let note = note.map(|note| format!(": {}", quoted(first_line(note)))).unwrap_or_default();
-    format!("{} {did} draft #{}{note}.", plain(&stance.id), news.meeting.draft_number())
+    format!("{} {verb} draft #{}{note}.", plain(&stance.id), news.meeting.draft_number())
 }
 
 fn ending(news: &MeetingNews) -> String {
@@ -256,8 +256,8 @@ fn ending(news: &MeetingNews) -> String {
 /// Returns the first non-blank line of a text, truncated for a notice.
 fn first_line(text: &str) -> &str {
     let line = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    let most = nexus_domain::limits::FIRST_LINE_CHARS_MAX;
-    line.char_indices().nth(most).map_or(line, |(end, _)| line.get(..end).unwrap_or(line))
+    let max = nexus_domain::limits::FIRST_LINE_CHARS_MAX;
+    line.char_indices().nth(max).map_or(line, |(end, _)| line.get(..end).unwrap_or(line))
 }
 
 #[cfg(test)]
@@ -268,7 +268,7 @@ mod tests {
     fn notices_describe_messages_and_turns() {
         let to = || "claude:b".to_owned();
         let turn = |status| Fact::Turn { conversation: to(), status };
-        for (said, words) in [
+        for (notice_fact, expected) in [
             (
                 Fact::Unread { to: to(), first: 7, count: 1 },
                 "The message dm-000000000007 to B has been unread for a day; it can still be read \
@@ -288,8 +288,8 @@ mod tests {
             (turn(Status::Listening), "B has ended its turn and waits for messages."),
             (turn(Status::Offline), "B has gone offline."),
         ] {
-            let notice = Notice { number: 1, at: 0, fact: said, wake: false };
-            assert_eq!(fact(&notice, &|id| id.replace("claude:b", "B")), words);
+            let notice = Notice { number: 1, at: 0, fact: notice_fact, wake: false };
+            assert_eq!(fact(&notice, &|id| id.replace("claude:b", "B")), expected);
         }
     }
 }

@@ -31,7 +31,7 @@ struct WaitGuard<'a> {
 impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         let now = self.delivery.clock.boot_millis();
-        let is_held = self.delivery.remember(&self.id, |memory| memory.pause(self.waiter, now));
+        let is_held = self.delivery.with_state(&self.id, |state| state.pause(self.waiter, now));
         self.delivery.presence.record_wait(&self.id, is_held);
         if !self.is_answered {
             // The connection closed, so the waiter has exited.
@@ -111,18 +111,18 @@ impl Delivery {
     /// Records the waiter's report on the previous offer.
     fn settle(&self, id: &str, call: &WaitCall) {
         if let Some(failed) = call.failed {
-            self.remember(id, |memory| memory.fail(failed));
+            self.with_state(id, |state| state.fail(failed));
         }
         let Some(shown) = call.shown else { return };
         let now = self.clock.boot_millis();
-        let told = self.remember(id, |memory| {
+        let announced = self.with_state(id, |state| {
             if call.kind == WaitKind::Monitor {
-                memory.show(shown, now);
+                state.show(shown, now);
                 return None;
             }
-            memory.confirm(Some(shown))
+            state.confirm(Some(shown))
         });
-        if let Some(marks) = told {
+        if let Some(marks) = announced {
             self.presence.record_announced(id, marks);
         }
     }
@@ -130,10 +130,10 @@ impl Delivery {
     /// Starts or resumes a wait. Returns `false` if the waiter should exit.
     fn attach(&self, id: &str, call: &WaitCall) -> bool {
         let now = self.clock.boot_millis();
-        let (may_wait, begins, is_working) = self.remember(id, |memory| {
-            let had = memory.has_waiter(now);
-            let may_wait = memory.attach(&call.waiter, call.kind, now);
-            (may_wait, !had, memory.is_working())
+        let (may_wait, begins, is_working) = self.with_state(id, |state| {
+            let had = state.has_waiter(now);
+            let may_wait = state.attach(&call.waiter, call.kind, now);
+            (may_wait, !had, state.is_working())
         });
         if may_wait && begins && !is_working {
             self.presence.record_status(id, Status::Listening);
@@ -146,7 +146,7 @@ impl Delivery {
 
     /// Ends a wait. Without a waiter or a turn, the conversation becomes idle.
     fn end_wait(&self, id: &str, waiter: &str) {
-        let is_idle = self.remember(id, |memory| memory.detach(waiter) && !memory.is_working());
+        let is_idle = self.with_state(id, |state| state.detach(waiter) && !state.is_working());
         if is_idle {
             self.presence.record_status(id, Status::Idle);
         }
@@ -159,20 +159,20 @@ impl Delivery {
     /// Returns the news that a waiter may deliver now, if any.
     fn offer(&self, id: &str, kind: WaitKind) -> Option<WaitAnswer> {
         for _ in 0..super::ATTEMPTS_MAX {
-            let is_working = self.remember(id, |memory| memory.is_working());
+            let is_working = self.with_state(id, |state| state.is_working());
             // During a turn, the conversation's hooks deliver the news.
             if is_working && kind != WaitKind::Monitor {
                 return None;
             }
-            let (news, revision, turns) = self.look_for_turn(id)?;
+            let (news, revision, turns) = self.load_waking_news(id)?;
             // A monitor's output during a turn does not start a new one.
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
             let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
             let is_offered =
-                self.remember(id, |memory| memory.offer(marks, revision, (number, counts), now));
+                self.with_state(id, |state| state.offer(marks, revision, (number, counts), now));
             if is_offered {
-                let text = text::news(&news, self.frame(turns, counts));
+                let text = text::news(&news, self.options(turns, counts));
                 return Some(WaitAnswer { text: Some(text), number: Some(number), ended: None });
             }
         }
@@ -187,14 +187,14 @@ impl Delivery {
             loop {
                 tokio::select! {
                     hint = hints.recv() => match hint {
-                        Ok(Hint::Applied { events, .. }) => self.follow(&events),
+                        Ok(Hint::Applied { events, .. }) => self.wake_for_events(&events),
                         Ok(Hint::Reset) | Err(RecvError::Lagged(_)) => self.wake_all(),
                         Err(RecvError::Closed) => return,
                     },
-                    () = self.program_started.notified() => self.look_after_clients().await,
+                    () = self.client_started.notified() => self.check_clients().await,
                     _ = sweep.tick() => {
                         self.sweep();
-                        self.look_after_clients().await;
+                        self.check_clients().await;
                     }
                 }
             }
@@ -203,7 +203,7 @@ impl Delivery {
     }
 
     /// Wakes the waiters that these events may concern.
-    fn follow(&self, events: &[Event]) {
+    fn wake_for_events(&self, events: &[Event]) {
         for event in events {
             match event {
                 Event::Inbox { conversation } => self.wake(conversation),
@@ -236,16 +236,16 @@ impl Delivery {
     /// Removes waiters that timed out, and confirms offers that monitors printed a while ago.
     fn sweep(&self) {
         let now = self.clock.boot_millis();
-        let (mut idle, mut told) = (Vec::new(), Vec::new());
+        let (mut idle, mut announced) = (Vec::new(), Vec::new());
         for (id, conversation) in &mut self.lock().conversations {
-            if let Some(marks) = conversation.memory.settle(now) {
-                told.push((id.clone(), marks));
+            if let Some(marks) = conversation.state.settle(now) {
+                announced.push((id.clone(), marks));
             }
-            if conversation.memory.drop_lost_waiter(now) && !conversation.memory.is_working() {
+            if conversation.state.drop_lost_waiter(now) && !conversation.state.is_working() {
                 idle.push(id.clone());
             }
         }
-        for (id, marks) in told {
+        for (id, marks) in announced {
             self.presence.record_announced(&id, marks);
         }
         for id in idle {

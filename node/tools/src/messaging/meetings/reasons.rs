@@ -11,7 +11,7 @@ use nexus_domain::meetings::Approvals;
 const NAMED_MAX: usize = 5;
 
 /// The advice for a meeting that cannot reach a decision.
-const END: &str = "or end the meeting with the outcome as its summary (end_meeting)";
+const END_ADVICE: &str = "or end the meeting with the outcome as its summary (end_meeting)";
 
 /// Returns why the stance of a caller does not count, if that is so.
 pub(crate) fn uncounted(client: Client) -> Option<String> {
@@ -19,13 +19,13 @@ pub(crate) fn uncounted(client: Client) -> Option<String> {
         format!(
             "This client has no hooks that say which conversation calls, and only conversations \
              approve drafts. Set them up (nexus install), and join again from a new conversation; \
-             {END}."
+             {END_ADVICE}."
         )
     })
 }
 
 /// Returns why a member's endorsement is not needed, if that is so.
-pub(crate) fn unasked(client: Client, approver: Approver) -> Option<String> {
+pub(crate) fn not_required(client: Client, approver: Approver) -> Option<String> {
     let optional = || {
         "Drafts do not wait for you: to approve them, join again with approver required.".to_owned()
     };
@@ -33,7 +33,7 @@ pub(crate) fn unasked(client: Client, approver: Approver) -> Option<String> {
 }
 
 /// Explains why a draft does not wait for a member who joined after it was posted.
-pub(crate) fn late(draft: u64) -> String {
+pub(crate) fn joined_late(draft: u64) -> String {
     format!(
         "Draft {draft} was posted before you joined, so it does not wait for you: post it again \
          (send_message with draft) to take part in the decision."
@@ -49,7 +49,8 @@ pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
     };
     Some(format!(
         "A draft needs two approvers, {missing}: conversations with hooks that had joined as \
-         required before it was posted. Let them join (join_meeting), and post it again; {END}."
+         required before it was posted. Let them join (join_meeting), and post it again; \
+         {END_ADVICE}."
     ))
 }
 
@@ -64,20 +65,21 @@ pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
     if let Some(reason) = undecidable(found) {
         return Some(reason);
     }
-    let objecting: Vec<&str> = found.objections.iter().map(|said| said.id.as_str()).collect();
+    let objecting: Vec<&str> =
+        found.objections.iter().map(|objection| objection.id.as_str()).collect();
     let waiting: Vec<&str> = found.waiting.iter().map(String::as_str).collect();
     let mut reasons = Vec::new();
     if !objecting.is_empty() {
-        let who = named(&objecting);
+        let who = name_list(&objecting);
         reasons.push(format!("{who} objects: settle it, or post another draft"));
     }
     if !waiting.is_empty() {
-        reasons.push(format!("it waits for the stance of {}", named(&waiting)));
+        reasons.push(format!("it waits for the stance of {}", name_list(&waiting)));
     }
     (!reasons.is_empty()).then(|| format!("Not decided: {}.", reasons.join("; ")))
 }
 
-fn named(all: &[&str]) -> String {
+fn name_list(all: &[&str]) -> String {
     let (shown, rest) = all.split_at(all.len().min(NAMED_MAX));
     let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
     format!("{}{more}", shown.join(", "))
@@ -103,8 +105,8 @@ mod tests {
         let waits = Approvals { waiting: ids(&["b"]), ..two.clone() };
         let text = undecided(&waits, true).unwrap();
         assert_eq!(text, "Not decided: it waits for the stance of b.");
-        let said = |id: &str| StanceNote { id: id.to_owned(), note: String::new() };
-        let many = ["a", "b", "c", "d", "e", "f"].map(said).to_vec();
+        let objection = |id: &str| StanceNote { id: id.to_owned(), note: String::new() };
+        let many = ["a", "b", "c", "d", "e", "f"].map(objection).to_vec();
         let text = undecided(&Approvals { objections: many, ..two.clone() }, true).unwrap();
         assert!(text.contains("a, b, c, d, e and 1 more objects"), "{text}");
         let agreed = Approvals { endorsed: ids(&["a", "b"]), ..two };
@@ -112,9 +114,11 @@ mod tests {
         assert!(undecided(&agreed, false).unwrap().contains("draft true"));
         assert_eq!(uncounted(Client::Claude), None);
         for approver in [Approver::Required, Approver::Optional] {
-            assert!(unasked(Client::Instance, approver).unwrap().contains("nexus install"));
+            assert!(not_required(Client::Instance, approver).unwrap().contains("nexus install"));
         }
-        assert_eq!(unasked(Client::Codex, Approver::Required), None);
-        assert!(unasked(Client::Codex, Approver::Optional).unwrap().contains("approver required"));
+        assert_eq!(not_required(Client::Codex, Approver::Required), None);
+        assert!(
+            not_required(Client::Codex, Approver::Optional).unwrap().contains("approver required")
+        );
     }
 }

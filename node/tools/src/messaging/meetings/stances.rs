@@ -25,21 +25,21 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         Opinion::Withdraw => command::Opinion::Withdraw,
     };
     let note = note.unwrap_or_default();
-    let stanced = MeetingCommand::Stance {
+    let stance_command = MeetingCommand::Stance {
         meeting: meeting_id.clone(),
         proposal: message_id,
         opinion,
         note: note.clone(),
     };
-    let committed = context.propose(call, Command::Meeting(stanced)).await;
+    let committed = context.propose(call, Command::Meeting(stance_command)).await;
     let committed =
         committed.map_err(|error| explain_stance_error(error, &meeting_id, message_id))?;
     let Reply::Stanced { draft, counted, decision } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let look = |view: &nexus_raft::View<'_>| meetings::approvals(view, &meeting_id, message_id);
+    let query = |view: &nexus_raft::View<'_>| meetings::approvals(view, &meeting_id, message_id);
     let AfterWrite { value: found, includes_write, marks } =
-        context.read_after_write(call, &committed, look).await?;
+        context.read_after_write(call, &committed, query).await?;
     let not_visible = || {
         let decided = match decision {
             0 => String::new(),
@@ -87,7 +87,7 @@ fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note
         list.retain(|other| other != id);
     }
     for list in [&mut *objections, &mut *reservations] {
-        list.retain(|said| said.id != id);
+        list.retain(|remark| remark.id != id);
     }
     let is_required = required.iter().any(|other| other == id);
     match opinion {
@@ -99,11 +99,11 @@ fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note
         }
         command::Opinion::Endorse | command::Opinion::Object | command::Opinion::Withdraw => {}
     }
-    let said = StanceNote { id: id.to_owned(), note: note.to_owned() };
+    let remark = StanceNote { id: id.to_owned(), note: note.to_owned() };
     match opinion {
-        command::Opinion::Object => insert_sorted(objections, said, |said| &said.id),
+        command::Opinion::Object => insert_sorted(objections, remark, |remark| &remark.id),
         command::Opinion::Endorse if !note.is_empty() => {
-            insert_sorted(reservations, said, |said| &said.id);
+            insert_sorted(reservations, remark, |remark| &remark.id);
         }
         command::Opinion::Endorse | command::Opinion::Withdraw => {}
     }
@@ -125,7 +125,7 @@ mod tests {
         list.iter().map(|id| (*id).to_owned()).collect()
     }
 
-    fn said(id: &str, note: &str) -> StanceNote {
+    fn remark(id: &str, note: &str) -> StanceNote {
         StanceNote { id: id.to_owned(), note: note.to_owned() }
     }
 
@@ -137,8 +137,8 @@ mod tests {
             required: ids(&["a", "b", "c", "d"]),
             endorsed: ids(&["a", "d"]),
             waiting: ids(&["b"]),
-            objections: vec![said("c", "no")],
-            reservations: vec![said("a", "if"), said("d", "but")],
+            objections: vec![remark("c", "no")],
+            reservations: vec![remark("a", "if"), remark("d", "but")],
         }
     }
 
@@ -152,7 +152,7 @@ mod tests {
         let endorsed = Approvals {
             endorsed: ids(&["a", "b", "d"]),
             waiting: ids(&[]),
-            reservations: vec![said("a", "if"), said("b", "well"), said("d", "but")],
+            reservations: vec![remark("a", "if"), remark("b", "well"), remark("d", "but")],
             ..known()
         };
         assert_eq!(after("b", command::Opinion::Endorse, "well"), endorsed);
@@ -162,12 +162,13 @@ mod tests {
         let withdrawn = Approvals {
             endorsed: ids(&["d"]),
             waiting: ids(&["a", "b"]),
-            reservations: vec![said("d", "but")],
+            reservations: vec![remark("d", "but")],
             ..known()
         };
         assert_eq!(after("a", command::Opinion::Withdraw, ""), withdrawn);
         // Members that are not required appear only in the lists of remarks.
-        let guest = Approvals { objections: vec![said("bb", "no"), said("c", "no")], ..known() };
+        let guest =
+            Approvals { objections: vec![remark("bb", "no"), remark("c", "no")], ..known() };
         assert_eq!(after("bb", command::Opinion::Object, "no"), guest);
         assert_eq!(after("bb", command::Opinion::Endorse, ""), known());
     }

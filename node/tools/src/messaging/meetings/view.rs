@@ -92,8 +92,8 @@ fn undecided(meeting: &meetings::Meeting, draft: &meetings::Approvals) -> Option
 }
 
 /// Converts remarks. Each note is shown in full or not at all.
-fn remarks(said: &[StanceNote], left: &mut usize) -> Vec<Remark> {
-    let shown = said.iter().map(|StanceNote { id, note }| {
+fn remarks(notes: &[StanceNote], left: &mut usize) -> Vec<Remark> {
+    let shown = notes.iter().map(|StanceNote { id, note }| {
         let fits = left.checked_sub(note.len());
         *left = fits.unwrap_or(*left);
         let note = if fits.is_some() { note.as_str() } else { NOTE_LEFT_OUT };
@@ -185,7 +185,7 @@ mod tests {
             }),
             kept_until: 0,
         };
-        let said = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];
+        let notes = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];
         let proposal = meetings::Approvals {
             message_id: 2,
             author: "codex:a".into(),
@@ -193,8 +193,8 @@ mod tests {
             required: vec!["codex:a".into(), "codex:b".into()],
             endorsed: vec!["codex:a".into()],
             waiting: vec!["codex:b".into()],
-            objections: said("no"),
-            reservations: said("but"),
+            objections: notes("no"),
+            reservations: notes("but"),
         };
         View {
             meeting,
@@ -250,11 +250,11 @@ mod tests {
     #[test]
     fn notes_are_shown_whole_while_they_fit() {
         let mut found = found().proposal.unwrap();
-        let said = |id: &str, bytes| StanceNote { id: id.into(), note: "x".repeat(bytes) };
-        found.objections = vec![said("a", NOTES_BYTES_MAX - 10), said("b", 11), said("c", 4)];
-        found.reservations = vec![said("d", 7), said("e", 6)];
+        let notes = |id: &str, bytes| StanceNote { id: id.into(), note: "x".repeat(bytes) };
+        found.objections = vec![notes("a", NOTES_BYTES_MAX - 10), notes("b", 11), notes("c", 4)];
+        found.reservations = vec![notes("d", 7), notes("e", 6)];
         let shown = approvals(&found, None);
-        let whole = |said: &[Remark]| said.iter().map(|it| it.note != NOTE_LEFT_OUT).collect();
+        let whole = |notes: &[Remark]| notes.iter().map(|it| it.note != NOTE_LEFT_OUT).collect();
         let (objections, reservations): (Vec<bool>, Vec<bool>) =
             (whole(&shown.objections), whole(&shown.reservations));
         assert_eq!((objections, reservations), (vec![true, false, true], vec![false, true]));

@@ -12,9 +12,11 @@ use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::actions::{self, Request};
-use super::{LISTING, checked_metadata, parse_task_id, same_work, to_task, view, whole};
+use super::{
+    LISTING, checked_metadata, duplicate_note, parse_task_id, task_with_text, to_task, view,
+};
 use crate::messaging::rooms;
-use crate::work::deadlines::{length, parse_at};
+use crate::work::deadlines::{parse_at, parse_duration};
 
 /// The maximum number of listed tasks for each stage, with criteria and again without.
 const STAGE_MAX: usize = 50;
@@ -37,18 +39,18 @@ pub(crate) async fn create(
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
-    let room = input.source_meeting_id.as_deref().map(rooms::spelled);
+    let room = input.source_meeting_id.as_deref().map(rooms::normalize_name);
     let plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
         criteria: input.criteria.unwrap_or_default(),
         owner: input.owner,
         approver: input.approver,
-        needs: needs(context, &input.depends_on)?,
+        needs: parse_dependencies(context, &input.depends_on)?,
         is_risky: input.risk == Some(Risk::High),
         project: names::composed(&input.project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
-        lease_ticks: input.lease.map(|given| length(call, "lease", &given)).transpose()?,
+        lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         metadata: checked_metadata(call, input.metadata)?,
     };
@@ -62,8 +64,8 @@ pub(crate) async fn create(
                 return Ok(Err(errors::missing(EntityKind::Task, id)));
             };
             let task = to_task(view, &row)?;
-            let mut message = view::describe(&task) + &view::resting(view, [&task])?;
-            message.extend(same_target.map(same_work));
+            let mut message = view::describe(&task) + &view::token_limit_note(view, [&task])?;
+            message.extend(same_target.map(duplicate_note));
             Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
         })
         .await
@@ -119,8 +121,8 @@ async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
 
 /// Returns a task with its text, its history and its latest submission.
 fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
-    let Some(task) = whole(state, id)? else { return Ok(None) };
-    let message = view::describe(&task) + &view::resting(state, [&task])?;
+    let Some(task) = task_with_text(state, id)? else { return Ok(None) };
+    let message = view::describe(&task) + &view::token_limit_note(state, [&task])?;
     let (steps, evidence) = view::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
 }
@@ -180,12 +182,13 @@ fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
     }
     let more = !more_in.is_empty();
     let hint = if more { " There are more: list_tasks shows all." } else { "" };
-    let message = format!("Tasks shown: {}.{hint}{}", tasks.len(), view::resting(state, &tasks)?);
+    let message =
+        format!("Tasks shown: {}.{hint}{}", tasks.len(), view::token_limit_note(state, &tasks)?);
     Ok(BoardOutput { message, tasks, more, more_in, ..BoardOutput::default() })
 }
 
 /// Parses dependencies. The state machine would report one without criteria as missing.
-fn needs(context: &Context, given: &[String]) -> Result<Vec<u64>, ApiError> {
+fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<u64>, ApiError> {
     let parse = |given: &String| {
         let id = parse_task_id("depends_on", given)?;
         let known = context.cluster.read_local(|view| tasks::task(view, id));
@@ -217,7 +220,7 @@ fn to_move(
         Action::Accept => Move::Accept,
         Action::Return => Move::Return,
         Action::Assign => Move::Assign { owner: input.owner, tokens_max: input.max_tokens },
-        Action::Depend => Move::Depend(needs(context, &input.depends_on)?),
+        Action::Depend => Move::Depend(parse_dependencies(context, &input.depends_on)?),
         Action::Confirm => Move::Confirm,
         Action::Cancel => Move::Cancel,
         Action::Reopen => Move::Reopen,

@@ -57,7 +57,7 @@ fn unapplied_change_is_merged_locally() {
     let status = command::TaskStatus::Running;
     let changed =
         ConfirmedChange { id: 7, status, updated_at: 3_000, same_target: None, committed };
-    let by = Signature { id: "mcp-1".into(), name: String::new() };
+    let by = Author { id: "mcp-1".into(), name: String::new() };
     let claimed = apply_change(known(), &changed, &TaskChange::default(), &by);
     let signed = tasks::Task {
         status,

@@ -80,7 +80,7 @@ pub fn describe(task: &Task) -> String {
 }
 
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.
-pub(super) fn resting<'a>(
+pub(super) fn token_limit_note<'a>(
     state: &impl Read,
     tasks: impl IntoIterator<Item = &'a Task>,
 ) -> Result<String, Fault> {
@@ -108,7 +108,7 @@ pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Eviden
         steps.push(Step {
             at: time::text(at),
             by: participant(state, &by)?,
-            did: words(kind).into(),
+            did: step_label(kind).into(),
             text,
         });
     }
@@ -124,7 +124,7 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
     let began =
         tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
     let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());
-    let (mut said, mut has_more) = (Vec::new(), false);
+    let (mut lines, mut has_more) = (Vec::new(), false);
     for room in joined.chain([Room::Global]) {
         let read = chat::cursor(state, &room, reader)?.map_or(0, |cursor| cursor.taken);
         let upto = chat::last_id(state, &room)?;
@@ -132,16 +132,16 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
         let unread = chat::load(state, &room, range, reader, usize::MAX)?;
         for message in unread.iter().filter(|message| message.at >= began) {
             let line = quote(message, DIGEST_CHARS_MAX);
-            said.push((message.at, format!("{} {line}", rooms::id_of(&room))));
+            lines.push((message.at, format!("{} {line}", rooms::id_of(&room))));
         }
     }
-    said.sort_by_key(|(at, _)| *at);
-    while to_u64(said.len()) > QUOTED_MAX {
-        said.remove(0);
+    lines.sort_by_key(|(at, _)| *at);
+    while to_u64(lines.len()) > QUOTED_MAX {
+        lines.remove(0);
         has_more = true;
     }
     let more = has_more.then(|| "(earlier ones: read_messages)".to_owned());
-    Ok(more.into_iter().chain(said.into_iter().map(|(_, line)| line)).collect())
+    Ok(more.into_iter().chain(lines.into_iter().map(|(_, line)| line)).collect())
 }
 
 fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
@@ -189,7 +189,7 @@ pub(super) fn action(action: tasks::Action) -> Action {
     }
 }
 
-fn words(kind: StepKind) -> &'static str {
+fn step_label(kind: StepKind) -> &'static str {
     match kind {
         StepKind::Confirmed => "confirmed",
         StepKind::Assigned => "assigned",

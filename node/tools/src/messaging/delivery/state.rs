@@ -4,14 +4,14 @@ use nexus_contract::hook::WaitKind;
 use nexus_node_core::presence::Marks;
 
 /// The time for which unconfirmed news that a waiter received counts as announced.
-const OFFER_MILLIS: u64 = 30 * 1_000;
+const OFFER_TTL_MILLIS: u64 = 30 * 1_000;
 /// The time for which a monitor's output is offered to the next monitor if no turn follows. A
 /// client that is moving to the background no longer shows it.
-const SHOWN_MILLIS: u64 = 10 * 1_000;
+const SHOWN_TTL_MILLIS: u64 = 10 * 1_000;
 /// The longest gap between two requests of a waiter.
 const WAITER_TIMEOUT_MILLIS: u64 = 5 * 1_000;
 /// The time after a wake in which a prompt counts as automatic, if the client does not say.
-const WOKEN_MILLIS: u64 = 60 * 1_000;
+const AUTO_PROMPT_MILLIS: u64 = 60 * 1_000;
 /// The maximum number of dismissed waiters to remember. Each sends at most one more request.
 const DISMISSED_MAX: usize = 8;
 
@@ -35,13 +35,13 @@ struct Waiter {
     kind: WaitKind,
     /// Set while it has an open request.
     is_open: bool,
-    heard: u64,
+    last_seen: u64,
 }
 
 /// The delivery state of one conversation. Times are in milliseconds since the machine booted.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
-    told: Marks,
+pub(super) struct DeliveryState {
+    announced: Marks,
     offer: Option<Offer>,
     waiter: Option<Waiter>,
     /// Waiters that must exit at their next request.
@@ -49,32 +49,33 @@ pub(super) struct Memory {
     working: bool,
     /// Turns that nexus began since the user's last input.
     turns: u32,
-    woken_at: Option<u64>,
+    auto_turn_at: Option<u64>,
     /// Counts changes, so that news can be computed without a lock and discarded if another
     /// announcement came first.
     revision: u64,
 }
 
-impl Memory {
+impl DeliveryState {
     /// Returns the marks that count as announced, and their revision.
-    pub(super) fn told(&mut self, now: u64) -> (Marks, u64) {
+    pub(super) fn announced(&mut self, now: u64) -> (Marks, u64) {
         self.drop_old_offer(now);
-        let mut told = self.told.clone();
+        let mut announced = self.announced.clone();
         if let Some(offer) = &self.offer {
-            told.advance(&offer.marks);
+            announced.advance(&offer.marks);
         }
-        (told, self.revision)
+        (announced, self.revision)
     }
 
     fn drop_old_offer(&mut self, now: u64) {
-        let is_lost =
-            |offer: &Offer| offer.shown_at.is_none() && now.saturating_sub(offer.at) > OFFER_MILLIS;
+        let is_lost = |offer: &Offer| {
+            offer.shown_at.is_none() && now.saturating_sub(offer.at) > OFFER_TTL_MILLIS
+        };
         if self.offer.as_ref().is_some_and(is_lost) {
-            self.take_back();
+            self.cancel_offer();
         }
     }
 
-    fn take_back(&mut self) {
+    fn cancel_offer(&mut self) {
         if let Some(offer) = self.offer.take() {
             self.revision = self.revision.saturating_add(1);
             self.turns = self.turns.saturating_sub(u32::from(offer.counts));
@@ -82,12 +83,12 @@ impl Memory {
     }
 
     /// Records an announcement. Returns `false` if `revision` is outdated.
-    pub(super) fn tell(&mut self, marks: &Marks, revision: u64) -> bool {
+    pub(super) fn announce(&mut self, marks: &Marks, revision: u64) -> bool {
         if self.revision != revision {
             return false;
         }
         self.revision = self.revision.saturating_add(1);
-        self.told.advance(marks);
+        self.announced.advance(marks);
         true
     }
 
@@ -105,7 +106,7 @@ impl Memory {
         }
         self.revision = self.revision.saturating_add(1);
         if let Some(earlier) = self.offer.take() {
-            self.told.advance(&earlier.marks);
+            self.announced.advance(&earlier.marks);
             marks.advance(&earlier.marks);
         }
         let waiter = self.waiter.as_ref().map(|waiter| waiter.id.clone());
@@ -116,15 +117,15 @@ impl Memory {
 
     /// Counts a turn that nexus starts or continues.
     pub(super) fn note_turn(&mut self, counts: bool, now: u64) {
-        self.woken_at = Some(now);
+        self.auto_turn_at = Some(now);
         self.turns = self.turns.saturating_add(u32::from(counts));
     }
 
     /// Confirms that the model received this offer, and returns the marks for the log.
     pub(super) fn confirm(&mut self, number: Option<u64>) -> Option<Marks> {
-        let is_it = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
-        let offer = self.offer.take_if(is_it)?;
-        self.told.advance(&offer.marks);
+        let is_match = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
+        let offer = self.offer.take_if(is_match)?;
+        self.announced.advance(&offer.marks);
         Some(offer.marks)
     }
 
@@ -138,7 +139,7 @@ impl Memory {
 
     /// Confirms an offer that a monitor printed a while ago, and returns the marks for the log.
     pub(super) fn settle(&mut self, now: u64) -> Option<Marks> {
-        let is_old = |at: u64| now.saturating_sub(at) >= SHOWN_MILLIS;
+        let is_old = |at: u64| now.saturating_sub(at) >= SHOWN_TTL_MILLIS;
         let number = self.offer.as_ref().filter(|offer| offer.shown_at.is_some_and(is_old))?.number;
         self.confirm(Some(number))
     }
@@ -146,7 +147,7 @@ impl Memory {
     /// Notes that the model could not be given the news with this number.
     pub(super) fn fail(&mut self, number: u64) {
         if self.offer.as_ref().is_some_and(|offer| offer.number == number) {
-            self.take_back();
+            self.cancel_offer();
         }
     }
 
@@ -169,17 +170,18 @@ impl Memory {
     /// report of that, if any.
     pub(super) fn note_prompt(&mut self, automatic: Option<bool>, now: u64) -> bool {
         self.working = true;
-        let is_woken = || self.woken_at.is_some_and(|at| now.saturating_sub(at) < WOKEN_MILLIS);
-        let is_users = !automatic.unwrap_or_else(is_woken);
-        if is_users {
+        let follows_wake =
+            || self.auto_turn_at.is_some_and(|at| now.saturating_sub(at) < AUTO_PROMPT_MILLIS);
+        let is_from_user = !automatic.unwrap_or_else(follows_wake);
+        if is_from_user {
             self.turns = 0;
-            self.woken_at = None;
+            self.auto_turn_at = None;
         }
         // A new turn ends all waiters except a monitor.
         if self.waiter.as_ref().is_some_and(|waiter| waiter.kind != WaitKind::Monitor) {
             self.dismiss();
         }
-        is_users
+        is_from_user
     }
 
     /// Dismisses the current waiter.
@@ -204,11 +206,11 @@ impl Memory {
             // With a new monitor, another process of the client runs the conversation.
             let is_others = |offer: &Offer| offer.waiter.as_deref() != Some(id);
             if kind == WaitKind::Monitor && self.offer.as_ref().is_some_and(is_others) {
-                self.take_back();
+                self.cancel_offer();
             }
             self.dismiss();
         }
-        self.waiter = Some(Waiter { id: id.to_owned(), kind, is_open: true, heard: now });
+        self.waiter = Some(Waiter { id: id.to_owned(), kind, is_open: true, last_seen: now });
         true
     }
 
@@ -216,7 +218,7 @@ impl Memory {
     pub(super) fn pause(&mut self, id: &str, now: u64) -> bool {
         if let Some(waiter) = self.waiter.as_mut().filter(|waiter| waiter.id == id) {
             waiter.is_open = false;
-            waiter.heard = now;
+            waiter.last_seen = now;
         }
         self.waiter.as_ref().is_some_and(|waiter| waiter.is_open)
     }
@@ -234,7 +236,7 @@ impl Memory {
     /// Returns whether there is a live waiter, so that news is delivered at once.
     pub(super) fn has_waiter(&self, now: u64) -> bool {
         self.waiter.as_ref().is_some_and(|waiter| {
-            waiter.is_open || now.saturating_sub(waiter.heard) < WAITER_TIMEOUT_MILLIS
+            waiter.is_open || now.saturating_sub(waiter.last_seen) < WAITER_TIMEOUT_MILLIS
         })
     }
 
@@ -269,82 +271,86 @@ mod tests {
 
     #[test]
     fn only_one_concurrent_hook_announces() {
-        let mut memory = Memory::default();
-        let (_, revision) = memory.told(0);
-        assert!(memory.tell(&mail(3), revision), "the first hook");
-        assert!(!memory.tell(&mail(3), revision), "one at the same time");
-        let (told, revision) = memory.told(0);
-        assert_eq!(told.mail, 3);
-        assert!(memory.offer(mail(5), revision, (9, true), 0));
-        assert_eq!((memory.told(0).0.mail, memory.turns()), (5, 1), "it is on its way");
-        assert_eq!(memory.confirm(Some(8)), None);
-        assert_eq!(memory.confirm(Some(9)), Some(mail(5)));
-        assert_eq!(memory.confirm(Some(9)), None, "it is told once");
+        let mut state = DeliveryState::default();
+        let (_, revision) = state.announced(0);
+        assert!(state.announce(&mail(3), revision), "the first hook");
+        assert!(!state.announce(&mail(3), revision), "one at the same time");
+        let (announced, revision) = state.announced(0);
+        assert_eq!(announced.mail, 3);
+        assert!(state.offer(mail(5), revision, (9, true), 0));
+        assert_eq!((state.announced(0).0.mail, state.turns()), (5, 1), "it is on its way");
+        assert_eq!(state.confirm(Some(8)), None);
+        assert_eq!(state.confirm(Some(9)), Some(mail(5)));
+        assert_eq!(state.confirm(Some(9)), None, "it is told once");
     }
 
     #[test]
     fn failed_offer_is_announced_again() {
-        let mut memory = Memory::default();
+        let mut state = DeliveryState::default();
         for is_lost in [false, true] {
-            let (_, revision) = memory.told(0);
-            assert!(memory.offer(mail(5), revision, (9, true), 0));
+            let (_, revision) = state.announced(0);
+            assert!(state.offer(mail(5), revision, (9, true), 0));
             if !is_lost {
-                memory.fail(9);
+                state.fail(9);
             }
-            let later = OFFER_MILLIS + u64::from(is_lost);
-            assert_eq!((memory.told(later).0.mail, memory.turns()), (0, 0), "{is_lost}");
+            let later = OFFER_TTL_MILLIS + u64::from(is_lost);
+            assert_eq!((state.announced(later).0.mail, state.turns()), (0, 0), "{is_lost}");
         }
     }
 
     #[test]
     fn recent_monitor_output_is_offered_to_the_next_monitor() {
-        for (pause, told_later) in [(SHOWN_MILLIS - 1, 3), (SHOWN_MILLIS, 5)] {
-            let mut memory = Memory::default();
-            assert!(memory.attach("a", WaitKind::Monitor, 0));
+        for (pause, expected) in [(SHOWN_TTL_MILLIS - 1, 3), (SHOWN_TTL_MILLIS, 5)] {
+            let mut state = DeliveryState::default();
+            assert!(state.attach("a", WaitKind::Monitor, 0));
             for (number, upto) in [(8, 3), (9, 5)] {
-                let (_, revision) = memory.told(0);
-                assert!(memory.offer(mail(upto), revision, (number, true), 0));
-                memory.show(number, 0);
+                let (_, revision) = state.announced(0);
+                assert!(state.offer(mail(upto), revision, (number, true), 0));
+                state.show(number, 0);
             }
-            let settled = memory.settle(pause);
-            assert_eq!(settled, (told_later == 5).then(|| mail(5)));
-            assert!(memory.attach("b", WaitKind::Monitor, pause));
-            assert_eq!(memory.told(pause).0.mail, told_later, "after {pause} ms");
+            let settled = state.settle(pause);
+            assert_eq!(settled, (expected == 5).then(|| mail(5)));
+            assert!(state.attach("b", WaitKind::Monitor, pause));
+            assert_eq!(state.announced(pause).0.mail, expected, "after {pause} ms");
         }
     }
 
     #[test]
     fn user_prompt_resets_the_turn_count() {
-        let mut memory = Memory::default();
-        for (automatic, wait, is_users) in [
+        let mut state = DeliveryState::default();
+        for (automatic, wait, is_from_user) in [
             (None, 0, false),
-            (None, WOKEN_MILLIS, true),
-            (Some(true), WOKEN_MILLIS, false),
+            (None, AUTO_PROMPT_MILLIS, true),
+            (Some(true), AUTO_PROMPT_MILLIS, false),
             (Some(false), 0, true),
         ] {
-            memory.note_turn(true, 7);
-            assert_eq!(memory.note_prompt(automatic, 7 + wait), is_users, "{automatic:?} {wait}");
-            assert_eq!(memory.turns() == 0, is_users);
-            memory.turns = 0;
+            state.note_turn(true, 7);
+            assert_eq!(
+                state.note_prompt(automatic, 7 + wait),
+                is_from_user,
+                "{automatic:?} {wait}"
+            );
+            assert_eq!(state.turns() == 0, is_from_user);
+            state.turns = 0;
         }
     }
 
     #[test]
     fn one_waiter_at_a_time_and_monitors_take_priority() {
         use WaitKind::{Idle, Listen, Monitor};
-        let mut memory = Memory::default();
-        assert!(memory.attach("a", Idle, 0) && memory.attach("a", Idle, 1));
-        assert!(memory.attach("b", Listen, 2), "a new one ends the old one");
-        assert!(!memory.attach("a", Idle, 3) && memory.is_waiting("b"));
-        memory.note_prompt(Some(false), 4);
-        assert!(!memory.attach("b", Listen, 5), "it had its turn");
-        assert!(memory.attach("m", Monitor, 6) && !memory.attach("c", Idle, 7));
-        memory.note_prompt(Some(false), 8);
-        assert!(memory.has_monitor(9), "it goes on during a turn");
-        memory.pause("m", 10);
-        assert!(memory.has_monitor(10 + WAITER_TIMEOUT_MILLIS - 1));
+        let mut state = DeliveryState::default();
+        assert!(state.attach("a", Idle, 0) && state.attach("a", Idle, 1));
+        assert!(state.attach("b", Listen, 2), "a new one ends the old one");
+        assert!(!state.attach("a", Idle, 3) && state.is_waiting("b"));
+        state.note_prompt(Some(false), 4);
+        assert!(!state.attach("b", Listen, 5), "it had its turn");
+        assert!(state.attach("m", Monitor, 6) && !state.attach("c", Idle, 7));
+        state.note_prompt(Some(false), 8);
+        assert!(state.has_monitor(9), "it goes on during a turn");
+        state.pause("m", 10);
+        assert!(state.has_monitor(10 + WAITER_TIMEOUT_MILLIS - 1));
         assert!(
-            memory.drop_lost_waiter(10 + WAITER_TIMEOUT_MILLIS) && memory.attach("c", Idle, 99_999)
+            state.drop_lost_waiter(10 + WAITER_TIMEOUT_MILLIS) && state.attach("c", Idle, 99_999)
         );
     }
 }
