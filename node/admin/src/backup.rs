@@ -16,11 +16,11 @@ const PARTS_MAX: usize = 4;
 /// A backup that is being streamed.
 #[derive(Debug)]
 pub struct BackupStream {
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
     /// Its contents, which may end with an error.
     pub parts: mpsc::Receiver<io::Result<Vec<u8>>>,
-    /// Marks that say whether it may lack acknowledged writes.
+    /// The staleness marks: a stale backup may lack acknowledged writes.
     pub marks: ReadMarks,
 }
 
@@ -59,7 +59,7 @@ fn failed(error: BackupError) -> ApiError {
 fn write(backup: &Backup, parts: &mpsc::Sender<io::Result<Vec<u8>>>) {
     let written = backup.write(BufWriter::with_capacity(PART_BYTES, Parts(parts)));
     if let Err(error) = written {
-        tracing::warn!("backup: broke off: {error}");
+        tracing::warn!("backup: streaming failed: {error}");
         // The reader may have disconnected.
         parts.blocking_send(Err(error)).ok();
     }

@@ -43,7 +43,7 @@ pub struct Packed {
     pub glibc: String,
 }
 
-/// Returns the path of this binary. It is cached at the node's start, because an upgrade may
+/// Returns the path of the running binary. It is cached at the node's start, because an upgrade may
 /// replace the file.
 ///
 /// # Errors

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_are_kept() {
+    fn prune_keeps_the_newest_backups() {
         let folder = tempfile::tempdir().unwrap();
         let day = 24 * 60 * 60 * 1000;
         for number in 1..=5 {
@@ -183,13 +183,13 @@ mod tests {
         prune(folder.path(), 3).unwrap();
         let saved = list(folder.path()).unwrap();
         assert_eq!(saved.iter().map(|saved| saved.applied).collect::<Vec<_>>(), [3, 4, 5]);
-        assert!(folder.path().join("mine.tar").exists(), "what a user put there stays");
+        assert!(folder.path().join("mine.tar").exists(), "other files are kept");
         assert!(!saved[2].is_old(5 * day + day / 2));
         assert!(saved[2].is_old(6 * day));
         let big = File::create(&saved[1].path).unwrap();
         big.set_len(OLDER_BYTES_MAX + 1).unwrap();
         prune(folder.path(), 3).unwrap();
-        assert_eq!(list(folder.path()).unwrap().len(), 1, "all but the newest are too long");
+        assert_eq!(list(folder.path()).unwrap().len(), 1, "older backups exceed the size limit");
         assert_eq!(list(&folder.path().join("none")).unwrap(), []);
     }
 }

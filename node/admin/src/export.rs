@@ -364,7 +364,7 @@ fn collision_key(name: &str) -> String {
     nexus_node_core::names::composed(folded.trim_end_matches(['.', ' ']))
 }
 
-/// A new folder, whose names differ on every file system.
+/// A new folder whose file names do not collide on any file system.
 struct Folder {
     path: PathBuf,
     names: BTreeSet<String>,

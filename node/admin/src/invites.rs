@@ -20,7 +20,7 @@ const TTL_SECONDS: u64 = 3_600;
 /// The hint for an invite change with an unknown outcome. Repeating it is harmless.
 const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Invites };
 
-/// Opens the LAN, tells the cluster how to reach this node, and creates an invite code.
+/// Opens the LAN, publishes this node's addresses, and creates an invite code.
 ///
 /// # Errors
 /// If the cluster's port cannot be opened, or the log refuses the invite.

@@ -154,7 +154,7 @@ pub struct Lan {
     has_seeds: bool,
     /// Enables announcements by multicast DNS.
     mdns: bool,
-    /// The name that the user gave this node, until it has been requested from the cluster.
+    /// The name that the user gave this node. Cleared once the cluster has answered the rename.
     wanted: std::sync::Mutex<Option<String>>,
     /// The unique id of this machine.
     host: String,
@@ -307,7 +307,7 @@ impl Lan {
     /// Withdraws this node's announcement from the LAN.
     pub async fn withdraw_announcement(&self, timeout: Duration) {
         if !self.discovery.withdraw(timeout).await {
-            tracing::debug!("the goodbye on the LAN could not be sent in time");
+            tracing::debug!("timed out withdrawing the LAN announcement");
         }
     }
 
@@ -444,7 +444,7 @@ impl Lan {
         if self.wanted().is_some()
             && let Err(error) = self.request_name().await
         {
-            tracing::debug!("the cluster could not be asked for a name: {error}");
+            tracing::debug!("cannot request the new name: {error}");
             return false;
         }
         if own.addresses == texts || *self.place.borrow() == ClusterBind::Loopback {
@@ -452,14 +452,11 @@ impl Lan {
         }
         match self.publish_addresses().await {
             Ok(_) => {
-                tracing::info!(
-                    addresses = texts.join(" "),
-                    "told the cluster this node's addresses"
-                );
+                tracing::info!(addresses = texts.join(" "), "published this node's addresses");
                 true
             }
             Err(error) => {
-                tracing::debug!("the cluster could not be told this node's addresses: {error}");
+                tracing::debug!("cannot publish this node's addresses: {error}");
                 false
             }
         }

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_probed_without_a_reason() {
+    fn only_offline_lan_members_are_probed() {
         let down = |address| member(2, MemberState::Down, address);
         for others in [
             vec![down("10.0.0.2:1"), member(3, MemberState::Up, "10.0.0.3:1")],

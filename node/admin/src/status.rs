@@ -137,7 +137,7 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
     gone.map(|member| member.name.as_str())
 }
 
-/// Returns warnings about the quorum, and about the machines that can admit new members.
+/// Returns warnings about membership, the quorum, diverged state and old versions.
 fn warnings(status: &Status) -> Vec<String> {
     let refused = status.refused.as_ref();
     let mut warnings: Vec<String> = refused
@@ -325,7 +325,7 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         return Err(only_signer_protected(&member.name));
     }
     let how_to_check = if member.id == handle.node() {
-        // No page of this node can show the outcome.
+        // A removed node gets no updates, so its web UI cannot show the outcome.
         Hint::text(
             "this node itself is being removed, and a removed node gets no more updates: check the \
              status on another machine",
@@ -438,7 +438,7 @@ mod tests {
         let split = Difference { index: 64, majority: false, members: vec![1, 9] };
         let view = cluster_view(&differing(Some(split)), 1);
         assert!(has_warning(&view, "the states of alpha and gamma differ at entry 64"), "{view:?}");
-        assert!(!has_warning(&view, "node remove"), "nobody is to be removed: {view:?}");
+        assert!(!has_warning(&view, "node remove"), "no member should be removed: {view:?}");
     }
 
     #[test]

@@ -244,7 +244,7 @@ impl KnownConversations for Presence {
 /// Returns the id of a conversation from the session id that its client uses.
 ///
 /// # Errors
-/// Names the field if the id is invalid, and what would be right.
+/// If the id is invalid. The error names the field and the valid form.
 pub fn conversation_id(field: &str, agent: AgentKind, given: &str) -> Result<String, Violation> {
     ids::check_session(field, given)?;
     let id = format!("{}:{given}", agent.id());
@@ -401,8 +401,8 @@ mod tests {
             known(&ToolCall { client_process: process, client_session: session, ..call }).0
         };
         assert_eq!(named("c-2", "p/2/1"), "claude:c-2");
-        assert_eq!(named("c-2", "p/1/1"), "claude:after-clear", "a hook knows better");
-        assert_eq!(named("a/b", "p/2/1"), "mcp-a-n7", "that is no conversation");
+        assert_eq!(named("c-2", "p/1/1"), "claude:after-clear", "a hook report takes precedence");
+        assert_eq!(named("a/b", "p/2/1"), "mcp-a-n7", "the session id is invalid");
     }
 
     #[test]
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conversation_locks_out_no_other_client_of_its_address() {
+    fn lost_session_spares_other_clients_at_the_address() {
         let with = |caller| call(Some("mcp-http-client"), false, caller);
         assert_eq!(known(&with(None)).0, "mcp-http-client-n7");
         let expects_one = resolve(&with(claude("toolu_2")), 7, &FakeConversations::default());

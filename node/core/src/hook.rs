@@ -97,7 +97,7 @@ impl ParsedHook {
         self.kind
     }
 
-    /// Returns the facts about the hooks of the conversation's agent.
+    /// Returns the hook capabilities of the conversation's agent.
     pub fn hooks(&self) -> &'static HookInfo {
         self.hooks
     }
@@ -235,7 +235,7 @@ fn kind(name: &str) -> (Kind, &'static str) {
     known.into_iter().find(|(_, known)| *known == name).unwrap_or((Kind::Other, "other"))
 }
 
-/// Returns the facts about an agent's hooks.
+/// Returns an agent's hook capabilities.
 ///
 /// # Errors
 /// If the agent has no hooks.
@@ -282,7 +282,7 @@ pub fn handle(
     answer
 }
 
-/// Returns the first line of a title that is not blank.
+/// Returns the first non-blank line of a title, truncated and without control characters.
 fn title(given: &str) -> String {
     let line = given.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
     line.chars().filter(|letter| !letter.is_control()).take(limits::TITLE_CHARS_MAX).collect()
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_title_is_the_first_line_that_says_something() {
+    fn title_is_the_first_non_blank_line() {
         assert_eq!(title("\n  Mend\u{7} the ü \nand more"), "Mend the ü");
         assert_eq!(title(" \n "), "");
         assert_eq!(title(&"ü".repeat(99)).chars().count(), limits::TITLE_CHARS_MAX);

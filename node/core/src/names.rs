@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_from_a_mac_is_the_same_name() {
+    fn decomposed_name_matches_composed_name() {
         let (keyboard, mac) = ("Übergröße é.txt", "U\u{308}bergro\u{308}ße e\u{301}.txt");
         assert_eq!(composed(mac), keyboard);
         assert_eq!(composed(keyboard), keyboard);

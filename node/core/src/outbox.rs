@@ -156,7 +156,7 @@ impl Outbox {
         self.jobs.blocking("change queued message", move || shared.change(number, change)).await?
     }
 
-    /// Returns the messages that wait, oldest first.
+    /// Returns the queued messages, oldest first.
     pub fn waiting(&self) -> Vec<QueuedMessage> {
         self.lock().values().filter(|message| message.is_queued()).cloned().collect()
     }

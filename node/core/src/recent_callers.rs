@@ -21,7 +21,7 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct CallerRecord {
-    /// The value of [`Inner::updates`] when it was last heard from.
+    /// The value of [`Inner::updates`] at its last use.
     last_used: u64,
     /// The log index of its newest acknowledged write; 0 if there was none.
     last_write: u64,
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_write_counts_and_processes_are_kept_apart() {
+    fn last_write_and_processes_are_tracked_per_caller() {
         let recent = RecentCallers::default();
         assert_eq!((recent.last_write("a"), recent.has_process("a", 1)), (None, false));
         recent.note_write("a", 9);

@@ -173,7 +173,7 @@ pub async fn get(
 }
 
 /// Streams a body, reading each part once the one before is sent. If the body is deleted meanwhile,
-/// the answer breaks off, which readers notice by its length.
+/// the response ends early, which clients detect from `Content-Length`.
 fn parts(
     shared: Arc<Shared>,
     body: bodies::Body,
@@ -200,7 +200,7 @@ fn content_type(name: &str) -> &'static str {
     known.map_or("application/octet-stream", |(_, kind)| kind)
 }
 
-/// Returns the length of a body that its sender announced.
+/// Returns the value of `Content-Length`.
 fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }

@@ -38,7 +38,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// read.
 const DRAINS_MAX: usize = 64;
 
-/// The bounds on the bodies of all requests.
+/// The limits that all request bodies share.
 #[derive(Debug)]
 pub struct BodyLimits {
     jobs: Jobs,
@@ -51,7 +51,7 @@ pub struct BodyLimits {
 pub struct UnreadBody(oneshot::Receiver<Body>);
 
 impl BodyLimits {
-    /// Creates the bounds. Bodies are drained by jobs of `jobs`.
+    /// Creates the limits. Drains run as jobs of `jobs`.
     pub fn new(jobs: Jobs) -> Self {
         let budget = Arc::new(Semaphore::new(BUDGET_BYTES / BUDGET_UNIT_BYTES));
         Self { jobs, budget, drains: Arc::new(Semaphore::new(DRAINS_MAX)) }
@@ -74,10 +74,10 @@ impl BodyLimits {
         })
     }
 
-    /// Returns the body with which to serve the request, and where to get the rest of it back.
+    /// Wraps a body, and returns it with a receiver for the part that the handler leaves unread.
     ///
     /// A client that waits for `100 Continue` has not sent anything yet, and must not be asked to.
-    /// So its body does not come back.
+    /// Its body is therefore not drained.
     pub fn watch(&self, headers: &HeaderMap, body: Body) -> (Body, Option<UnreadBody>) {
         if headers.contains_key(EXPECT) || body.is_end_stream() {
             return (body, None);
@@ -103,7 +103,7 @@ impl BodyLimits {
     }
 }
 
-/// Reads and discards a body, at most [`DRAIN_BYTES_MAX`] of it. Returns how many bytes came.
+/// Reads and discards a body, at most [`DRAIN_BYTES_MAX`] of it. Returns the number of bytes read.
 async fn drain(mut body: Body) -> u64 {
     let mut bytes = 0;
     while bytes < DRAIN_BYTES_MAX {
@@ -114,7 +114,7 @@ async fn drain(mut body: Body) -> u64 {
     bytes
 }
 
-/// A body that is handed back if it is dropped before its end.
+/// A body that is sent to its [`UnreadBody`] if it is dropped before its end.
 struct WatchedBody {
     /// `None` once it has ended.
     body: Option<Body>,

@@ -112,7 +112,7 @@ impl Binary {
                 Ok(packed) => all.push(Self::new(system, &packed, Source::Archive(path))),
                 Err(error) => {
                     let path = path.display();
-                    tracing::warn!(%path, %error, "this program is not handed out");
+                    tracing::warn!(%path, %error, "cannot serve this binary archive");
                 }
             }
         }
@@ -145,7 +145,7 @@ impl BootstrapServer {
         let open = match self.open().await {
             Ok(open) => open,
             Err(error) => {
-                tracing::warn!(%error, "the program is not handed out");
+                tracing::warn!(%error, "cannot start the bootstrap server");
                 return None;
             }
         };
@@ -208,14 +208,14 @@ impl BootstrapServer {
         let ends = CancellationToken::new();
         let (slot, cluster, ended) = (Arc::clone(&self.open), self.cluster.clone(), ends.clone());
         let token = self.jobs.token();
-        self.jobs.spawn("handout", async move {
+        self.jobs.spawn("bootstrap server", async move {
             let closes = async move { ended.cancelled().await };
             let served = axum::serve(HttpListener::new(listener), routes);
             if let Err(error) = served.with_graceful_shutdown(closes).await {
-                tracing::warn!(%error, "the program is not handed out any more");
+                tracing::warn!(%error, "the bootstrap server failed");
             }
         });
-        self.jobs.spawn("end of handout", async move {
+        self.jobs.spawn("stop bootstrap server", async move {
             let over = async {
                 loop {
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -301,7 +301,7 @@ async fn send_binary(State(open): State<Arc<ServerState>>, Path(at): Path<usize>
             ([(CONTENT_LENGTH, binary.len())], Body::from_stream(parts)).into_response()
         }
         Err(error) => {
-            tracing::warn!(%error, "the program cannot be compressed");
+            tracing::warn!(%error, "cannot compress the binary");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_query_of_digests_is_an_index_or_nothing() {
+    fn digest_query_accepts_only_an_index() {
         let wait = |query: &str| {
             let uri = format!("/api/digest{query}").parse().unwrap();
             query::parse::<DigestQuery>(&uri).map(|query| query.index)

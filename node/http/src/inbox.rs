@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::query::{Query, QueryParams, bad_query};
 use crate::respond::ErrorResponse;
 
-/// The query: whose inbox is meant.
+/// The query: the person whose inbox is requested.
 #[derive(Debug, Default)]
 pub(super) struct InboxQuery {
     by: Option<String>,

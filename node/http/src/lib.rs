@@ -67,9 +67,9 @@ pub struct Shared {
     pub limiter: Limiter,
     /// Limits hooks, which have a budget of their own, since a turn has many.
     pub hook_limiter: Limiter,
-    /// Bounds the bodies of requests.
+    /// Limits request bodies.
     pub bodies: BodyLimits,
-    /// Keeps files until they are complete.
+    /// Buffers uploaded files until they are complete.
     pub spool: Spool,
     /// Serves the binary to invited machines.
     pub bootstrap_server: BootstrapServer,

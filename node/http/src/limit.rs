@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn made_up_keys_are_swept_when_they_have_doubled() {
+    fn buckets_are_swept_when_their_number_doubles() {
         let fill = |quota: Quota, keys: usize| {
             let keyed = KeyedBuckets::new(quota);
             for key in 0..keys {

@@ -69,7 +69,7 @@ pub(super) async fn post(
 }
 
 /// Returns the instance that a URL names, as in `/mcp?instance=builder`. Clients may add other
-/// parameters. If two instances are named, it is not clear which one is meant.
+/// parameters. Naming two instances is an error.
 fn instance(uri: &Uri) -> Result<Option<String>, ApiError> {
     let mut given = query::pairs(uri)?.into_iter().filter(|(name, _)| name == "instance");
     match (given.next(), given.next()) {

@@ -236,7 +236,7 @@ pub async fn initial_name(handle: &Cluster, data: &Path) -> Result<String, ReadE
     }
 }
 
-/// Prometheus counts in floating point; above 2^53 the last digits are lost, which does no harm.
+/// Converts a count for a gauge. Above 2^53 the last digits are lost, which does no harm.
 #[expect(clippy::cast_precision_loss, clippy::as_conversions, reason = "gauges are floats")]
 fn number(value: u64) -> f64 {
     value as f64

@@ -38,7 +38,7 @@ impl IntoResponse for ErrorResponse {
     }
 }
 
-/// Parses a body as JSON. A body without anything in it counts as an empty object.
+/// Parses a body as JSON. An empty body counts as an empty object.
 ///
 /// # Errors
 /// If the body is too large, or is not valid JSON of this type.
@@ -63,7 +63,7 @@ pub fn parse_body<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Api
         .map_err(|what| ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}")))
 }
 
-/// Returns the last segment of a path; `what` says what it names.
+/// Returns the last segment of a path. `what` names it in the error.
 ///
 /// # Errors
 /// If the segment is not valid UTF-8.

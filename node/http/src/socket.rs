@@ -121,7 +121,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // Others may still hold the list, but with the connection its responses are lost.
+        // Handlers may still hold the list, but its responses are lost with the connection.
         drop(self.unwritten.take());
     }
 }
@@ -145,12 +145,12 @@ impl UnwrittenResponses {
 #[derive(Debug, Clone, Default)]
 pub struct ActiveRequests(Arc<AtomicUsize>);
 
-/// A request that is being served, until this is dropped.
+/// A guard for an active request.
 #[derive(Debug)]
 pub struct ActiveRequest(ActiveRequests);
 
 impl ActiveRequests {
-    /// Counts a request in.
+    /// Counts a request as active until the guard is dropped.
     pub fn begin(&self) -> ActiveRequest {
         self.0.fetch_add(1, Ordering::Relaxed);
         ActiveRequest(self.clone())
@@ -174,7 +174,7 @@ pub struct ClientConnection {
     pub address: SocketAddr,
     /// The responses to the client that are not written yet.
     pub(crate) unwritten: UnwrittenResponses,
-    /// Its requests that are being served.
+    /// The active requests on the connection.
     pub active: ActiveRequests,
     /// Set for TLS connections, which come from phones and may use only the web UI.
     pub is_phone: bool,

@@ -36,7 +36,7 @@ const COPIES: u64 = 4;
 /// The disk space that must stay free beyond that, since a node that cannot write stops.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
-/// The folder for files, and the bounds on them.
+/// The folder and the limits for spooled files.
 #[derive(Debug)]
 pub struct Spool {
     folder: PathBuf,
@@ -63,7 +63,7 @@ impl Drop for Slot {
 /// A file that has arrived completely.
 #[derive(Debug)]
 pub(super) struct Spooled {
-    /// The file, as the service takes it.
+    /// The file, in the form that `assets::put_asset` takes.
     pub(super) file: assets::AssetFile,
     /// Its slot.
     pub(super) slot: Slot,
@@ -81,7 +81,7 @@ impl Spool {
         }
     }
 
-    /// Receives a file. `length` is the length that its sender announced.
+    /// Receives a file. `length` is its `Content-Length`, if known.
     ///
     /// # Errors
     /// `busy`, `too_large`, `disk_full`, or `bad_request` if the file does not arrive completely.
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_never_filled() {
+    fn upload_is_refused_without_disk_space() {
         let needed = COPIES * 100 + RESERVE_BYTES;
         assert!(check_space(Some(needed), 100, 0).is_ok());
         assert!(check_space(None, 100, 9).is_ok());

@@ -79,7 +79,7 @@ impl query::QueryParams for PeersQuery {
     }
 }
 
-/// `GET /api/peers`: the list for people. It is not called by a conversation, so it needs none.
+/// `GET /api/peers`: the list for people, which needs no calling conversation.
 pub(super) async fn peers(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<PeersQuery>,

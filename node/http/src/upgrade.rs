@@ -53,7 +53,7 @@ pub(super) async fn archive(
 
 /// `POST /api/node/restart`.
 pub(super) async fn restart(State(shared): State<Arc<Shared>>) -> Json<Done> {
-    tracing::info!("asked to start again");
+    tracing::info!("restart requested");
     shared.node.request_restart();
     Json(Done::new("the node stops, and starts again as the program that is on the disk"))
 }

@@ -191,7 +191,7 @@ mod tests {
     use nexus_node_core::with_note;
 
     #[test]
-    fn an_answer_keeps_its_own_note() {
+    fn note_is_appended_to_an_existing_one() {
         let with = |result: Value, note: Option<&str>| {
             let result = result.as_object().unwrap().clone();
             Value::Object(with_note(result, note.map(str::to_owned)))
@@ -202,9 +202,9 @@ mod tests {
         assert_eq!(with(json!({"note": null}), Some("B.")), json!({"note": "B."}));
     }
 
-    /// Otherwise it would be overwritten.
+    /// `with_note` would overwrite a note of any other type.
     #[test]
-    fn the_note_of_every_answer_is_a_text() {
+    fn every_output_note_is_a_string() {
         for tool in nexus_contract::catalog::all() {
             let note = tool.output_schema["properties"].get("note");
             let is_text = note.is_none_or(|note| note["type"].to_string().contains("string"));

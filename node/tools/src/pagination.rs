@@ -37,8 +37,8 @@ pub(crate) fn offset(args: &Value) -> usize {
     given.and_then(|given| format!("{given:.0}").parse().ok()).unwrap_or_default()
 }
 
-/// Returns the part of an answer that begins at `offset` and has at most `bytes_max` bytes. A
-/// single item may have half as many again if it is whole then.
+/// Returns the part of a result that begins at `offset` and has at most `bytes_max` bytes. A single
+/// item may exceed that by half, if that avoids splitting it.
 pub(crate) fn part(
     spec: &ToolSpec,
     mut result: Map<String, Value>,
@@ -74,7 +74,7 @@ pub(crate) fn part(
     result
 }
 
-/// Returns how many items fit into an answer, at least one; `None` if all do.
+/// Returns how many items fit into a result, at least one; `None` if all do.
 pub(crate) fn fitting<T: Serialize>(items: &[T], bytes_max: usize) -> Option<u32> {
     let mut bytes: usize = 0;
     let is_too_much = |item: &T| {
@@ -118,7 +118,7 @@ struct Part {
 }
 
 impl Part {
-    /// Cuts a value to what belongs to this part. Returns whether anything does.
+    /// Cuts a value down to its share of this part. Returns `false` if that is empty.
     fn cut(&mut self, value: &mut Value) -> bool {
         if json_bytes(value) <= SHORT_BYTES {
             return true;
@@ -141,8 +141,8 @@ impl Part {
         }
     }
 
-    /// Takes an item if it fits. The first one may be longer, and if no part could hold it, it is
-    /// cut itself.
+    /// Takes an item if it fits. The first item may exceed the limit, and an item that no part
+    /// could hold is split.
     fn cut_item(&mut self, item: &mut Value) -> bool {
         let (start, size) = (self.position, json_bytes(item));
         let after = start.saturating_add(size);
@@ -230,7 +230,7 @@ fn next_by_id(spec: &ToolSpec, result: &Map<String, Value>, end: &End) -> Option
     Some(format!("There is more: call {tool} again with {argument} {id}{instead}."))
 }
 
-/// Returns an id as people write it.
+/// Formats an id without JSON quotes.
 fn text(id: Option<&Value>) -> String {
     match id {
         Some(Value::String(id)) => id.clone(),
@@ -239,7 +239,7 @@ fn text(id: Option<&Value>) -> String {
     }
 }
 
-/// Corrects the number of items that are listed, if the answer has one list.
+/// Corrects the number of items that are listed, if the result has one list.
 fn correct_count(result: &mut Map<String, Value>) {
     let mut lists = result.values().filter_map(Value::as_array);
     if let (Some(list), None) = (lists.next(), lists.next()) {

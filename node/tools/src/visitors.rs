@@ -11,7 +11,7 @@ use nexus_node_core::{Call, Context};
 /// The time for which a person stays present after closing a page. The next one may be loading.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A page that a person has open, until this is dropped.
+/// A guard for a page that a person has open.
 #[derive(Debug)]
 pub struct OpenPage {
     visitors: Visitors,

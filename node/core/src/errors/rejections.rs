@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_field_is_split_off_and_the_sentence_stays() {
+    fn field_is_extracted_without_changing_the_text() {
         for (text, field, for_people) in [
             ("name: is taken, choose another", Some("name"), "name: is taken, choose another"),
             ("node: you may not steer it", Some("node"), "you may not steer it"),
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn advice_about_a_meeting_becomes_a_hint_and_the_sentence_stays() {
+    fn meeting_advice_becomes_a_hint_without_changing_the_text() {
         for (problem, advice, hint) in [
             ("has ended", "reopen it (reopen_meeting) or start another", Hint::ReopenMeeting),
             ("is active", "end it first (end_meeting)", Hint::EndMeeting),

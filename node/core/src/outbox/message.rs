@@ -10,7 +10,7 @@ const ID_PREFIX: &str = "queued-";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueuedMessage {
-    /// Its place in the outbox, and the name of its file.
+    /// The sequence number in the outbox, which is also the file name.
     #[serde(skip)]
     pub number: u64,
     /// The sender.
@@ -122,7 +122,7 @@ pub enum End {
 }
 
 impl QueuedMessage {
-    /// Returns the id that its sender gets.
+    /// Returns the id that is shown to the sender.
     pub fn id(&self) -> String {
         format!("{ID_PREFIX}{}", self.number)
     }

@@ -61,9 +61,9 @@ async fn outcome_is_reported_once_and_retained() {
     assert_eq!(known.iter().map(|it| it.number).collect::<Vec<_>>(), [refused, expired, sent]);
     assert!(known.last().unwrap().post.text.is_empty(), "the log has it now");
     outbox.add(message("codex:a", "r-4", PAST_TTL_MILLIS)).await.unwrap();
-    assert_eq!(outbox.of("codex:a").len(), 3, "that it was sent is forgotten after a day");
+    assert_eq!(outbox.of("codex:a").len(), 3, "sent messages are pruned after a day");
     outbox.add(message("codex:a", "r-5", 8 * PAST_TTL_MILLIS)).await.unwrap();
-    assert_eq!(outbox.of("codex:a").len(), 2, "that it was not, after a week");
+    assert_eq!(outbox.of("codex:a").len(), 2, "failed messages are pruned after a week");
     assert_eq!(open(data.path()).of("codex:a").len(), 2);
 }
 

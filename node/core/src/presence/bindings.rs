@@ -176,11 +176,7 @@ mod tests {
         let end = 2_000 + BINDING_TTL_MILLIS;
         assert_eq!(bindings.conversation_of("t-1", None, end - 1), Some("claude:b"), "the newest");
         assert_eq!(bindings.conversation_of("t-1", None, end), None);
-        assert_eq!(
-            bindings.conversation_of("t-1", None, 1_999),
-            None,
-            "another life of the machine"
-        );
+        assert_eq!(bindings.conversation_of("t-1", None, 1_999), None, "bound before a reboot");
         bindings.bind("t-1", None, "claude:a", end);
         bindings.finish("t-1", None, end + 9);
         let done = end + 9 + FINISHED_TTL_MILLIS;

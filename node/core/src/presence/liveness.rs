@@ -42,7 +42,7 @@ impl Entry {
 pub(super) struct Liveness(BTreeMap<String, Entry>);
 
 impl Liveness {
-    /// Notes that a conversation was heard from, and watches it from now on.
+    /// Records activity of a conversation, and starts watching it.
     pub(super) fn touch(&mut self, id: &str, now: u64) {
         if let Some(entry) = self.0.get_mut(id) {
             entry.last_active = now;
@@ -72,7 +72,7 @@ impl Liveness {
         }
     }
 
-    /// Notes that a conversation was heard from, if it is watched. Returns whether it is.
+    /// Records activity of a conversation, if it is watched. Returns whether it is.
     pub(super) fn touch_if_watched(&mut self, id: &str, now: u64) -> bool {
         self.0.get_mut(id).is_some_and(|entry| {
             entry.last_active = now;
@@ -112,7 +112,7 @@ impl Liveness {
         self.0.get(id).is_some_and(|entry| entry.run.is_some() && entry.caller.is_none())
     }
 
-    /// Notes which process of a conversation called.
+    /// Records the process that made a call for a conversation.
     pub(super) fn note_call(&mut self, id: &str, incarnation: u64) {
         if let Some(entry) = self.0.get_mut(id) {
             entry.caller = Some(incarnation);
@@ -193,7 +193,11 @@ mod tests {
         assert_eq!(liveness.silent(u64::MAX), ["a"]);
         liveness.watch("a", 2 * SILENCE_MILLIS_MAX);
         liveness.watch("b", 2 * SILENCE_MILLIS_MAX);
-        assert_eq!(liveness.silent(2 * SILENCE_MILLIS_MAX), ["a"], "its last word counts");
+        assert_eq!(
+            liveness.silent(2 * SILENCE_MILLIS_MAX),
+            ["a"],
+            "watching does not reset the silence"
+        );
     }
 
     #[test]
@@ -217,12 +221,12 @@ mod tests {
             "it is not watched"
         );
         liveness.touch("a", 0);
-        assert!(!liveness.is_activity_stale("a", 0, 5), "since when it stands is not known");
+        assert!(!liveness.is_activity_stale("a", 0, 5), "the tick is seen for the first time");
         assert!(!liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS - 1, 5));
         assert!(liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS, 5));
         assert!(
             !liveness.is_activity_stale("a", REPORT_INTERVAL_MILLIS, 6),
-            "a command of its own was written"
+            "its own command moved the tick"
         );
         assert!(liveness.is_activity_stale("a", 2 * REPORT_INTERVAL_MILLIS, 6));
         assert!(
@@ -238,7 +242,7 @@ mod tests {
         liveness.note_call("a", 7);
         assert!(!liveness.confirms_delivery("a", 7), "it is not watched");
         liveness.touch("a", 0);
-        assert!(!liveness.confirms_delivery("a", 7), "nobody knows who got it");
+        assert!(!liveness.confirms_delivery("a", 7), "no process has called yet");
         liveness.note_call("a", 7);
         assert!(liveness.confirms_delivery("a", 7) && !liveness.confirms_delivery("a", 8));
         liveness.start_run("a", 1);

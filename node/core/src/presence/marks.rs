@@ -40,7 +40,7 @@ impl Marks {
     }
 }
 
-/// The meeting marks that wait to be written, by conversation.
+/// The unwritten meeting marks, by conversation.
 #[derive(Debug, Default)]
 pub(super) struct MeetingMarksQueue(BTreeMap<String, Vec<DeliveredNews>>);
 
@@ -56,7 +56,7 @@ impl MeetingMarksQueue {
         *waiting = marks.meetings;
     }
 
-    /// Takes as much as fits into one entry.
+    /// Removes and returns as many marks as fit into one log entry.
     pub(super) fn take(&mut self) -> Vec<DeliveredNews> {
         let mut taken = Vec::new();
         while let Some(first) = self.0.first_entry() {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The most pairs of reader and source that are remembered. Beyond that, the oldest is dropped.
+/// The maximum number of remembered pairs of reader and source. Beyond that, the oldest is dropped.
 const PREVIEWS_MAX: usize = 1_024;
 
 /// The position of a message in an inbox or a room.

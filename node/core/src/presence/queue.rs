@@ -10,7 +10,7 @@ use nexus_domain::limits;
 /// The maximum number of pending reports, far more than a machine needs. A dropped report is
 /// repeated by the conversation's next event.
 const PENDING_MAX: usize = 4_096;
-/// The most reports that [`PendingReport::to_reports`] returns.
+/// The maximum number of reports that [`PendingReport::to_reports`] returns.
 pub(super) const REPORTS_PER_CONVERSATION_MAX: usize = 3;
 
 /// The reported activity of a conversation.
@@ -217,7 +217,7 @@ impl Queue {
         } else if self.reports.len() < PENDING_MAX {
             self.reports.insert(id.to_owned(), (revision, pending));
         } else {
-            tracing::warn!(max = PENDING_MAX, "presence: too many conversations wait");
+            tracing::warn!(max = PENDING_MAX, "presence: too many pending reports");
         }
     }
 
@@ -355,7 +355,7 @@ mod tests {
                 assert_eq!(
                     PendingReport::new(activity).registration(is_elsewhere),
                     None,
-                    "no hook told"
+                    "no hook reported it"
                 );
             }
             let mut old = PendingReport { is_old: true, ..pending };
@@ -382,17 +382,17 @@ mod tests {
         let (idle, offline) = (row(Status::Idle), row(Status::Offline));
         let listens = CallerRow { listens: Some(true), ..offline.clone() };
         for (what, pending, row, stale, has_unconfirmed_mail, expected) in [
-            ("as it is", report(IDLE), &idle, false, false, None),
-            ("as it is, for long", report(IDLE), &idle, true, false, Some(Status::Idle)),
+            ("unchanged", report(IDLE), &idle, false, false, None),
+            ("unchanged and stale", report(IDLE), &idle, true, false, Some(Status::Idle)),
             ("another status", report(WORKING), &idle, false, false, Some(Status::Working)),
-            ("there", report(Activity::Seen), &idle, false, false, None),
-            ("there, for long", report(Activity::Seen), &idle, true, false, Some(Status::Idle)),
-            ("back", report(Activity::Seen), &offline, false, false, Some(Status::Working)),
-            ("gone, and told", announced, &offline, false, false, Some(Status::Offline)),
+            ("active", report(Activity::Seen), &idle, false, false, None),
+            ("active and stale", report(Activity::Seen), &idle, true, false, Some(Status::Idle)),
+            ("back online", report(Activity::Seen), &offline, false, false, Some(Status::Working)),
+            ("announced while offline", announced, &offline, false, false, Some(Status::Offline)),
             ("its title", titled("shown"), &idle, false, false, None),
             ("another title", titled("other"), &idle, false, false, Some(Status::Idle)),
-            ("what arrived", arrived.clone(), &idle, false, true, Some(Status::Idle)),
-            ("what was known to arrive", arrived, &idle, false, false, None),
+            ("confirmed mail", arrived.clone(), &idle, false, true, Some(Status::Idle)),
+            ("mail confirmed earlier", arrived, &idle, false, false, None),
             ("the end", report(Activity::Ended), &idle, false, false, Some(Status::Offline)),
             ("the end, again", report(Activity::Ended), &offline, true, false, None),
             (
@@ -436,7 +436,7 @@ mod tests {
         assert_eq!((queue.cwd("a"), queue.cwd("b"), queue.cwd("c")), ("/a", "", ""));
         let written = queue.pending();
         let ids: Vec<_> = written.iter().map(|(id, ..)| id.as_str()).collect();
-        assert_eq!(ids, ["b", "a"], "longest first");
+        assert_eq!(ids, ["b", "a"], "oldest first");
         queue.add("a", PendingReport::new(IDLE));
         for (id, revision, _) in &written {
             queue.mark_written(id, *revision);

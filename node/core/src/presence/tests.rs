@@ -77,7 +77,7 @@ impl TestNode {
         (presence, jobs)
     }
 
-    /// Stops what runs beside the log, and restarts it from the folder.
+    /// Stops presence and restarts it from the data folder. The log keeps running.
     async fn restart(&mut self) {
         assert!(self.jobs.shutdown(TIMEOUT).await.is_empty());
         (self.presence, self.jobs) = Self::begin(&self.cluster, &self.clock, &self.folder);
@@ -92,7 +92,7 @@ impl TestNode {
         self.cluster.read_local(|view| caller_row(view, id)).unwrap()
     }
 
-    /// Waits until a conversation is as expected.
+    /// Waits until a conversation's row satisfies `expected`.
     async fn until(&self, what: &str, id: &str, expected: impl Fn(&CallerRow) -> bool) {
         let since = Instant::now();
         loop {
@@ -100,7 +100,7 @@ impl TestNode {
             if row.as_ref().is_some_and(&expected) {
                 return;
             }
-            assert!(since.elapsed() < TIMEOUT, "{what} did not come; last seen: {row:?}");
+            assert!(since.elapsed() < TIMEOUT, "timed out waiting for {what}; last seen: {row:?}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -145,8 +145,8 @@ async fn only_changes_are_written_to_the_log() {
     node.status("claude:a", Status::Idle).await;
     let row = node.row("claude:a").unwrap();
     assert_eq!((row.name.as_str(), row.cwd.as_str(), row.home), ("claude@app", "/src/app", 1));
-    node.presence.record_event(HookEvent { title: "Mend it".into(), ..event("claude:a", WORKING) });
-    node.until("a title", "claude:a", |row| row.title == "Mend it").await;
+    node.presence.record_event(HookEvent { title: "Fix it".into(), ..event("claude:a", WORKING) });
+    node.until("a title", "claude:a", |row| row.title == "Fix it").await;
     node.status("claude:a", Status::Working).await;
     node.written().await;
     // Further tool uses change nothing.
@@ -155,7 +155,7 @@ async fn only_changes_are_written_to_the_log() {
         node.report("claude:a", WORKING);
     }
     node.written().await;
-    assert_eq!(node.applied(), before, "what is known was written");
+    assert_eq!(node.applied(), before, "an unchanged status was written");
     node.report("claude:a", Activity::Ended);
     node.status("claude:a", Status::Offline).await;
     // A call that was running when the conversation ended does not bring it back; a later one does.
@@ -245,7 +245,7 @@ async fn silence_timeout_starts_over_after_a_restart() {
     // The timeout counts from the restart, regardless of earlier activity.
     let since = Instant::now();
     while node.row("claude:a").unwrap().status != Status::Offline {
-        assert!(since.elapsed() < TIMEOUT, "never judged");
+        assert!(since.elapsed() < TIMEOUT, "the silence never timed out");
         node.clock.advance(Duration::from_millis(SILENCE_MILLIS_MAX));
         node.presence.reports_added.notify_one();
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -270,7 +270,7 @@ async fn restart_keeps_bindings_and_pending_reports() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_binding_ends_after_a_day_of_this_machines_clock() {
+async fn binding_expires_after_a_day_across_restarts() {
     let mut node = TestNode::new().await;
     node.presence.bind("toolu_1", None, "claude:a");
     let max = Duration::from_secs(24 * 60 * 60);
@@ -306,7 +306,7 @@ async fn turn_end_is_notified_once() {
     }
     let since = Instant::now();
     while pending_notices().notices.is_empty() {
-        assert!(since.elapsed() < TIMEOUT, "nobody was told");
+        assert!(since.elapsed() < TIMEOUT, "no notice arrived");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     node.written().await;
@@ -316,7 +316,7 @@ async fn turn_end_is_notified_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
+async fn later_event_of_the_same_run_confirms_delivery() {
     let node = TestNode::new().await;
     for id in ["claude:a", "claude:b"] {
         node.report(id, IDLE);
@@ -343,11 +343,11 @@ async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
     node.presence.record_call("claude:b", 7, true);
     node.report("claude:b", WORKING);
     node.written().await;
-    assert_eq!(handed(), None, "an event of the same run says that it arrived");
+    assert_eq!(handed(), None, "an event of the same run confirms delivery");
 
     node.propose("claude:b", take.clone()).await;
     node.presence.record_call("claude:b", 7, true);
-    // The client died and was restarted: what it was given may be lost.
+    // The client died and was restarted: delivered messages may be lost.
     for activity in [Activity::Ended, IDLE, WORKING] {
         node.report("claude:b", activity);
         node.written().await;
@@ -384,7 +384,7 @@ async fn calls_are_written_once_a_minute_at_most() {
     let entries = node.applied() - before.0;
     assert!((1..=5).contains(&entries), "{entries} entries in three minutes, for 80 calls");
     let after = node.row("claude:a").unwrap();
-    assert_eq!(after.status, before.1.status, "a call says nothing of a turn");
+    assert_eq!(after.status, before.1.status, "a call does not change the status");
     // The log's own clock moves by itself, in milliseconds.
     assert!(after.last_active_at >= before.1.last_active_at);
     let all = node.cluster.read_local(|view| conversations::walk(view, "", 9)).unwrap();

@@ -31,7 +31,7 @@ const PAGE_SIZE: usize = 1_000;
 
 /// The next step for a pending report.
 enum Step {
-    /// Nothing: the report changes nothing, or the conversation's home is another node.
+    /// No write: the report changes nothing, or the conversation's home is another node.
     Nothing,
     /// Register the conversation here first: it is unknown, has another home, or has no working
     /// directory.
@@ -133,7 +133,7 @@ impl Presence {
         self.file.write(&state);
     }
 
-    /// Writes what is pending. Returns whether anything was written.
+    /// Writes pending reports and meeting marks. Returns whether anything was written.
     async fn write(&self) -> Result<bool, ProposeError> {
         let reported = self.write_reports().await?;
         Ok(self.write_meeting_marks().await? || reported)

@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const AGENT: AgentKind = AgentKind::Example;
-/// The script that plays the agent, relative to this crate.
+/// The script that simulates the agent, relative to this crate.
 const SCRIPT: &str = "../../adapter/vendors/src/example/example-cli";
-/// The time limit of a run.
+/// The timeout of a run.
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a home with the example agent installed.

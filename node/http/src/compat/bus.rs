@@ -73,7 +73,7 @@ impl BusPort {
         jobs.spawn_core("bus", async move {
             let sweeping = stopping.run_until_cancelled(server.registry.sweep());
             if let (Err(error), _) = tokio::join!(serving.into_future(), sweeping) {
-                tracing::error!(%error, "the bus broke off");
+                tracing::error!(%error, "the bus server failed");
             }
             server.registry.flush().await;
             ended.send_replace(true);
@@ -177,8 +177,9 @@ impl Server {
         Ok(answer?)
     }
 
-    /// Checks the token, and keeps web pages out. A page can poll by a mere image, which has no
-    /// `Origin`; but to loopback, called by its own name, browsers always send `Sec-Fetch-Site`.
+    /// Checks the token, and keeps web pages out. A page can poll through an image request, which
+    /// has no `Origin`. But browsers always send `Sec-Fetch-Site` to `localhost` and loopback
+    /// addresses.
     fn check(&self, headers: &HeaderMap) -> Result<(), BusError> {
         if let Some(token) = &self.settings.token {
             let given = headers.get("x-bus-token");

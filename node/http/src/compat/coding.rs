@@ -490,7 +490,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_as_long_as_requested() {
+    fn limit_has_a_default_and_a_minimum() {
         let mut params = Params::default();
         assert_eq!(params.limit(), 30);
         for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("99999", 99_999)] {

@@ -28,7 +28,7 @@ const PART_BYTES: u64 = 256 * 1024;
 /// The hint for an id that does not exist.
 const LISTING: Listing = Listing::Assets;
 
-/// Names a file of a project.
+/// The project id and file name of an asset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AssetPath {
     /// The project's id.
@@ -54,7 +54,7 @@ impl AssetPath {
     }
 }
 
-/// A file that is to become an asset.
+/// A file to store as an asset.
 #[derive(Debug)]
 pub struct AssetFile {
     /// Its size in bytes.

@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_without_a_known_prefix_is_taken_with_a_note() {
+    fn unknown_id_prefix_is_accepted_with_a_note() {
         assert_eq!(prefix_note("web_shop"), None);
         for id in ["shop", "web_", "web-shop", "Web_shop", "tool_x"] {
             let note = prefix_note(id).unwrap();

@@ -72,11 +72,11 @@ const BUSY_RETRY_SECONDS: u64 = 5;
 /// The timeouts of an upload.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
-    /// In total.
+    /// The timeout of the whole upload.
     total: Duration,
-    /// For a slot, and for a slow member.
+    /// The timeout for progress between chunks, and for a slow member to catch up.
     step: Duration,
-    /// For a leader once the upload has begun, beyond what every write waits for one.
+    /// The extra time to wait for a leader once the upload has begun, beyond the write timeout.
     leader: Duration,
 }
 
@@ -299,7 +299,7 @@ impl Uploader<'_> {
         Ok(())
     }
 
-    /// Waits for a while until fewer than two uploads of assets are making progress in the cluster.
+    /// Waits up to [`SLOT_WAIT_MAX`] until fewer than two asset uploads are active in the cluster.
     async fn wait_for_slot(&self) -> Result<(), ApiError> {
         let since = Instant::now();
         while matches!(self.payload.target, UploadTarget::Asset { .. })

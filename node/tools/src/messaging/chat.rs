@@ -217,7 +217,8 @@ impl ReadSource {
             return Ok(Self { room: command::Room::Global });
         };
         let own = context.read(|view| {
-            // Before, everybody reads the chat and speaks in the default meeting.
+            // In older state versions, callers read the global chat but post to the default
+            // meeting.
             let is_new = system::state_version(view)? >= VERSION_REVISIONS;
             if is_new { meetings::own_meeting(view, &caller.id) } else { Ok(None) }
         });

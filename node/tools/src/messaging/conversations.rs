@@ -81,8 +81,7 @@ async fn list_peers(
     let mut list = PeerList::new(all.len());
     for row in all.iter().filter(|row| Some(row.id.as_str()) != own) {
         let Some(profile) = profile(row, &machines) else { continue };
-        // A conversation that is offline only because its machine is gets listed like any other
-        // offline one.
+        // A conversation on an offline machine is listed like any other offline conversation.
         let is_recent = since.is_some_and(|since| row.last_active_at >= since);
         if (profile.status != Status::Offline || is_recent) && !list.add(profile) {
             break;
@@ -106,7 +105,7 @@ impl PeerList {
         Self { peers: Vec::new(), bytes: 0, more }
     }
 
-    /// Adds a conversation. Returns whether there was room for it.
+    /// Adds a conversation. Returns `false` if the list is full.
     fn add(&mut self, profile: Profile) -> bool {
         let texts = [
             &profile.id,
@@ -128,7 +127,7 @@ impl PeerList {
     }
 }
 
-/// A conversation as it sees itself.
+/// The caller's own conversation, with its unread count.
 struct OwnConversation {
     row: CallerRow,
     unread: u64,
@@ -179,7 +178,7 @@ pub(crate) async fn set_profile(
     marks.stamp(&SetProfileOutput { profile })
 }
 
-/// Applies a profile change to a conversation as this node knew it before.
+/// Applies a profile change to this node's stale copy of a conversation.
 fn apply_change(row: &mut CallerRow, named: &str, change: &ConversationCommand) {
     let ConversationCommand::SetProfile { note, title, .. } = change else { return };
     named.clone_into(&mut row.name);

@@ -302,7 +302,7 @@ impl Delivery {
         self.turns_max > 0 && turns >= self.turns_max
     }
 
-    /// Returns the frame for an announcement after `turns` automatic turns.
+    /// Returns the format options for an announcement after `turns` automatic turns.
     fn options(&self, turns: u32, counts: bool) -> FormatOptions {
         let turn =
             (self.turns_max > 0 && counts).then(|| (turns.saturating_add(1), self.turns_max));
@@ -371,7 +371,7 @@ impl Delivery {
     }
 }
 
-/// Returns true if the hook must spawn a process that waits for news.
+/// Returns whether the hook must spawn a process that waits for news.
 fn must_spawn_waiter(event: &ParsedHook) -> bool {
     event.hooks().needs_waiter && !event.is_unattended()
 }

@@ -163,7 +163,7 @@ fn take_limit(view: &View<'_>, call: &Call<'_>, caller: &Caller, count: u32) -> 
     Ok(pagination::fitting(&waiting.messages, bytes_max).unwrap_or(count))
 }
 
-/// Returns a message to the caller that it was given before, such as a long one to be continued.
+/// Returns a message that the caller has already received, for example to continue a long one.
 async fn read_again(
     context: &Context,
     call: &Call<'_>,
@@ -255,8 +255,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         created_at: time::text(envelope.at),
         expects_reply: envelope.expects_reply,
         again,
-        // 0 means that no process had called for the reader yet, or that it does not say which one
-        // it is.
+        // 0 means that the reader's process was unknown when the message was sent.
         earlier: envelope.incarnation != 0 && envelope.incarnation != now,
     }
 }

@@ -70,7 +70,7 @@ pub async fn meeting(context: &Context, id: &str) -> Result<(Meeting, ReadMarks)
     Ok((view::meeting(&found, &machines), marks))
 }
 
-/// The meetings that one answer holds.
+/// One page of meetings.
 struct Page {
     default: Option<String>,
     meetings: Vec<meetings::View>,
@@ -91,7 +91,7 @@ fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Faul
     });
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
     let (mut found, mut bytes, mut more): (Vec<meetings::View>, usize, bool) = Default::default();
-    // Loaded one at a time, so at most one more meeting is in memory than the answer holds.
+    // Loaded one at a time, so at most one more meeting is in memory than the result holds.
     for next in meetings::newest(view, phase, input.before.as_deref())? {
         let next = next?;
         bytes = bytes.saturating_add(view::bytes(&next));
@@ -251,7 +251,7 @@ pub(crate) async fn join_meeting(
     })
 }
 
-/// Returns the number of a meeting's draft, if that does not wait for a member.
+/// Returns the number of a meeting's draft, unless `member` is one of its required approvers.
 fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<u64>, Fault> {
     let draft = meetings::meeting(view, meeting)?.map_or(0, |meeting| meeting.draft_number());
     let Some(found) = meetings::approvals(view, meeting, draft)? else { return Ok(None) };

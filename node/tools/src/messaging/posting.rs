@@ -139,7 +139,7 @@ async fn send_now(
     context.propose(call, command).await.map(Some)
 }
 
-/// Waits until no earlier message of a sender is queued, and returns whether that is so.
+/// Waits for a sender's queued messages to be sent. Returns `false` on timeout or without a quorum.
 async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
     let mut changes = context.outbox.changes();
     let sent = async {
@@ -255,7 +255,7 @@ async fn flush_queue(context: &Context) -> bool {
         }
     }
     if ended > 0 {
-        tracing::info!(count = ended, "messages that waited here have been sent, or have ended");
+        tracing::info!(count = ended, "queued messages were sent or have failed");
     }
     blocked.is_empty()
 }

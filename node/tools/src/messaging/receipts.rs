@@ -179,7 +179,7 @@ pub(crate) fn recipient_of(message: &QueuedMessage) -> String {
     }
 }
 
-/// Converts the state of a receipt for its reader.
+/// Converts the state of a receipt to the contract's type.
 pub(crate) fn from_state(state: ReceiptState) -> Receipt {
     match state {
         ReceiptState::Accepted => Receipt::Accepted,

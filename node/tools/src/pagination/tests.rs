@@ -12,7 +12,7 @@ fn cut(tool: &str, result: &Value, offset: usize) -> Map<String, Value> {
     part(spec, result.as_object().unwrap().clone(), offset, Some(BYTES_MAX))
 }
 
-/// Reads an answer from its beginning to its end, and checks the length of each part.
+/// Reads all parts of a result, and checks the length of each part.
 fn all_parts(tool: &str, result: &Value) -> Vec<Map<String, Value>> {
     let mut parts = Vec::new();
     let mut offset = 0;
@@ -151,7 +151,7 @@ fn a_project_is_read_with_its_notes_and_files() {
 }
 
 #[test]
-fn integers_are_read_as_clients_write_them() {
+fn offset_accepts_whole_floats() {
     for (given, expected) in [
         (json!({"offset": 12}), 12),
         (json!({"offset": 12.0}), 12),

@@ -107,7 +107,7 @@ fn describe(decision: &Decision) -> String {
     format!("Decision {id} is open: {votes}. At {until}, {then}.")
 }
 
-/// Converts a decision for its reader.
+/// Converts a decision to the contract's type.
 ///
 /// # Errors
 /// If the local state cannot be read.

@@ -204,7 +204,7 @@ async fn changed_output(
     marks.stamp(&Task { text, ..task })
 }
 
-/// A change as the log has confirmed it.
+/// A change that the log has confirmed.
 struct ConfirmedChange {
     id: u64,
     status: command::TaskStatus,
@@ -232,8 +232,8 @@ async fn propose(
     Ok(ConfirmedChange { id, status, updated_at, same_target, committed })
 }
 
-/// Returns the task with the change. If this node does not get the change in time, `apply` makes
-/// the task from what the node knows and what the call says.
+/// Returns the task with the change. If this node does not apply the change in time, `apply` builds
+/// the task from the local copy and the call's input.
 async fn read_changed(
     context: &Context,
     call: &Call<'_>,
@@ -265,7 +265,7 @@ async fn read_changed(
     Ok((to_task(&row)?, after.marks))
 }
 
-/// Applies a change to a task as this node knew it before.
+/// Applies a change to this node's stale copy of a task.
 fn apply_change(
     mut known: tasks::Task,
     changed: &ConfirmedChange,
@@ -285,7 +285,7 @@ fn apply_change(
     known
 }
 
-/// Converts a task for its reader.
+/// Converts a task to the contract's type.
 ///
 /// # Errors
 /// If the local state cannot be read.

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_stream_has_a_comment_every_twenty_seconds() {
+    async fn idle_stream_sends_keep_alive_comments() {
         let messages = stream::iter([json!({"kind": "coding"})]).chain(stream::pending());
         let mut body = as_events(messages).into_body().into_data_stream();
         let begun = Instant::now();

@@ -45,7 +45,7 @@ pub(super) fn into_patch(given: contract::ManifestPatch) -> domain::Patch {
     }
 }
 
-/// Converts a manifest of the log for its reader.
+/// Converts a manifest of the log to the contract's type.
 pub fn from_command(stored: domain::Manifest) -> contract::Manifest {
     contract::Manifest {
         id: stored.id,
@@ -80,7 +80,7 @@ pub fn from_command(stored: domain::Manifest) -> contract::Manifest {
     }
 }
 
-/// Converts the kind of a relation for its reader.
+/// Converts the kind of a relation to the contract's type.
 pub(super) fn from_relation_kind(kind: domain::RelationKind) -> contract::RelationKind {
     match kind {
         domain::RelationKind::Dependency => contract::RelationKind::Dependency,

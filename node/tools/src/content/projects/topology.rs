@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_projects_has_a_bounded_length_and_says_what_is_missing() {
+    fn project_list_is_truncated_with_a_note() {
         let many = |count: usize, name: usize, description: &str| {
             let make = |at| project(format!("web_{at:04}"), name, description.to_owned());
             full_topology(Topology {

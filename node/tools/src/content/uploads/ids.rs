@@ -24,8 +24,8 @@ impl AttemptIds {
     /// Returns the ids of an attempt, counted from 0.
     pub(super) fn of(request: Option<&str>, attempt: u32) -> Self {
         let Some(given) = request else { return Self { begin: None, end: None } };
-        // Callers' own ids never have a control character in them. The given id may be as long as
-        // an id can be, so its hash stands for it.
+        // Callers' own ids never have a control character in them. The given id may already have
+        // the maximum length, so its hash is used.
         let derived = |step| format!("\u{1}{step}/{attempt}/{}", hex(&digest(given.as_bytes())));
         let begin = if attempt == 0 { given.to_owned() } else { derived("begin") };
         Self { begin: Some(begin), end: Some(derived("end")) }

@@ -17,7 +17,7 @@ pub(super) struct OpenUpload {
 }
 
 impl OpenUpload {
-    /// Takes charge of an upload that this caller has begun.
+    /// Creates the guard for an upload that this caller has begun.
     pub(super) fn new(context: &Context, call: &Call<'_>, number: u64) -> Self {
         let (context, caller) = (context.clone(), call.caller.clone());
         Self { number, context, tool: call.tool, caller, is_settled: false }
@@ -28,7 +28,7 @@ impl OpenUpload {
         self.number
     }
 
-    /// Notes that there is nothing to abandon: the upload was used, or is gone.
+    /// Disarms the guard, because the upload was committed or is gone.
     pub(super) fn mark_settled(&mut self) {
         self.is_settled = true;
     }

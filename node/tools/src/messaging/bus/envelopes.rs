@@ -66,7 +66,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
     Ok((found.into_iter().map(|(_, envelope)| envelope).collect(), marks))
 }
 
-/// Returns the newest lines of a range, as a hold shows them.
+/// Returns the newest messages of a range, for the response to a held message.
 pub(super) fn unseen(
     view: &View<'_>,
     room: &Room,
@@ -244,7 +244,7 @@ impl Reader<'_> {
         Ok(meetings::meeting(self.view, room)?.as_ref().map_or(room, names::channel).to_owned())
     }
 
-    /// Returns the newest lines up to a message that fit, after the number of those that do not.
+    /// Returns the newest messages up to `upto` that fit, preceded by the number of omitted ones.
     fn context(&self, room: &Room, upto: u64) -> Result<Vec<String>, Fault> {
         let range = IdRange { after: upto.saturating_sub(LINES_MAX.into()), upto };
         let (mut lines, mut chars) = (Vec::new(), 0);

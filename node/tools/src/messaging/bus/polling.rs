@@ -49,7 +49,7 @@ pub struct InFlight {
 }
 
 impl Registry {
-    /// `GET /poll`: returns the envelopes, and what to acknowledge once they have arrived.
+    /// `GET /poll`: returns the envelopes, and the marks to acknowledge once they have arrived.
     ///
     /// # Errors
     /// If the id is invalid, an earlier poll is still running, or no majority answers.
@@ -66,12 +66,12 @@ impl Registry {
         ))
     }
 
-    /// Notes that messages have arrived.
+    /// Records that messages have arrived, and moves the cursors.
     pub async fn acknowledge(&self, in_flight: InFlight) {
         let InFlight { id, marks, mut cursors } = in_flight;
         *cursors = Some(marks);
         if let Err(error) = self.write_pending(&id, &mut cursors).await {
-            tracing::debug!(id, "bus: acknowledged later: {error}");
+            tracing::debug!(id, "bus: acknowledgement postponed: {error}");
         }
     }
 
@@ -82,13 +82,13 @@ impl Registry {
             .await;
     }
 
-    /// Evicts silent agents, for as long as it is awaited.
+    /// Evicts silent agents periodically. Never returns.
     pub async fn sweep(&self) {
         loop {
             tokio::time::sleep(SWEEP_INTERVAL).await;
             self.flush().await;
             if let Err(error) = self.evict().await {
-                tracing::debug!("bus: evicted later: {error}");
+                tracing::debug!("bus: eviction postponed: {error}");
             }
         }
     }
@@ -152,7 +152,7 @@ impl Registry {
         for row in rows.into_iter().filter(|row| row.home == cluster.node()) {
             let silence = nexus_rt::lock(&self.agent_state(&row.id).last_seen).0.elapsed();
             if silence > EVICTION_TIMEOUT {
-                // If it has turned to another node meanwhile, the log refuses this.
+                // If the agent has moved to another node meanwhile, the log refuses this.
                 let command = Command::Bus(BusCommand::Unregister { is_evicted: true });
                 let request = Request { actor: Actor::Caller(row.id), id: None, command };
                 cluster.propose(request).await.map_err(write_failed)?;

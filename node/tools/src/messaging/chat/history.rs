@@ -44,8 +44,7 @@ fn find(
     Ok(Some((to_messages(view, found, false)?, note)))
 }
 
-/// Returns a note on how to read on, if one answer does not hold as many messages as were asked
-/// for.
+/// Returns a note on how to continue, if fewer messages than requested fit into the result.
 fn truncation_note(
     view: &View<'_>,
     source: &ReadSource,

@@ -15,7 +15,7 @@ use super::Delivery;
 /// The silence after which a working conversation's status file is read. Hooks run at every step,
 /// but a tool may take long.
 const STATUS_CHECK_MILLIS: u64 = 2 * 1_000;
-/// How long reading such a file may take: the user's home may be on another machine.
+/// The timeout for reading a status file. The home folder may be on a network file system.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of bytes to read from the end. The file may hold the whole session.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -48,7 +48,7 @@ impl Client {
 #[derive(Debug, Clone)]
 struct StatusFile {
     agent: AgentKind,
-    /// The program's id for the conversation.
+    /// The client's own session id.
     session: String,
     path: PathBuf,
 }
@@ -83,7 +83,7 @@ impl Delivery {
         };
         for (id, is_working, client) in clients {
             if client.process.as_ref().and_then(process::is_running) == Some(false) {
-                tracing::debug!(id, "the program of a conversation has gone");
+                tracing::debug!(id, "a conversation's client has exited");
                 self.with_state(&id, |state| state.set_working(false));
                 self.lock().conversations.remove(&id);
                 self.presence.record_gone(&id);

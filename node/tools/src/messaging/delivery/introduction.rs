@@ -12,7 +12,7 @@ use nexus_raft::View;
 use super::news::LISTED_MAX;
 use super::quoted::{plain, quoted};
 
-/// The conversation that starts, as its hook shows it. The log may not know it yet.
+/// A starting conversation, as its hook reported it. The log may not know it yet.
 #[derive(Debug)]
 pub(super) struct NewConversation<'a> {
     /// Its id.

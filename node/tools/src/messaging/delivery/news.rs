@@ -18,7 +18,7 @@ pub(super) const LISTED_MAX: usize = 5;
 pub(super) struct News {
     /// Its inbox.
     pub(super) mail: Waiting,
-    /// Facts about its own messages, and about turns for whose end it waits.
+    /// Notices about its sent messages, and about turn ends that it awaits.
     pub(super) notices: Pending,
     /// Updates from its meetings.
     pub(super) meetings: Vec<MeetingNews>,

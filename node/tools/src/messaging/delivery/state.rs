@@ -129,8 +129,8 @@ impl DeliveryState {
         Some(offer.marks)
     }
 
-    /// Notes that a monitor has printed the news with this number. The model has it once a turn
-    /// begins, or [`Self::settle`] says so.
+    /// Records that a monitor has printed the news with this number. It is confirmed when a turn
+    /// begins, or by [`Self::settle`].
     pub(super) fn show(&mut self, number: u64, now: u64) {
         if let Some(offer) = self.offer.as_mut().filter(|offer| offer.number == number) {
             offer.shown_at.get_or_insert(now);
@@ -144,7 +144,7 @@ impl DeliveryState {
         self.confirm(Some(number))
     }
 
-    /// Notes that the model could not be given the news with this number.
+    /// Records that the news with this number could not be delivered to the model.
     pub(super) fn fail(&mut self, number: u64) {
         if self.offer.as_ref().is_some_and(|offer| offer.number == number) {
             self.cancel_offer();
@@ -274,14 +274,14 @@ mod tests {
         let mut state = DeliveryState::default();
         let (_, revision) = state.announced(0);
         assert!(state.announce(&mail(3), revision), "the first hook");
-        assert!(!state.announce(&mail(3), revision), "one at the same time");
+        assert!(!state.announce(&mail(3), revision), "a concurrent hook");
         let (announced, revision) = state.announced(0);
         assert_eq!(announced.mail, 3);
         assert!(state.offer(mail(5), revision, (9, true), 0));
-        assert_eq!((state.announced(0).0.mail, state.turns()), (5, 1), "it is on its way");
+        assert_eq!((state.announced(0).0.mail, state.turns()), (5, 1), "the offer is in flight");
         assert_eq!(state.confirm(Some(8)), None);
         assert_eq!(state.confirm(Some(9)), Some(mail(5)));
-        assert_eq!(state.confirm(Some(9)), None, "it is told once");
+        assert_eq!(state.confirm(Some(9)), None, "it is confirmed once");
     }
 
     #[test]
@@ -343,10 +343,10 @@ mod tests {
         assert!(state.attach("b", Listen, 2), "a new one ends the old one");
         assert!(!state.attach("a", Idle, 3) && state.is_waiting("b"));
         state.note_prompt(Some(false), 4);
-        assert!(!state.attach("b", Listen, 5), "it had its turn");
+        assert!(!state.attach("b", Listen, 5), "a prompt dismissed it");
         assert!(state.attach("m", Monitor, 6) && !state.attach("c", Idle, 7));
         state.note_prompt(Some(false), 8);
-        assert!(state.has_monitor(9), "it goes on during a turn");
+        assert!(state.has_monitor(9), "a monitor stays during a turn");
         state.pause("m", 10);
         assert!(state.has_monitor(10 + WAITER_TIMEOUT_MILLIS - 1));
         assert!(

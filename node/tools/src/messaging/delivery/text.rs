@@ -15,7 +15,7 @@ use super::quoted::{plain, quoted};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts;
 
-/// Additional information in an announcement.
+/// Options for formatting an announcement.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct FormatOptions {
     /// Includes the count of messages that were announced earlier and are still unread.

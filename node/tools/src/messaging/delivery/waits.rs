@@ -65,7 +65,7 @@ impl Delivery {
             return Ok(ended("its news was shown"));
         }
         loop {
-            // After `/clear` the same monitor speaks to another conversation.
+            // After `/clear`, the same monitor serves another conversation.
             let current = self.conversation_of(&call, &given);
             if current != id {
                 self.end_wait(&id, &call.waiter);

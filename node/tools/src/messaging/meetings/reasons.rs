@@ -13,7 +13,7 @@ const NAMED_MAX: usize = 5;
 /// The advice for a meeting that cannot reach a decision.
 const END_ADVICE: &str = "or end the meeting with the outcome as its summary (end_meeting)";
 
-/// Returns why the stance of a caller does not count, if that is so.
+/// Returns the reason, if any, why a caller's stance does not count.
 pub(crate) fn uncounted(client: Client) -> Option<String> {
     (client == Client::Instance).then(|| {
         format!(
@@ -24,7 +24,7 @@ pub(crate) fn uncounted(client: Client) -> Option<String> {
     })
 }
 
-/// Returns why a member's endorsement is not needed, if that is so.
+/// Returns the reason, if any, why a member's endorsement is not needed.
 pub(crate) fn not_required(client: Client, approver: Approver) -> Option<String> {
     let optional = || {
         "Drafts do not wait for you: to approve them, join again with approver required.".to_owned()
@@ -40,7 +40,7 @@ pub(crate) fn joined_late(draft: u64) -> String {
     )
 }
 
-/// Returns why a draft cannot be decided whatever its approvers say, if that is so.
+/// Returns the reason, if any, why a draft cannot be decided regardless of stances.
 pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
     let missing = match found.required.as_slice() {
         [] => "and it has none".to_owned(),
@@ -54,8 +54,8 @@ pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
     ))
 }
 
-/// Returns why a proposal of an active meeting is not decided yet. `is_draft` tells whether it is
-/// the current draft.
+/// Returns why a proposal of an active meeting is not decided yet. `is_draft` is set if it is the
+/// current draft.
 pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
     if !is_draft {
         let text = "This is not the meeting's current draft, which alone is decided: post it with \
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_reason_says_what_to_do() {
+    fn every_reason_includes_advice() {
         let ids = |all: &[&str]| all.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
         let alone = Approvals { required: ids(&["claude:1"]), ..Approvals::default() };
         let text = undecided(&alone, true).unwrap();

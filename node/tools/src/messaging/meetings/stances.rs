@@ -80,7 +80,7 @@ fn explain_stance_error(error: WriteError, meeting: &str, proposal: u64) -> ApiE
     explain_error(error.with_field_if_about(EntityKind::Message, "messageId"), meeting)
 }
 
-/// Applies a stance to the approvals that this node knew before.
+/// Applies a stance to this node's stale copy of the approvals.
 fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note: &str) {
     let Approvals { required, endorsed, waiting, objections, reservations, .. } = known;
     for list in [&mut *endorsed, &mut *waiting] {

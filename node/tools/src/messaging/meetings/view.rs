@@ -17,7 +17,7 @@ const NOTES_BYTES_MAX: usize = 256 * 1024;
 const NOTE_LEFT_OUT: &str = "(not shown: the notes together are too long for one answer; an \
                              objection is also in the meeting's messages)";
 
-/// Converts a meeting with all that belongs to it; `machines` are those of its members.
+/// Converts a meeting with its members and proposal. `machines` gives the members' status.
 pub fn meeting(found: &View, machines: &Machines) -> Meeting {
     let View { meeting, participants, members, messages, proposal } = found;
     Meeting {
@@ -65,7 +65,7 @@ fn member(row: &MemberView, machines: &Machines) -> MeetingMember {
     }
 }
 
-/// Returns how many bytes a meeting takes in an answer.
+/// Returns the size of a meeting in a result.
 pub(super) fn bytes(found: &View) -> usize {
     let shown = serde_json::to_vec(&meeting(found, &Machines::default()));
     shown.map_or(usize::MAX, |bytes| bytes.len())
@@ -86,7 +86,7 @@ pub(super) fn approvals(found: &meetings::Approvals, undecided: Option<String>) 
     }
 }
 
-/// Returns why the draft of a meeting is not decided, as long as it can be.
+/// Returns why the draft of an active meeting is not decided.
 fn undecided(meeting: &meetings::Meeting, draft: &meetings::Approvals) -> Option<String> {
     (meeting.phase == Phase::Active).then(|| reasons::undecided(draft, true)).flatten()
 }
@@ -259,6 +259,6 @@ mod tests {
             (whole(&shown.objections), whole(&shown.reservations));
         assert_eq!((objections, reservations), (vec![true, false, true], vec![false, true]));
         let all: Vec<&str> = shown.objections.iter().map(|it| it.id.as_str()).collect();
-        assert_eq!(all, ["a", "b", "c"], "everybody who objects is named");
+        assert_eq!(all, ["a", "b", "c"], "every objector is named");
     }
 }

@@ -20,7 +20,7 @@ use crate::work::deadlines::{parse_at, parse_duration};
 
 /// The maximum number of listed tasks for each stage, with criteria and again without.
 const STAGE_MAX: usize = 50;
-/// The same for tasks that are done.
+/// The maximum number of listed tasks that are done.
 const DONE_MAX: usize = 10;
 /// The listed stages. Those that need action come first.
 const LISTED: [Stage; 7] = [
