@@ -64,10 +64,10 @@ fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
 /// Returns a warning if the certificate could not be renewed and soon expires, which would cut the
 /// node off.
 fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
-    let trouble =
+    let error =
         life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
     Some(format!(
-        "the certificate of {node} ends in {} days and could not be renewed ({trouble}): start a \
+        "the certificate of {node} ends in {} days and could not be renewed ({error}): start a \
          machine that holds authority.key, or put the copies of authority.key and authority.crt \
          into the data folder of a member and restart that one",
         life.days_left
@@ -443,9 +443,9 @@ mod tests {
 
     #[test]
     fn unrenewed_certificate_warns_near_expiry() {
-        let life = |days_left, trouble: Option<&str>| CertificateStatus {
+        let life = |days_left, error: Option<&str>| CertificateStatus {
             days_left,
-            renewal_error: trouble.map(str::to_owned),
+            renewal_error: error.map(str::to_owned),
         };
         assert_eq!(certificate_warning(&life(3, None), "alpha"), None);
         assert_eq!(certificate_warning(&life(91, Some("no signer")), "alpha"), None);

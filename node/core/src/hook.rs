@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn title_is_the_first_non_blank_line() {
-        assert_eq!(title("\n  Mend\u{7} the ü \nand more"), "Mend the ü");
+        assert_eq!(title("\n  Fix\u{7} the ü \nand more"), "Fix the ü");
         assert_eq!(title(" \n "), "");
         assert_eq!(title(&"ü".repeat(99)).chars().count(), limits::TITLE_CHARS_MAX);
     }
