@@ -101,7 +101,7 @@ impl Worker {
                     followed.push(async move {
                         match &found.work.started {
                             Some(started) => {
-                                Box::pin(self.runner.run_agent(&found, started, root)).await
+                                Box::pin(self.runner.run_agent(&found, started, root)).await;
                             }
                             None => self.progress.renew_lease(&found).await,
                         }
