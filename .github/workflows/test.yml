@@ -47,4 +47,5 @@ jobs:
       - run: cargo clippy --locked --all-targets -- -D warnings
       - run: cargo build --locked --all-targets
       # Without CI, tests that need Linux tools or the real clients skip themselves.
-      - run: env -u CI cargo nextest run --locked --profile ci --no-fail-fast
+      # The default temporary folder is behind a symlink, and too long for Unix sockets.
+      - run: env -u CI TMPDIR=/private/tmp cargo nextest run --locked --profile ci --no-fail-fast
