@@ -103,7 +103,7 @@ impl Form {
     /// Returns the button that was pressed, as the action of a tool.
     pub(crate) fn action<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         serde_json::from_value(self.get("do").into())
-            .map_err(|_other| crate::act::unknown(self.get("do")))
+            .map_err(|_other| crate::actions::unknown(self.get("do")))
     }
 
     /// Returns whether a box is ticked.

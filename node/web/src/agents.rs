@@ -1,17 +1,17 @@
 //! The page that lists the coding agents and sessions of all machines, and starts new ones.
 
-mod act;
+mod actions;
 mod approval;
-mod place;
-mod rights;
+mod permissions;
 mod session;
+mod target;
 pub(crate) mod usage;
 
 use std::collections::BTreeSet;
 
-pub(crate) use act::let_in;
-pub(crate) use act::on_list;
-pub(crate) use act::on_place;
+pub(crate) use actions::let_in;
+pub(crate) use actions::on_list;
+pub(crate) use actions::on_place;
 pub(crate) use approval::card;
 pub(crate) use approval::settled;
 use maud::{Markup, html};
@@ -20,15 +20,15 @@ use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionS
 use nexus_contract::coding::{AgentMachine, SearchResult, SessionList};
 use nexus_node_coding::{SessionFilter, WatchTarget};
 use nexus_node_format::time;
-use place::Place;
-pub(crate) use rights::guest;
+pub(crate) use permissions::guest;
 pub(crate) use session::changes;
 pub(crate) use session::one;
+use target::Place;
 pub(crate) use usage::usage;
 
 use crate::address::{filtered, link};
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The default number of sessions in the list.
@@ -65,12 +65,12 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         div.head {
             h1 { "Agents" }
-            (parts::choices("Which", chosen.map_or("", AgentKind::id), &choices))
+            (ui::choices("Which", chosen.map_or("", AgentKind::id), &choices))
         }
         div.tiles { @for machine in &found.machines { (tile(machine)) } }
         p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
         (begin(&found))
-        (rights::who_may(&grants, &found))
+        (permissions::who_may(&grants, &found))
         (working(&found))
         form.search method="get" action="/agents" role="search" {
             input name="words" type="search" value=(words.as_deref().unwrap_or_default())
@@ -79,7 +79,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         @match &hits {
             Some(hits) => {
-                h2 { (parts::count(hits.len().try_into().unwrap_or(u64::MAX), "place")) }
+                h2 { (ui::count(hits.len().try_into().unwrap_or(u64::MAX), "place")) }
                 @if hits.is_empty() { p.empty { "No matches." } }
                 ul.cards {
                     @for hit in hits {
@@ -87,7 +87,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                             a.title href=(Place::of_session(&hit.session, &here)) {
                                 bdi { (hit.session.title) }
                             }
-                            (parts::said(&hit.text))
+                            (ui::said(&hit.text))
                             (line(&hit.session, &here))
                         }
                     }
@@ -128,7 +128,7 @@ fn tile(machine: &AgentMachine) -> Markup {
                 p.quiet {
                     (trouble)
                     @if let Some(as_of) = &machine.as_of {
-                        ". What is shown of it is from " (parts::moment(as_of))
+                        ". What is shown of it is from " (ui::moment(as_of))
                     }
                     "."
                 }
@@ -142,7 +142,7 @@ fn tile(machine: &AgentMachine) -> Markup {
             @if machine.trouble.is_none() && !machine.agents.iter().any(|agent| agent.installed) {
                 p.quiet { "Claude Code, Codex and Cursor are not installed there." }
             }
-            (rights::there(machine))
+            (permissions::there(machine))
             ul.plain {
                 @for agent in machine.agents.iter().filter(|agent| agent.installed) {
                     li { (agent.name) " " span.quiet { (state(agent)) } }
@@ -245,15 +245,15 @@ fn line(session: &Session, here: &str) -> Markup {
 /// Renders the status of a session.
 fn status(status: SessionStatus) -> Markup {
     match status {
-        SessionStatus::Running => parts::mark("good", "at work"),
-        SessionStatus::Active => parts::mark("fair", "just now"),
+        SessionStatus::Running => ui::mark("good", "at work"),
+        SessionStatus::Active => ui::mark("fair", "just now"),
         SessionStatus::Idle => html! {},
     }
 }
 
 /// Renders a time that is given in seconds.
 fn moment(seconds: f64) -> Markup {
-    parts::moment(&time::text(time::from_seconds(seconds)))
+    ui::moment(&time::text(time::from_seconds(seconds)))
 }
 
 /// Shows the form for a new session.
@@ -299,7 +299,7 @@ fn begin(found: &SessionList) -> Markup {
                             }
                         }
                     }
-                    (parts::text_field("text", "What is to be done", ""))
+                    (ui::text_field("text", "What is to be done", ""))
                     div.row { button.main name="do" value="start" { "Start" } }
                 }
             }

@@ -11,10 +11,10 @@ use nexus_node_format::time;
 use nexus_node_tools::messaging::gates;
 use nexus_node_tools::people;
 
-use crate::act::Outcome;
+use crate::actions::Outcome;
 use crate::address::{Form, filtered, link};
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The number of messages on a page.
@@ -38,28 +38,28 @@ pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
     let body = html! {
         div.head {
             h1 { (title) }
-            @if rooms.len() > 1 { (parts::choices("Rooms", name, &choices)) }
+            @if rooms.len() > 1 { (ui::choices("Rooms", name, &choices)) }
         }
         p.quiet {
             @if named.is_none() { "Everybody on all machines reads along. " }
-            @for member in members { (parts::somebody(member)) " · " }
+            @for member in members { (ui::somebody(member)) " · " }
             "@name wakes somebody."
         }
         (messages(visit, &found, named))
         form.say #say method="post" action=(to) {
-            (parts::text_field("text", &label, ""))
+            (ui::text_field("text", &label, ""))
             div.row { button.main name="do" value="say" { "Post" } }
         }
         (gates(visit, name)?)
         @if members.iter().any(|member| member.id == visit.person) {
-            (parts::button(&to, "leave", "Leave this room"))
+            (ui::button(&to, "leave", "Leave this room"))
         } @else if named.is_some() {
-            (parts::button(&to, "join", "Join this room"))
+            (ui::button(&to, "join", "Join this room"))
         } @else {
             details #new {
                 summary { "New room" }
                 form.say method="post" action="/chat" {
-                    (parts::line_field("name", "Its name, such as backend", true))
+                    (ui::line_field("name", "Its name, such as backend", true))
                     div.row { button name="do" value="open" { "Open" } }
                 }
             }
@@ -88,12 +88,12 @@ pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
             }
             @for (from, held) in &gates.held {
                 div.card {
-                    (visit.who(from)) " " (parts::moment(&time::text(held.at))) " "
-                    (parts::mark("fair", held.gate.word())) (parts::said(&held.text))
+                    (visit.who(from)) " " (ui::moment(&time::text(held.at))) " "
+                    (ui::mark("fair", held.gate.word())) (ui::said(&held.text))
                 }
             }
-            @if gates.are_on { (parts::button(&to, "gates_off", "Turn them off")) }
-            @else { (parts::button(&to, "gates_on", "Turn them on")) }
+            @if gates.are_on { (ui::button(&to, "gates_off", "Turn them off")) }
+            @else { (ui::button(&to, "gates_on", "Turn them on")) }
         }
     })
 }
@@ -148,8 +148,8 @@ pub(crate) fn messages(
             @for message in &found.messages { (self::message(message)) }
             @for text in waiting {
                 article.message {
-                    header { "You " (parts::mark("fair", "waits on this machine")) }
-                    (parts::said(&text))
+                    header { "You " (ui::mark("fair", "waits on this machine")) }
+                    (ui::said(&text))
                 }
             }
         }
@@ -170,14 +170,14 @@ fn message(message: &Message) -> Markup {
     html! {
         article.message id=(format!("m{}", message.id)) {
             header {
-                (parts::who(&message.from, message.sender_name.as_deref().unwrap_or_default()))
+                (ui::who(&message.from, message.sender_name.as_deref().unwrap_or_default()))
                 " "
                 a.quiet href=(format!("#m{}", message.id)) {
-                    (parts::moment(&message.timestamp)) " #" (message.id)
+                    (ui::moment(&message.timestamp)) " #" (message.id)
                 }
-                @if let Some((class, word)) = category { " " (parts::mark(class, word)) }
+                @if let Some((class, word)) = category { " " (ui::mark(class, word)) }
             }
-            (parts::said(&message.text))
+            (ui::said(&message.text))
         }
     }
 }

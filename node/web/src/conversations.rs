@@ -8,9 +8,9 @@ use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 
 use crate::address::{filtered, link};
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{parts, tasks};
+use crate::{tasks, ui};
 
 /// Returns the online conversations and people other than the person. With `offline_too`, includes
 /// those that went offline in the last day.
@@ -56,7 +56,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         div.head {
             h1 { "Conversations" }
-            (parts::choices("Which", if offline_too { "all" } else { "" }, &choices))
+            (ui::choices("Which", if offline_too { "all" } else { "" }, &choices))
         }
         @if agents.is_empty() { p.empty { "No conversation is there." } } @else { (table(&agents)) }
         (focus)
@@ -77,11 +77,11 @@ fn table(peers: &[&Profile]) -> Markup {
                 tbody {
                     @for peer in peers {
                         tr id=(peer.id) {
-                            th scope="row" { (parts::who(&peer.id, &peer.name)) }
-                            td { (parts::status(peer.status)) }
+                            th scope="row" { (ui::who(&peer.id, &peer.name)) }
+                            td { (ui::status(peer.status)) }
                             td { (works_on(peer)) }
                             td { (peer.node) @if !peer.cwd.is_empty() { " " code { (peer.cwd) } } }
-                            td { (parts::moment(&peer.last_active_at)) }
+                            td { (ui::moment(&peer.last_active_at)) }
                         }
                     }
                 }
@@ -119,7 +119,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         @for letter in &letters { (self::letter(letter, false, false)) }
         @if !is_self {
             form.say #say method="post" action=(link(&["conversations", id])) {
-                (parts::text_field("text", &format!("Message to {name}"), ""))
+                (ui::text_field("text", &format!("Message to {name}"), ""))
                 div.row {
                     label.box {
                         input type="checkbox" name="expects_reply" checked[!is_person];
@@ -136,9 +136,9 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
 fn profile(peer: &Profile) -> Markup {
     html! {
         p {
-            (parts::status(peer.status)) " on " (peer.node)
+            (ui::status(peer.status)) " on " (peer.node)
             @if !peer.cwd.is_empty() { ", in " code { (peer.cwd) } }
-            ". Active " (parts::moment(&peer.last_active_at)) ". "
+            ". Active " (ui::moment(&peer.last_active_at)) ". "
             (works_on(peer))
         }
         @if peer.status == Status::Offline {
@@ -154,13 +154,13 @@ pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> 
     html! {
         article id=(letter.id) class=(class) {
             header {
-                @if letter.is_received() { (parts::who(&letter.with, &letter.name)) }
-                @else { "to " (parts::who(&letter.with, &letter.name)) }
-                " " (parts::moment(&letter.at)) " "
+                @if letter.is_received() { (ui::who(&letter.with, &letter.name)) }
+                @else { "to " (ui::who(&letter.with, &letter.name)) }
+                " " (ui::moment(&letter.at)) " "
                 (state(letter))
             }
             @match &letter.text {
-                Some(text) => (parts::said(text)),
+                Some(text) => (ui::said(text)),
                 None => p.quiet { "Its text was deleted a day after it was read." },
             }
             @if letter.is_received() && letter.with != nexus_domain::chat::CLUSTER {
@@ -169,7 +169,7 @@ pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> 
                     form.say method="post" action=(link(&["conversations", &letter.with])) {
                         input type="hidden" name="message" value=(letter.id);
                         @if stays { input type="hidden" name="stays" value="yes"; }
-                        (parts::text_field("text", &format!("Answer to {}", letter.name), ""))
+                        (ui::text_field("text", &format!("Answer to {}", letter.name), ""))
                         div.row { button.main name="do" value="reply" { "Send" } }
                     }
                 }
@@ -181,8 +181,8 @@ pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> 
 /// Renders the delivery status of a direct message.
 fn state(letter: &DirectMessageView) -> Markup {
     match &letter.direction {
-        Direction::Received { is_unread: true } => parts::mark("fair", "new"),
-        Direction::Received { .. } if letter.is_open => parts::mark("fair", "wants an answer"),
+        Direction::Received { is_unread: true } => ui::mark("fair", "new"),
+        Direction::Received { .. } if letter.is_open => ui::mark("fair", "wants an answer"),
         Direction::Received { .. } => html! {},
         Direction::Sent { state, note } => {
             let (class, word) = match state {
@@ -195,7 +195,7 @@ fn state(letter: &DirectMessageView) -> Markup {
                 Receipt::Seen => ("good", "seen"),
                 Receipt::Answered => ("good", "answered"),
             };
-            html! { span title=[note.as_deref()] { (parts::mark(class, word)) } }
+            html! { span title=[note.as_deref()] { (ui::mark(class, word)) } }
         }
     }
 }

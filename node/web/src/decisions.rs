@@ -5,9 +5,9 @@ use nexus_contract::ApiError;
 use nexus_contract::decisions::{Decide, DecideInput, Decision, State};
 
 use crate::address::Form;
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{parts, principles};
+use crate::{principles, ui};
 
 /// `/decisions`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
@@ -18,12 +18,12 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         details #new {
             summary { "New question" }
             form.say method="post" action="/decisions" {
-                (parts::line_field("question", "Question", true))
-                (parts::text_field("options", "Options, one a line; the first is the default", ""))
+                (ui::line_field("question", "Question", true))
+                (ui::text_field("options", "Options, one a line; the first is the default", ""))
                 div.fields {
-                    (parts::line_field("room", "Room (empty: everybody votes)", false))
-                    (parts::line_field("within", "Time to vote (empty: 5m)", false))
-                    (parts::line_field("percent", "Per cent who must agree (empty: 51)", false))
+                    (ui::line_field("room", "Room (empty: everybody votes)", false))
+                    (ui::line_field("within", "Time to vote (empty: 5m)", false))
+                    (ui::line_field("percent", "Per cent who must agree (empty: 51)", false))
                 }
                 div.row { button.main name="do" value="open" { "Ask" } }
             }
@@ -64,12 +64,12 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
                 b { bdi { (decision.question) } }
                 span.quiet { " #" (decision.id) " in " (decision.room) }
             }
-            @if let Some(criterion) = &decision.criterion { (parts::said(criterion)) }
+            @if let Some(criterion) = &decision.criterion { (ui::said(criterion)) }
             @for why in &decision.reopened { p.quiet { "Reopened by " bdi { (why) } } }
             ul.plain {
                 @for vote in &decision.votes {
                     li {
-                        (parts::somebody(&vote.by)) ": " bdi { (vote.option) } " "
+                        (ui::somebody(&vote.by)) ": " bdi { (vote.option) } " "
                         bdi.quiet { (vote.why) }
                     }
                 }
@@ -78,7 +78,7 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
             @if decision.state == State::Decided {
                 details {
                     summary { (label) }
-                    (parts::line_field("text", "The new evidence", true))
+                    (ui::line_field("text", "The new evidence", true))
                     button { "Ask again" }
                 }
             } @else {
@@ -94,15 +94,15 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
 }
 
 fn standing(decision: &Decision) -> Markup {
-    let until = parts::moment(decision.until.as_deref().unwrap_or_default());
+    let until = ui::moment(decision.until.as_deref().unwrap_or_default());
     html! {
         @if let Some((option, by)) = decision.decided.as_ref().zip(decision.decided_by.as_ref()) {
-            (parts::mark("good", "decided")) " by " (by) ": " b { bdi { (option) } }
+            (ui::mark("good", "decided")) " by " (by) ": " b { bdi { (option) } }
         } @else if decision.state == State::Voting {
-            (parts::mark("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
-            @for who in &decision.missing { " · " (parts::somebody(who)) " has not voted" }
+            (ui::mark("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
+            @for who in &decision.missing { " · " (ui::somebody(who)) " has not voted" }
         } @else {
-            (parts::mark("bad", "needs a person")) " by " (until) ", else "
+            (ui::mark("bad", "needs a person")) " by " (until) ", else "
             b { bdi { (decision.default) } } " holds"
         }
     }

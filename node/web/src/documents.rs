@@ -9,9 +9,9 @@ use nexus_contract::documents::{
 
 use crate::address::{filtered, link};
 use crate::editor::{self, Draft, EDIT};
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{markdown, parts};
+use crate::{markdown, ui};
 
 /// `/documents`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
@@ -40,7 +40,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             section.card aria-labelledby="strategy" {
                 h2 #strategy { "Strategy" }
                 @if let (Some(by), Some(at)) = (&strategy.updated_by, &strategy.last_updated) {
-                    p.quiet { "by " (visit.who(by)) ", " (parts::moment(at)) }
+                    p.quiet { "by " (visit.who(by)) ", " (ui::moment(at)) }
                 }
                 (markdown::render(&strategy.content))
                 (editor::edit(&["documents"], "strategy"))
@@ -57,7 +57,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                     }
                     div.quiet {
                         (document.doc_id) " · " (visit.who(&document.updated_by)) " "
-                        (parts::moment(&document.last_updated))
+                        (ui::moment(&document.last_updated))
                     }
                 }
             }
@@ -70,8 +70,8 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         details #new {
             summary { "New document" }
             form.say method="post" action="/documents" {
-                (parts::line_field("title", "Title", true))
-                (parts::line_field("name", "Name in links, which stays (a-z 0-9 . _ -)", true))
+                (ui::line_field("title", "Title", true))
+                (ui::line_field("name", "Name in links, which stays (a-z 0-9 . _ -)", true))
                 label { span { "Text (Markdown)" } textarea name="text" rows="8" dir="auto" {} }
                 div.row { button.main name="do" value="create" { "Create" } }
             }
@@ -104,7 +104,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         h1 { bdi { (entry.title) } }
         p.quiet {
             (entry.doc_id) " · " (visit.who(&entry.updated_by)) " "
-            (parts::moment(&entry.last_updated)) " · " (editor::edit(&page, "save"))
+            (ui::moment(&entry.last_updated)) " · " (editor::edit(&page, "save"))
         }
         (markdown::render(&found.content))
     };

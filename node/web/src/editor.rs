@@ -8,10 +8,10 @@ use nexus_contract::documents::{
 };
 use nexus_contract::{ApiError, ErrorCode};
 
-use crate::act::Outcome;
+use crate::actions::Outcome;
 use crate::address::{Form, filtered, link};
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The query parameter that opens the editor.
@@ -150,7 +150,7 @@ fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
 fn meanwhile(visit: &Visit<'_>, theirs: &Theirs) -> Markup {
     html! {
         p.bad role="alert" {
-            (visit.who(&theirs.by)) " has changed this at " (parts::moment(&theirs.at))
+            (visit.who(&theirs.by)) " has changed this at " (ui::moment(&theirs.at))
             ", after you began, and nothing was saved. This is your text: take over what is new in "
             "the other one, then save it."
         }

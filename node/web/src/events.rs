@@ -5,8 +5,8 @@ use nexus_contract::events::{ListEvents, ListEventsInput};
 use nexus_contract::{ApiError, limits};
 
 use crate::address::filtered;
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The default number of events on the page.
@@ -34,7 +34,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 tbody {
                     @for event in &found.events {
                         tr {
-                            td { (parts::moment(&event.timestamp)) }
+                            td { (ui::moment(&event.timestamp)) }
                             td { a href=(only(&event.action)) { (event.action) } }
                             td { (visit.who(&event.actor)) }
                             td {

@@ -23,7 +23,7 @@ const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=3153600
 static BUILD: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Sha256::new();
     ALL.iter().for_each(|(_, _, text)| hash.update(text));
-    crate::frame::short_hash(hash)
+    crate::layout::short_hash(hash)
 });
 
 /// Returns the hash that identifies this version of the files.

@@ -8,9 +8,9 @@ use nexus_node_tools::inbox;
 use nexus_node_tools::people::DirectMessageView;
 
 use crate::address::link;
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{agents, conversations, decisions, machines, meetings, parts, tasks};
+use crate::{agents, conversations, decisions, machines, meetings, tasks, ui};
 
 /// The number of messages with an open reply field. More would hide the others.
 const OPEN_MAX: usize = 1;
@@ -122,7 +122,7 @@ fn who_is_there(there: &[Profile]) -> Markup {
         html! {
             @for (peer, place) in all.iter().take(NAMES_MAX).zip(0..) {
                 @if place > 0 { ", " }
-                (parts::who(&peer.id, &peer.name))
+                (ui::who(&peer.id, &peer.name))
             }
             @if all.len() > NAMES_MAX { " and others" }
             "."

@@ -6,9 +6,9 @@
 //! is loaded from other hosts.
 //!
 //! To add a page, write a module that returns a `View`, list it in `SECTIONS`, and match its path
-//! in `section`. Forms are dispatched in `act.rs`.
+//! in `section`. Forms are dispatched in `actions.rs`.
 
-mod act;
+mod actions;
 mod address;
 mod agents;
 mod chat;
@@ -19,15 +19,14 @@ mod editor;
 mod error;
 mod events;
 mod files;
-mod frame;
 mod graph;
 mod home;
+mod layout;
 mod live;
 mod logins;
 mod machines;
 mod markdown;
 mod meetings;
-mod parts;
 mod phone;
 mod phone_server;
 mod principles;
@@ -36,11 +35,12 @@ pub mod server;
 mod session_path;
 mod sessions;
 mod tasks;
+mod ui;
 mod visit;
 
 use std::sync::Arc;
 
-use act::{Outcome, act};
+use actions::{Outcome, act};
 use address::{Address, Form};
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
@@ -49,8 +49,8 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use frame::View;
 use futures::StreamExt as _;
+use layout::View;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 use nexus_node_http::node::Node;
@@ -156,7 +156,7 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     }
     let visit = Visit::new(&web, &browser, &address);
     match view(&visit).await {
-        Ok(view) => frame::page(&visit, view, None).await.into_response(),
+        Ok(view) => layout::page(&visit, view, None).await.into_response(),
         Err(error) => refused(&visit, &error).await,
     }
 }
@@ -218,11 +218,11 @@ async fn submit(
     let (status, notice) = match outcome {
         Ok(Outcome::Go(to)) => return go_to(&format!("{}{to}", browser.prefix())),
         Ok(Outcome::Say(notice)) => (StatusCode::OK, notice),
-        Ok(Outcome::Show(view)) => return frame::page(&visit, view, None).await.into_response(),
+        Ok(Outcome::Show(view)) => return layout::page(&visit, view, None).await.into_response(),
         Err(error) => (status(&error), error::render(&error, &address)),
     };
     match view(&visit).await {
-        Ok(view) => (status, frame::page(&visit, view, Some(notice)).await).into_response(),
+        Ok(view) => (status, layout::page(&visit, view, Some(notice)).await).into_response(),
         Err(error) => refused(&visit, &error).await,
     }
 }
@@ -281,7 +281,7 @@ fn go_to(path: &str) -> Response {
 
 /// Responds to a browser that is not signed in.
 fn stranger(web: &WebUi, had_link: bool) -> Response {
-    let page = frame::stranger(&web.node.name(), had_link);
+    let page = layout::stranger(&web.node.name(), had_link);
     (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
@@ -300,7 +300,7 @@ pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Op
 
 /// Responds with an error page.
 async fn refused(visit: &Visit<'_>, error: &ApiError) -> Response {
-    (status(error), frame::refusal(visit, error).await).into_response()
+    (status(error), layout::refusal(visit, error).await).into_response()
 }
 
 fn status(error: &ApiError) -> StatusCode {

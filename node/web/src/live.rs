@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::address::Address;
 use crate::sessions::Browser;
 use crate::visit::Visit;
-use crate::{WebUi, files, frame};
+use crate::{WebUi, files, layout};
 
 /// The poll interval for changes that are not in the log, such as which members are reachable.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -115,14 +115,14 @@ impl Live {
             let visit = Visit::new(&self.web, &self.browser, &self.address);
             // If the page no longer exists, the browser keeps its last version.
             let Ok(view) = crate::view(&visit).await else { continue };
-            let content = frame::content(&visit, &view).await;
+            let content = layout::content(&visit, &view).await;
             self.follows = visit.follows();
             let is_live = matches!(self.follows, Some(WatchTarget::Run { .. }));
             let rest =
                 since.elapsed().saturating_mul(if is_live { 1 } else { RENDER_DELAY_FACTOR });
             let rest = rest.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
             self.rests_until = Instant::now() + rest;
-            let version = frame::version(&content);
+            let version = layout::version(&content);
             if version != self.version {
                 self.version.clone_from(&version);
                 // A bare CR would end a line of the stream.

@@ -9,8 +9,8 @@ use nexus_node_admin::{invites, status};
 use nexus_node_format::health::{HealthLevel, describe_tolerance, summary};
 use nexus_node_format::versions;
 
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 async fn look(visit: &Visit<'_>) -> ClusterView {
@@ -59,7 +59,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         p.quiet {
             "These pages are then served in your network, too, as long as a phone is let in."
         }
-        (parts::button("/machines", "phone", "Show a code for a phone"))
+        (ui::button("/machines", "phone", "Show a code for a phone"))
     };
     Ok(View::new("Machines", body))
 }
@@ -87,11 +87,11 @@ fn members(cluster: &ClusterView) -> Markup {
                                 @if member.name == cluster.node { " " span.quiet { "(this one)" } }
                             }
                             td { (state(member)) }
-                            td { @if let Some(since) = &member.since { (parts::moment(since)) } }
+                            td { @if let Some(since) = &member.since { (ui::moment(since)) } }
                             td { (part(member, cluster)) }
                             td {
                                 (member.version)
-                                @if is_older(member) { " " (parts::mark("fair", "older")) }
+                                @if is_older(member) { " " (ui::mark("fair", "older")) }
                             }
                             td.quiet { (member.addresses.join(" ")) }
                             td { @if cluster.members.len() > 1 { (removal(member)) } }
@@ -107,10 +107,10 @@ fn state(member: &MemberView) -> Markup {
     let behind = member.lag.filter(|lag| *lag > 0);
     html! {
         @match member.state {
-            MemberState::Up => (parts::mark("good", "awake")),
-            MemberState::Asleep => (parts::mark("away", "asleep")),
-            MemberState::Down => (parts::mark("bad", "does not answer")),
-            MemberState::Joining => (parts::mark("fair", "is joining")),
+            MemberState::Up => (ui::mark("good", "awake")),
+            MemberState::Asleep => (ui::mark("away", "asleep")),
+            MemberState::Down => (ui::mark("bad", "does not answer")),
+            MemberState::Joining => (ui::mark("fair", "is joining")),
         }
         @if let Some(lag) = behind { " " span.quiet { (lag) " changes behind" } }
     }
@@ -146,7 +146,7 @@ fn open_invites(list: &InviteList) -> Markup {
             ul {
                 @for invite in open {
                     li id=(format!("invite-{}", invite.id)) {
-                        code { (invite.id) } ", until " (parts::moment(&invite.expires_at)) " "
+                        code { (invite.id) } ", until " (ui::moment(&invite.expires_at)) " "
                         form.inline method="post" action="/machines" {
                             input type="hidden" name="id" value=(invite.id);
                             button name="do" value="withdraw" { "Withdraw" }
@@ -170,7 +170,7 @@ pub(crate) fn invitation(made: &NewInvite) -> Markup {
         (line(&made.command))
         p { "If that does not find this machine (some networks carry no multicast):" }
         (line(&made.seed_command))
-        p.quiet { "The code lets one machine join, until " (parts::moment(&made.expires_at)) "." }
+        p.quiet { "The code lets one machine join, until " (ui::moment(&made.expires_at)) "." }
     }
 }
 

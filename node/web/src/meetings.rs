@@ -10,9 +10,9 @@ use nexus_node_format::to_u64;
 use nexus_node_tools::messaging::meetings;
 
 use crate::address::{filtered, link};
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{chat, conversations, parts};
+use crate::{chat, conversations, ui};
 
 /// The number of meetings on a page.
 const PAGE: u32 = 50;
@@ -39,7 +39,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     ];
     let last = found.meetings.last().filter(|_| found.more);
     let body = html! {
-        div.head { h1 { "Meetings" } (parts::choices("Which", wanted, &choices)) }
+        div.head { h1 { "Meetings" } (ui::choices("Which", wanted, &choices)) }
         @if found.meetings.is_empty() { p.empty { "No meetings." } }
         ul.cards {
             @for meeting in &found.meetings {
@@ -47,10 +47,10 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                     a.title href=(link(&["meetings", &meeting.id])) { bdi { (meeting.topic) } }
                     " " (status_mark(meeting))
                     div.quiet {
-                        (parts::moment(&meeting.start_time)) " · "
-                        (parts::count(to_u64(meeting.members.len()), "member")) " · "
-                        (parts::count(meeting.message_count, "message")) " · "
-                        (parts::count(meeting.decision_count, "decision"))
+                        (ui::moment(&meeting.start_time)) " · "
+                        (ui::count(to_u64(meeting.members.len()), "member")) " · "
+                        (ui::count(meeting.message_count, "message")) " · "
+                        (ui::count(meeting.decision_count, "decision"))
                     }
                 }
             }
@@ -60,7 +60,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             p { a href=(filtered(&section, &earlier)) { "Earlier meetings" } }
         }
         form.say #start method="post" action="/meetings" {
-            (parts::line_field("topic", "Start a meeting about", true))
+            (ui::line_field("topic", "Start a meeting about", true))
             div.row { button.main name="do" value="start" { "Start" } }
         }
     };
@@ -69,13 +69,13 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
 
 fn status_mark(meeting: &Meeting) -> Markup {
     match (meeting.status, &meeting.proposal) {
-        (MeetingStatus::Active, Some(_)) => parts::mark("fair", "a draft is open"),
-        (MeetingStatus::Active, None) => parts::mark("good", "active"),
+        (MeetingStatus::Active, Some(_)) => ui::mark("fair", "a draft is open"),
+        (MeetingStatus::Active, None) => ui::mark("good", "active"),
         (MeetingStatus::Closed, _) if meeting.end_reason == Some(EndReason::Consensus) => {
-            parts::mark("good", "decided")
+            ui::mark("good", "decided")
         }
-        (MeetingStatus::Closed, _) => parts::mark("away", "ended"),
-        (MeetingStatus::Archived, _) => parts::mark("away", "archived"),
+        (MeetingStatus::Closed, _) => ui::mark("away", "ended"),
+        (MeetingStatus::Archived, _) => ui::mark("away", "archived"),
     }
 }
 
@@ -94,18 +94,18 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let body = html! {
         h1 { bdi { (meeting.topic) } }
         p {
-            (status_mark(&meeting)) ", begun " (parts::moment(&meeting.start_time))
-            @if let Some(end) = &meeting.end_time { ", ended " (parts::moment(end)) }
+            (status_mark(&meeting)) ", begun " (ui::moment(&meeting.start_time))
+            @if let Some(end) = &meeting.end_time { ", ended " (ui::moment(end)) }
         }
         (members(&meeting))
         @if let Some(summary) = &meeting.summary {
-            section.card { h2 { "Outcome" } (parts::said(summary)) }
+            section.card { h2 { "Outcome" } (ui::said(summary)) }
         }
         (draft)
         (chat::messages(visit, &messages, Some(id)))
         @if is_active && is_member {
             form.say #say method="post" action=(to) {
-                (parts::text_field("text", "Message to the meeting", ""))
+                (ui::text_field("text", "Message to the meeting", ""))
                 div.row {
                     label.box { input type="checkbox" name="draft"; " as a draft to agree on" }
                     button.main name="do" value="say" { "Post" }
@@ -125,8 +125,8 @@ fn members(meeting: &Meeting) -> Markup {
             ul.people aria-label="Members" {
                 @for member in &meeting.members {
                     li id=(format!("member-{}", member.id)) {
-                        (parts::who(&member.id, member.name.as_deref().unwrap_or_default()))
-                        @if let Some(status) = member.status { " " (parts::status(status)) }
+                        (ui::who(&member.id, member.name.as_deref().unwrap_or_default()))
+                        @if let Some(status) = member.status { " " (ui::status(status)) }
                         @if member.approver == Approver::Required {
                             " " span.quiet { "must approve" }
                         }
@@ -148,7 +148,7 @@ async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup
             details #guests {
                 summary { "Ask somebody to join" }
                 form.say method="post" action=(to) {
-                    (parts::name_field("who", "Whom", &names))
+                    (ui::name_field("who", "Whom", &names))
                     div.row { button.main name="do" value="ask" { "Ask" } }
                 }
             }
@@ -162,21 +162,21 @@ fn rest(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
         div.row #rest {
             @match meeting.status {
                 MeetingStatus::Active => {
-                    @if is_member { (parts::button(to, "leave", "Leave")) }
-                    @else { (parts::button(to, "join", "Join, to speak and to approve")) }
+                    @if is_member { (ui::button(to, "leave", "Leave")) }
+                    @else { (ui::button(to, "join", "Join, to speak and to approve")) }
                     details {
                         summary { "End the meeting" }
                         form.say method="post" action=(to) {
-                            (parts::text_field("summary", "What came out of it", ""))
+                            (ui::text_field("summary", "What came out of it", ""))
                             div.row { button name="do" value="end" { "End it for all" } }
                         }
                     }
                 }
                 MeetingStatus::Closed => {
-                    (parts::button(to, "reopen", "Reopen"))
-                    (parts::button(to, "archive", "Archive"))
+                    (ui::button(to, "reopen", "Reopen"))
+                    (ui::button(to, "archive", "Archive"))
                 }
-                MeetingStatus::Archived => (parts::button(to, "reopen", "Reopen")),
+                MeetingStatus::Archived => (ui::button(to, "reopen", "Reopen")),
             }
         }
     }
@@ -210,9 +210,9 @@ pub(crate) async fn draft(
             h2 {
                 @if with_topic { a href=(to) { bdi { (meeting.topic) } } }
                 @else if is_open { "Draft" } @else { "Last draft" }
-                @if waits { " " (parts::mark("fair", "waits for you")) }
+                @if waits { " " (ui::mark("fair", "waits for you")) }
             }
-            @if let Some(message) = text { (parts::said(&message.text)) }
+            @if let Some(message) = text { (ui::said(&message.text)) }
             (stances(draft, name))
             @if is_asked {
                 div.row {
@@ -226,7 +226,7 @@ pub(crate) async fn draft(
                         form.say method="post" action=(to) {
                             input type="hidden" name="message" value=(draft.message_id);
                             @if with_topic { input type="hidden" name="stays" value="yes"; }
-                            (parts::text_field("note", "Why", ""))
+                            (ui::text_field("note", "Why", ""))
                             div.row { button name="do" value="object" { "Object" } }
                         }
                     }
@@ -242,7 +242,7 @@ fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
         html! {
             @for remark in all {
                 li {
-                    (parts::who(&remark.id, &name(&remark.id))) " " (parts::mark("bad", word)) ": "
+                    (ui::who(&remark.id, &name(&remark.id))) " " (ui::mark("bad", word)) ": "
                     bdi { (remark.note) }
                 }
             }
@@ -251,12 +251,12 @@ fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
     html! {
         ul.stances {
             @for id in &approvals.endorsed {
-                li { (parts::who(id, &name(id))) " " (parts::mark("good", "endorses")) }
+                li { (ui::who(id, &name(id))) " " (ui::mark("good", "endorses")) }
             }
             (remarks("objects", &approvals.objections))
             (remarks("has doubts", &approvals.reservations))
             @for id in &approvals.waiting {
-                li { (parts::who(id, &name(id))) " " (parts::mark("away", "has not said")) }
+                li { (ui::who(id, &name(id))) " " (ui::mark("away", "has not said")) }
             }
         }
         // Otherwise the list says it.

@@ -5,7 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::browsers::BrowserLink;
 use qrcode::{Color, QrCode};
 
-use crate::parts;
+use crate::ui;
 
 /// The quiet zone around the QR code, in modules.
 const MARGIN: usize = 4;
@@ -24,7 +24,7 @@ pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
         }
         p { "Photograph this with a phone that is in the same network." }
         (warning(link))
-        p.quiet { "The link works once, until " (parts::moment(&link.expires_at)) "." }
+        p.quiet { "The link works once, until " (ui::moment(&link.expires_at)) "." }
     })
 }
 

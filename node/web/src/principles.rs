@@ -5,7 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::principles::{Principles, PrinciplesInput, Rank};
 
 use crate::address::{Form, link};
-use crate::parts;
+use crate::ui;
 use crate::visit::Visit;
 
 /// Renders the list, principles first.
@@ -26,7 +26,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                     input type="hidden" name="lesson" value=(lesson.id);
                     bdi { (lesson.text) }
                     div.row {
-                        (parts::mark(class, word))
+                        (ui::mark(class, word))
                         bdi.quiet { (lesson.project.as_deref().unwrap_or("everywhere")) }
                         @for id in &lesson.tasks { a href=(link(&["tasks", id])) { "#" (id) } }
                         button name="do" value=(what) { (label) }

@@ -10,9 +10,9 @@ use nexus_contract::{ApiError, limits};
 use nexus_node_format::to_u64;
 
 use crate::address::link;
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{graph, markdown, parts};
+use crate::{graph, markdown, ui};
 
 /// `/projects`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
@@ -66,7 +66,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         p { bdi { (manifest.description) } }
         p.quiet {
             (manifest.id) " · " (visit.who(&found.updated_by)) " "
-            (parts::moment(&found.last_updated))
+            (ui::moment(&found.last_updated))
         }
         (facts(manifest))
         @if !edges.is_empty() {
@@ -84,7 +84,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
 
 fn facts(manifest: &Manifest) -> Markup {
     let fact = |name: &str, value: &str| {
-        html! { @if !value.is_empty() { dt { (name) } dd { (parts::said(value)) } } }
+        html! { @if !value.is_empty() { dt { (name) } dd { (ui::said(value)) } } }
     };
     html! {
         dl {
@@ -97,7 +97,7 @@ fn facts(manifest: &Manifest) -> Markup {
         }
         @if !manifest.api_spec.is_empty() {
             details {
-                summary { "API: " (parts::count(to_u64(manifest.api_spec.len()), "operation")) }
+                summary { "API: " (ui::count(to_u64(manifest.api_spec.len()), "operation")) }
                 div.wide {
                     table {
                         @for operation in &manifest.api_spec {
@@ -129,7 +129,7 @@ fn files(visit: &Visit<'_>, project: &str, files: &[AssetEntry]) -> Markup {
                                 }
                                 td { (ByteSize(file.size)) }
                                 td {
-                                    (parts::moment(&file.last_updated)) " "
+                                    (ui::moment(&file.last_updated)) " "
                                     (visit.who(&file.updated_by))
                                 }
                             }

@@ -11,9 +11,9 @@ use nexus_contract::tasks::{ListTasks, ListTasksInput, TaskStatus};
 use nexus_contract::workers::WorkerList;
 
 use crate::address::{filtered, link};
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{conversations, parts};
+use crate::{conversations, ui};
 
 /// The number of tasks on a page.
 const PAGE: u32 = 200;
@@ -50,7 +50,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let names = conversations::present(visit, false).await?;
     let names: Vec<&str> = names.iter().map(|peer| peer.name.as_str()).collect();
     let body = html! {
-        div.head { h1 { "Tasks" } (parts::choices("Which", wanted, &choices)) }
+        div.head { h1 { "Tasks" } (ui::choices("Which", wanted, &choices)) }
         (forms::new_task(&names))
         (shown)
     };
@@ -134,7 +134,7 @@ fn machines(workshops: &WorkerList) -> Markup {
                     (offer.most) " at a time"
                 }
                 @if let Some(most) = workshop.tokens_a_day { " · " (most) " tokens a day" }
-                @if workshop.is_over_budget { " " (parts::mark("bad", "used up")) }
+                @if workshop.is_over_budget { " " (ui::mark("bad", "used up")) }
             }
         }
         @if workshops.machines.iter().all(|workshop| workshop.offers.is_empty()) {

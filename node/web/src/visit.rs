@@ -16,7 +16,7 @@ use tokio::sync::OnceCell;
 use crate::address::Address;
 use crate::home::Needs;
 use crate::sessions::Browser;
-use crate::{WebUi, parts};
+use crate::{WebUi, ui};
 
 /// One request of a signed-in person for a page.
 pub(crate) struct Visit<'a> {
@@ -82,7 +82,7 @@ impl<'a> Visit<'a> {
 
     /// Renders the name for an id.
     pub(crate) fn who(&self, id: &str) -> Markup {
-        parts::who(id, &display_name(&self.node().context, id))
+        ui::who(id, &display_name(&self.node().context, id))
     }
 
     /// Notes that something on the page is stale.

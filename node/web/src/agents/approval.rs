@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::session::coloured;
 use crate::address::{Form, link};
-use crate::parts;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The maximum number of questions on a card. More must be answered in the terminal.
@@ -31,7 +31,7 @@ pub(crate) fn card(approval: &ApprovalView) -> Markup {
                 @if !approval.workspace.is_empty() {
                     ", in " code { (one_line(&approval.workspace)) }
                 }
-                " " span.quiet { (parts::moment(&approval.asked_at)) }
+                " " span.quiet { (ui::moment(&approval.asked_at)) }
             }
             input type="hidden" name="stays" value="yes";
             input type="hidden" name="approval" value=(approval.id);
@@ -67,7 +67,7 @@ pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                             b { bdi { (end.target.as_deref().unwrap_or_default()) } } ": "
                             bdi { (end.detail.as_deref().unwrap_or_default()) }
                             @if end.actor.starts_with(PERSON) { ", by " (visit.who(&end.actor)) }
-                            " " span.quiet { (parts::moment(&time::text(end.at))) }
+                            " " span.quiet { (ui::moment(&time::text(end.at))) }
                         }
                     }
                 }

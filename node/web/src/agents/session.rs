@@ -9,11 +9,11 @@ use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::{AgentRequest, WatchTarget};
 
-use super::place::{Place, What};
+use super::target::{Place, What};
 use crate::address::filtered;
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
-use crate::{markdown, parts};
+use crate::{markdown, ui};
 
 /// The number of messages on a page, which is rendered again for each chunk of output.
 const MESSAGES: usize = 100;
@@ -44,7 +44,7 @@ fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
     html! {
         @if let Some(CopyView { title, on, as_of: Some(as_of), .. }) = copy {
             form.card method="post" action=(super::link(&["agents", place])) {
-                p { "A copy of " b { bdi { (title) } } " is here, from " (parts::moment(&as_of)) }
+                p { "A copy of " b { bdi { (title) } } " is here, from " (ui::moment(&as_of)) }
                 input type="hidden" name="machine" value=(on);
                 (folder_field())
                 button.main name="do" value="move" { "Go on from the copy" }
@@ -245,7 +245,7 @@ fn said(message: &SessionMessage, place: u32, agent: AgentKind) -> Markup {
     let (is_user, words) = (message.role == Role::User, message.plain_text());
     html! {
         @if is_user {
-            article.letter.own id=(format!("m{place}")) { (parts::said(&message.text)) }
+            article.letter.own id=(format!("m{place}")) { (ui::said(&message.text)) }
         } @else if words.is_empty() {
             div id=(format!("m{place}")) { (steps(&message.steps)) }
         } @else {
@@ -292,15 +292,15 @@ fn is_said(run: &Run, found: &Transcript) -> bool {
 fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
     let is_live = matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let word = match run.status {
-        RunStatus::Queued => parts::mark("fair", "waits until the session is free"),
-        RunStatus::Running => parts::mark("good", "at work"),
-        RunStatus::Done => parts::mark("good", "done"),
-        RunStatus::Failed => parts::mark("bad", "failed"),
-        RunStatus::Stopped => parts::mark("away", "stopped"),
+        RunStatus::Queued => ui::mark("fair", "waits until the session is free"),
+        RunStatus::Running => ui::mark("good", "at work"),
+        RunStatus::Done => ui::mark("good", "done"),
+        RunStatus::Failed => ui::mark("bad", "failed"),
+        RunStatus::Stopped => ui::mark("away", "stopped"),
     };
     html! {
         @if with_text {
-            article id=(format!("{}-text", run.id)) class="letter own" { (parts::said(&run.text)) }
+            article id=(format!("{}-text", run.id)) class="letter own" { (ui::said(&run.text)) }
         }
         article.letter id=(run.id) {
             header {
@@ -308,7 +308,7 @@ fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
                 @if let Some(usage) = run.usage { " · " (usage) }
             }
             (steps(&run.steps))
-            @if is_live && !run.output.is_empty() { (parts::said(&run.output)) }
+            @if is_live && !run.output.is_empty() { (ui::said(&run.output)) }
             @if !run.error.is_empty() { p.bad { (run.error) } }
             @if is_live {
                 form method="post" action=(super::link(&["agents", place])) {
@@ -328,7 +328,7 @@ fn letter(place: &str) -> Markup {
                 "It is open in a terminal. Your message reaches it there as one from you to the "
                 "agent, and wakes it. Or close it there, and go on here as its user."
             }
-            (parts::text_field("text", "Message", ""))
+            (ui::text_field("text", "Message", ""))
             div.row {
                 button.main name="do" value="write" { "Send" }
                 button name="do" value="take" { "Close it there, and send" }
@@ -354,7 +354,7 @@ fn composer(session: &Session, is_busy: bool, place: &str) -> Markup {
                     "the same folder, with the last words of this one."
                 }
             }
-            (parts::text_field("text", label, ""))
+            (ui::text_field("text", label, ""))
             div.row {
                 label.box { input type="checkbox" name="full"; " may do everything without asking" }
                 @if is_busy {

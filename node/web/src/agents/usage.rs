@@ -6,8 +6,8 @@ use nexus_contract::usage::{Cost, DAYS, Grouping};
 use nexus_node_coding::WatchTarget;
 
 use crate::address::{filtered, link};
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// The selectable periods, in days.
@@ -29,8 +29,8 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         div.head {
             h1 { "Usage" }
-            (parts::choices("A row for each", per.as_str(), &rows))
-            (parts::choices("Which days", &days, &spans))
+            (ui::choices("A row for each", per.as_str(), &rows))
+            (ui::choices("Which days", &days, &spans))
         }
         p.quiet { "Tokens and time, as Claude Code and Codex write them down." }
         @if report.rows.is_empty() {

@@ -8,7 +8,7 @@ use nexus_contract::board::{Action, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
 
 use crate::address::link;
-use crate::parts;
+use crate::ui;
 use crate::visit::Visit;
 
 /// Renders tasks as cards. `stays` selects the page that their buttons return to.
@@ -44,7 +44,7 @@ pub(super) fn summary(task: &Task) -> Markup {
         Stage::Waiting | Stage::Cancelled => "away",
     };
     html! {
-        "#" (task.id) " " (parts::mark(class, stage.label()))
+        "#" (task.id) " " (ui::mark(class, stage.label()))
         @if stage == Stage::Waiting { " for #" (work.depends_on.join(", #")) }
         @if let Some(owner) = &work.owner {
             " · "
@@ -52,11 +52,11 @@ pub(super) fn summary(task: &Task) -> Markup {
                 a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
                     "an agent on " (machine)
                 }
-            } @else { (parts::somebody(owner)) }
+            } @else { (ui::somebody(owner)) }
         } @else if let Some(name) = task.owner_name() {
             " · " bdi { (name) }
         }
-        @if let Some(tokens) = work.tokens { " · " (parts::count(tokens, "token")) }
+        @if let Some(tokens) = work.tokens { " · " (ui::count(tokens, "token")) }
         @if let Some(trouble) = &work.trouble { " · " bdi { (trouble) } }
     }
 }

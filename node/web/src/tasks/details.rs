@@ -7,8 +7,8 @@ use nexus_contract::tasks::{Task, TaskStatus};
 
 use super::cards;
 use crate::address::link;
-use crate::frame::View;
-use crate::parts;
+use crate::layout::View;
+use crate::ui;
 use crate::visit::Visit;
 
 /// `/tasks/{id}`
@@ -22,28 +22,28 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         h1 { bdi { (title) } }
         p { (cards::summary(&task)) }
         (cards::progress(&task))
-        @if let Some(reason) = task.reason() { div.card #reason { (parts::said(reason)) } }
-        @if let Some(text) = &task.text { (parts::said(text)) }
+        @if let Some(reason) = task.reason() { div.card #reason { (ui::said(reason)) } }
+        @if let Some(text) = &task.text { (ui::said(text)) }
         @if !work.criteria.is_empty() {
             h2 { "Accepted when" }
             ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
         }
-        @if let Some(result) = &task.result_uri { h2 { "Result" } (parts::said(result)) }
+        @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::said(result)) }
         @if let Some(evidence) = &found.evidence { (submission(evidence)) }
         section #act { (actions(visit, &task, &work)) }
         (facts(&task, &work))
         h2 { "History" }
         ol.steps {
-            li { (parts::moment(&task.created_at)) " " (visit.who(&task.created_by)) " created it" }
+            li { (ui::moment(&task.created_at)) " " (visit.who(&task.created_by)) " created it" }
             @for step in &found.steps {
                 li {
-                    (parts::moment(&step.at)) " " (parts::somebody(&step.by)) " " (step.did)
+                    (ui::moment(&step.at)) " " (ui::somebody(&step.by)) " " (step.did)
                     @if !step.text.is_empty() { ": " bdi { (step.text) } }
                 }
             }
             @if found.steps.is_empty() && task.updated_at != task.created_at {
                 li {
-                    (parts::moment(&task.updated_at)) " " (visit.who(&task.updated_by))
+                    (ui::moment(&task.updated_at)) " " (visit.who(&task.updated_by))
                     " changed it last"
                 }
             }
@@ -56,7 +56,7 @@ fn submission(evidence: &Evidence) -> Markup {
     html! {
         section #evidence {
             h2 { "Submitted" }
-            @if !evidence.output.is_empty() { (parts::said(&evidence.output)) }
+            @if !evidence.output.is_empty() { (ui::said(&evidence.output)) }
             p { @for file in &evidence.files { code { (file) } " " } }
             @if !evidence.diff.is_empty() {
                 pre.wish tabindex="0" {
@@ -74,7 +74,7 @@ fn submission(evidence: &Evidence) -> Markup {
 fn facts(task: &Task, work: &Work) -> Markup {
     html! {
         dl {
-            @if let Some(who) = &work.approver { dt { "Approver" } dd { (parts::somebody(who)) } }
+            @if let Some(who) = &work.approver { dt { "Approver" } dd { (ui::somebody(who)) } }
             @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
             @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
             @if !work.depends_on.is_empty() {
@@ -83,11 +83,11 @@ fn facts(task: &Task, work: &Work) -> Markup {
                     @for id in &work.depends_on { a href=(link(&["tasks", id])) { "#" (id) } " " }
                 }
             }
-            @if let Some(until) = &work.until { dt { "Has until" } dd { (parts::moment(until)) } }
+            @if let Some(until) = &work.until { dt { "Has until" } dd { (ui::moment(until)) } }
             @if let Some(promise) = &work.promise {
                 dt { "Promise" }
                 dd {
-                    (parts::somebody(&promise.by)) ", " (parts::moment(&promise.at)) ": "
+                    (ui::somebody(&promise.by)) ", " (ui::moment(&promise.at)) ": "
                     (promise.state)
                 }
             }
@@ -121,19 +121,19 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
     let can = |action| cards::offers(task, visit.person, action);
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
     let is_asked = work.promise.as_ref().is_some_and(|promise| promise.by.id == visit.person);
-    let result = parts::lines_field("output", "The result: a link, files, or test output");
+    let result = ui::lines_field("output", "The result: a link, files, or test output");
     let mut endings = vec![("hand_in", if has_criteria { "Submit" } else { "Done" })];
     if can(Action::Release) {
         endings.extend((!has_criteria).then_some(("fail", "Mark as failed")));
         endings.push(("release", "Release"));
     }
-    let comment = parts::lines_field("text", "Comment, or what is missing");
-    let findings = html! { @if has_criteria { (parts::lines_field("text", "What is wrong")) } };
+    let comment = ui::lines_field("text", "Comment, or what is missing");
+    let findings = html! { @if has_criteria { (ui::lines_field("text", "What is wrong")) } };
     let assignment = html! {
-        (parts::line_field("owner", "To whom (empty: to anybody)", false))
-        @if work.max_tokens.is_some() { (parts::line_field("tokens", "New limit", false)) }
+        (ui::line_field("owner", "To whom (empty: to anybody)", false))
+        @if work.max_tokens.is_some() { (ui::line_field("tokens", "New limit", false)) }
     };
-    let reason = parts::line_field("text", "Reason", false);
+    let reason = ui::line_field("text", "Reason", false);
     html! {
         @if stage == Stage::PendingApproval {
             (form(html! {}, &[("confirm", "Approve start")]))

@@ -6,7 +6,7 @@ use nexus_contract::tasks::{CreateTask, CreateTaskInput, TaskStatus, UpdateTask,
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::address::Form;
-use crate::parts;
+use crate::ui;
 use crate::visit::Visit;
 
 /// Shows the form for a new task.
@@ -16,19 +16,19 @@ pub(super) fn new_task(names: &[&str]) -> Markup {
         details #new {
             summary { "New task" }
             form.say method="post" action="/tasks" {
-                (parts::line_field("title", "What is to be done", true))
-                (parts::lines_field("text", "Details"))
-                (parts::lines_field("criteria", criteria))
+                (ui::line_field("title", "What is to be done", true))
+                (ui::lines_field("text", "Details"))
+                (ui::lines_field("criteria", criteria))
                 div.fields {
-                    (parts::name_field("assignee", "For whom (empty: for anybody)", names))
+                    (ui::name_field("assignee", "For whom (empty: for anybody)", names))
                     label {
                         span { "Who accepts it (empty: you)" }
                         input name="approver" list="names" dir="auto" autocomplete="off";
                     }
-                    (parts::line_field("project", "Project (the name of its folder)", false))
-                    (parts::line_field("room", "Only for members of the room", false))
-                    (parts::line_field("depends_on", "After the tasks, such as 3, 4", false))
-                    (parts::line_field("tokens", "Ask me after so many tokens", false))
+                    (ui::line_field("project", "Project (the name of its folder)", false))
+                    (ui::line_field("room", "Only for members of the room", false))
+                    (ui::line_field("depends_on", "After the tasks, such as 3, 4", false))
+                    (ui::line_field("tokens", "Ask me after so many tokens", false))
                 }
                 div.row {
                     label.box { input type="checkbox" name="risk"; " high risk: confirm it first" }

@@ -9,7 +9,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::value;
 
 use crate::address::Form;
-use crate::parts;
+use crate::ui;
 
 /// The permissions that can be granted individually, with their labels.
 const PERMISSIONS: [(Access, &str); 5] = [
@@ -35,8 +35,8 @@ pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
                 ul.cards { @for grant in &grants.grants { (granted(grant)) } }
             }
             form.say method="post" action="/agents" {
-                (parts::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
-                (parts::line_field("for", "For how long (2h, 7d), if not for good", false))
+                (ui::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
+                (ui::line_field("for", "For how long (2h, 7d), if not for good", false))
                 div.row {
                     button name="do" value="read" { "Let them see" }
                     button name="do" value="steer" { "Let them steer" }
@@ -116,7 +116,7 @@ fn granted(grant: &Grant) -> Markup {
     html! {
         li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
             b { bdi { (grant.who) } } " may " bdi { (grant.describe()) }
-            @if let Some(until) = &grant.until { ", until " (parts::moment(until)) }
+            @if let Some(until) = &grant.until { ", until " (ui::moment(until)) }
             @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
             " "
             @if grant.in_settings {
@@ -145,7 +145,7 @@ fn single() -> Markup {
                 label.box { input type="checkbox" name=(agent.id()); " " (agent.name()) " " }
             }
         }
-        (parts::lines_field("folders", "Only in these folders, one in each line"))
+        (ui::lines_field("folders", "Only in these folders, one in each line"))
         div.row { button name="do" value="permit" { "Give these rights" } }
     }
 }

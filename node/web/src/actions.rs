@@ -14,7 +14,7 @@ use nexus_node_admin::{invites, status};
 use nexus_node_tools::messaging::meetings;
 
 use crate::address::{Form, link};
-use crate::frame::View;
+use crate::layout::View;
 use crate::visit::Visit;
 use crate::{agents, chat, conversations, decisions, editor, machines, phone, principles, tasks};
 

@@ -10,9 +10,9 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, TransferStep};
 use serde_json::Value;
 
-use super::place::{Place, What};
-use super::{approval, rights};
-use crate::act::{Outcome, unknown};
+use super::target::{Place, What};
+use super::{approval, permissions};
+use crate::actions::{Outcome, unknown};
 use crate::address::{Form, link};
 use crate::visit::Visit;
 
@@ -24,7 +24,7 @@ pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, A
     let request = match form.get("do") {
         "start" => return start(visit, form).await,
         "ask" => return ask(visit, form).await,
-        what => rights::request(form)?.ok_or_else(|| unknown(what))?,
+        what => permissions::request(form)?.ok_or_else(|| unknown(what))?,
     };
     if !request.rights.is_empty() {
         visit.check_may_grant()?;

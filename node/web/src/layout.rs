@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::address::link;
 use crate::visit::Visit;
-use crate::{SECTIONS, files, parts};
+use crate::{SECTIONS, files, ui};
 
 /// Nothing is loaded from elsewhere, and no text can become a script.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -119,7 +119,7 @@ fn trouble(visit: &Visit<'_>) -> Markup {
         @if let Some(as_of) = stale {
             p.card.fair {
                 "This page is as this machine knew it"
-                @if parts::is_time(&as_of) { " at " (parts::moment(&as_of)) }
+                @if ui::is_time(&as_of) { " at " (ui::moment(&as_of)) }
                 @else { "; how long ago is " (as_of) }
                 "."
             }
