@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde::de::DeserializeOwned;
 
 /// The characters to escape in a path segment. Colons are kept, so that ids stay readable.
-const PLAIN: &AsciiSet =
+const SEGMENT_ESCAPES: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b':').remove(b'@');
 
 /// The URL of a page: its path segments and its query.
@@ -20,7 +20,7 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// Reads an address.
+    /// Parses a request's URI.
     pub(crate) fn of(uri: &Uri) -> Self {
         let decoded = |part: &str| percent_decode_str(part).decode_utf8_lossy().into_owned();
         let parts = uri.path().split('/').filter(|part| !part.is_empty()).map(decoded).collect();
@@ -43,7 +43,7 @@ impl Address {
         self.get(name)?.parse().ok()
     }
 
-    /// Returns the address itself, for links and redirects.
+    /// Returns the path without the query, for links and redirects.
     pub(crate) fn path(&self) -> String {
         link(&self.parts())
     }
@@ -51,13 +51,13 @@ impl Address {
 
 /// Returns a link to a page.
 pub(crate) fn link(parts: &[&str]) -> String {
-    let part = |part: &&str| format!("/{}", utf8_percent_encode(part, PLAIN));
+    let part = |part: &&str| format!("/{}", utf8_percent_encode(part, SEGMENT_ESCAPES));
     let path: String = parts.iter().map(part).collect();
     if path.is_empty() { "/".to_owned() } else { path }
 }
 
-/// Returns a link to a page with a filter.
-pub(crate) fn filtered(parts: &[&str], query: &[(&str, &str)]) -> String {
+/// Returns a link to a page with a query.
+pub(crate) fn query_link(parts: &[&str], query: &[(&str, &str)]) -> String {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish();
     format!("{}?{query}", link(parts))
 }
@@ -79,13 +79,13 @@ impl Form {
     }
 
     /// Returns a field, unless it is blank.
-    pub(crate) fn given(&self, name: &str) -> Option<String> {
+    pub(crate) fn optional(&self, name: &str) -> Option<String> {
         Some(self.get(name)).filter(|value| !value.trim().is_empty()).map(str::to_owned)
     }
 
     /// Returns the request id for one of the form's tool calls.
-    pub(crate) fn request(&self, call: &str) -> Option<String> {
-        self.given("request").map(|id| format!("{id}-{call}"))
+    pub(crate) fn request_id(&self, call: &str) -> Option<String> {
+        self.optional("request").map(|id| format!("{id}-{call}"))
     }
 
     /// Returns the lines of a field that are not blank.
@@ -96,8 +96,9 @@ impl Form {
 
     /// Returns a field that is a number, unless it is blank.
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
-        let wrong = |_words| ApiError::of_field(ErrorCode::BadRequest, name, "give a whole number");
-        self.given(name).map(|given| given.trim().parse().map_err(wrong)).transpose()
+        let invalid =
+            |_words| ApiError::of_field(ErrorCode::BadRequest, name, "give a whole number");
+        self.optional(name).map(|given| given.trim().parse().map_err(invalid)).transpose()
     }
 
     /// Returns the button that was pressed, as the action of a tool.
@@ -106,8 +107,8 @@ impl Form {
             .map_err(|_other| crate::actions::unknown(self.get("do")))
     }
 
-    /// Returns whether a box is ticked.
-    pub(crate) fn is_on(&self, name: &str) -> bool {
+    /// Returns whether a checkbox is checked.
+    pub(crate) fn is_checked(&self, name: &str) -> bool {
         !self.get(name).is_empty()
     }
 }
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_link_leads_to_its_page() {
+    fn links_round_trip() {
         for parts in [
             vec![],
             vec!["tasks"],
@@ -128,16 +129,16 @@ mod tests {
             let uri: Uri = link(&parts).parse().unwrap();
             assert_eq!(Address::of(&uri).parts(), parts, "{uri}");
         }
-        let uri: Uri = filtered(&["events"], &[("action", "a&b=c d")]).parse().unwrap();
+        let uri: Uri = query_link(&["events"], &[("action", "a&b=c d")]).parse().unwrap();
         assert_eq!(Address::of(&uri).get("action"), Some("a&b=c d"));
         assert_eq!(Address::of(&uri).path(), "/events");
     }
 
     #[test]
-    fn a_form_has_lines_as_they_were_typed() {
+    fn form_normalizes_line_endings_and_invalid_bytes() {
         let form = Form::parse(b"text=one%0D%0Atwo&blank=+%0A&box=on&odd=%ff%zz");
-        assert_eq!((form.get("text"), form.given("blank")), ("one\ntwo", None));
-        assert!(form.is_on("box") && !form.is_on("other"));
+        assert_eq!((form.get("text"), form.optional("blank")), ("one\ntwo", None));
+        assert!(form.is_checked("box") && !form.is_checked("other"));
         assert_eq!(form.get("odd"), "\u{fffd}%zz");
     }
 }

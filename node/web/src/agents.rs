@@ -9,32 +9,32 @@ pub(crate) mod usage;
 
 use std::collections::BTreeSet;
 
-pub(crate) use actions::let_in;
-pub(crate) use actions::on_list;
-pub(crate) use actions::on_place;
-pub(crate) use approval::card;
-pub(crate) use approval::settled;
+pub(crate) use actions::answer_request;
+pub(crate) use actions::submit_list;
+pub(crate) use actions::submit_session;
+pub(crate) use approval::approval_card;
+pub(crate) use approval::resolved_approvals;
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
 use nexus_contract::coding::{AgentMachine, SearchResult, SessionList};
 use nexus_node_coding::{SessionFilter, WatchTarget};
 use nexus_node_format::time;
-pub(crate) use permissions::guest;
+pub(crate) use permissions::access_request;
 pub(crate) use session::changes;
 pub(crate) use session::one;
-use target::Place;
+use target::Target;
 pub(crate) use usage::usage;
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
 
 /// The default number of sessions in the list.
-const SESSIONS: usize = 100;
+const SESSIONS_DEFAULT: usize = 100;
 /// The maximum number of folders to suggest for a new session.
-const FOLDERS: usize = 12;
+const FOLDERS_MAX: usize = 12;
 
 /// The permission modes: form value and label.
 const PERMISSION_MODES: [(&str, &str); 3] =
@@ -46,8 +46,12 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
     let words = visit.address.get("words").map(str::to_owned);
     let agents = &visit.node().agents;
-    let limit =
-        visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
+    let limit = visit
+        .address
+        .get("limit")
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(SESSIONS_DEFAULT)
+        .max(1);
     let wanted = SessionFilter { agent: chosen, limit, ..SessionFilter::default() };
     let found = agents.lists.list_all(visit.person, &wanted).await;
     let hits = match &words {
@@ -59,19 +63,19 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let grants = visit.node().agents.grants.list()?;
     let section = ["agents"];
     let mut choices = vec![("", link(&section), "All")];
-    let of = |agent: AgentKind| filtered(&section, &[("agent", agent.id())]);
+    let of = |agent: AgentKind| query_link(&section, &[("agent", agent.id())]);
     choices.extend(AgentKind::ALL.map(|agent| (agent.id(), of(agent), agent.name())));
     let here = visit.node().name();
     let body = html! {
         div.head {
             h1 { "Agents" }
-            (ui::choices("Which", chosen.map_or("", AgentKind::id), &choices))
+            (ui::filter_links("Which", chosen.map_or("", AgentKind::id), &choices))
         }
-        div.tiles { @for machine in &found.machines { (tile(machine)) } }
+        div.tiles { @for machine in &found.machines { (machine_card(machine)) } }
         p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
-        (begin(&found))
-        (permissions::who_may(&grants, &found))
-        (working(&found))
+        (new_session_form(&found))
+        (permissions::grants(&grants, &found))
+        (active_runs(&found))
         form.search method="get" action="/agents" role="search" {
             input name="words" type="search" value=(words.as_deref().unwrap_or_default())
                 aria-label="Words in the sessions" placeholder="Search in what was said";
@@ -84,11 +88,11 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                 ul.cards {
                     @for hit in hits {
                         li {
-                            a.title href=(Place::of_session(&hit.session, &here)) {
+                            a.title href=(Target::of_session(&hit.session, &here)) {
                                 bdi { (hit.session.title) }
                             }
-                            (ui::said(&hit.text))
-                            (line(&hit.session, &here))
+                            (ui::user_text(&hit.text))
+                            (session_details(&hit.session, &here))
                         }
                     }
                 }
@@ -108,19 +112,19 @@ fn omitted(
     search: Option<&SearchResult>,
 ) -> Markup {
     let (more, left_out) = search.map_or((list.more, &list.left_out), |it| (it.more, &it.left_out));
-    let silent = search.iter().flat_map(|it| &it.machines).filter(|it| it.trouble.is_some());
+    let unsearched = search.iter().flat_map(|it| &it.machines).filter(|it| it.trouble.is_some());
     let limit = limit.saturating_mul(5).to_string();
     let kept = ["agent", "words"].into_iter().filter_map(|it| Some((it, visit.address.get(it)?)));
     let query: Vec<_> = kept.chain([("limit", limit.as_str())]).collect();
     html! {
         @for why in left_out { p.quiet { (why) "." } }
-        @for machine in silent { p.quiet { (machine.name) " was not searched." } }
-        @if more { p { a href=(filtered(&["agents"], &query)) { "Show older sessions" } } }
+        @for machine in unsearched { p.quiet { (machine.name) " was not searched." } }
+        @if more { p { a href=(query_link(&["agents"], &query)) { "Show older sessions" } } }
     }
 }
 
 /// Renders the card of a machine and its agents.
-fn tile(machine: &AgentMachine) -> Markup {
+fn machine_card(machine: &AgentMachine) -> Markup {
     html! {
         section.card id=(format!("agents-{}", machine.name)) aria-label=(machine.name) {
             b { (machine.name) }
@@ -128,7 +132,7 @@ fn tile(machine: &AgentMachine) -> Markup {
                 p.quiet {
                     (trouble)
                     @if let Some(as_of) = &machine.as_of {
-                        ". What is shown of it is from " (ui::moment(as_of))
+                        ". What is shown of it is from " (ui::time(as_of))
                     }
                     "."
                 }
@@ -142,10 +146,10 @@ fn tile(machine: &AgentMachine) -> Markup {
             @if machine.trouble.is_none() && !machine.agents.iter().any(|agent| agent.installed) {
                 p.quiet { "Claude Code, Codex and Cursor are not installed there." }
             }
-            (permissions::there(machine))
+            (permissions::remote_access(machine))
             ul.plain {
                 @for agent in machine.agents.iter().filter(|agent| agent.installed) {
-                    li { (agent.name) " " span.quiet { (state(agent)) } }
+                    li { (agent.name) " " span.quiet { (version_label(agent)) } }
                 }
                 @for endpoint in &machine.endpoints {
                     li title=(endpoint) {
@@ -157,10 +161,10 @@ fn tile(machine: &AgentMachine) -> Markup {
     }
 }
 
-fn state(agent: &Agent) -> String {
+fn version_label(agent: &Agent) -> String {
     // The version output also contains the agent's name.
     let mut words = agent.version.split_whitespace();
-    let number = words.find(|word| word.starts_with(|letter: char| letter.is_ascii_digit()));
+    let number = words.find(|word| word.starts_with(|character: char| character.is_ascii_digit()));
     let version = match (&agent.cli, number) {
         (None, _) => "can only be read",
         (Some(_), number) => number.unwrap_or(&agent.version),
@@ -172,7 +176,7 @@ fn state(agent: &Agent) -> String {
 }
 
 /// Renders the active runs.
-fn working(found: &SessionList) -> Markup {
+fn active_runs(found: &SessionList) -> Markup {
     let is_live = |run: &&Run| matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let live =
         found.machines.iter().filter(|machine| machine.trouble.is_none()).flat_map(|machine| {
@@ -185,7 +189,7 @@ fn working(found: &SessionList) -> Markup {
             ul.cards {
                 @for (run, machine) in live {
                     li id=(run.id) {
-                        a.title href=(Place::of_run(run, machine)) { bdi { (run.text) } }
+                        a.title href=(Target::of_run(run, machine)) { bdi { (run.text) } }
                         div.quiet {
                             (run.endpoint.as_deref().unwrap_or(run.agent.name())) " on " (machine)
                             @if let Some(step) = run.steps.last() { " · " bdi { (step) } }
@@ -204,11 +208,11 @@ fn sessions(sessions: &[Session], here: &str) -> Markup {
         ul.cards.dense {
             @for session in sessions.iter().filter(|session| is_shown(session)) {
                 li id=(row_id(session)) {
-                    a.title href=(Place::of_session(session, here)) { bdi { (session.title) } }
+                    a.title href=(Target::of_session(session, here)) { bdi { (session.title) } }
                     @if !session.last_assistant.is_empty() {
                         div.cut { bdi { (session.last_assistant) } }
                     }
-                    (line(session, here))
+                    (session_details(session, here))
                 }
             }
         }
@@ -217,8 +221,8 @@ fn sessions(sessions: &[Session], here: &str) -> Markup {
 
 /// Returns a unique HTML id for a session's row, even if machines share the session.
 fn row_id(session: &Session) -> String {
-    let twin = session.device.as_ref().filter(|_| !session.also_on.is_empty());
-    let machine = twin.map(|machine| format!("-{machine}")).unwrap_or_default();
+    let shared_on = session.device.as_ref().filter(|_| !session.also_on.is_empty());
+    let machine = shared_on.map(|machine| format!("-{machine}")).unwrap_or_default();
     format!("{}-{}{machine}", session.agent.id(), session.id)
 }
 
@@ -228,14 +232,14 @@ fn is_shown(session: &Session) -> bool {
 }
 
 /// Renders a session's agent, machine, folder and last update.
-fn line(session: &Session, here: &str) -> Markup {
+fn session_details(session: &Session, here: &str) -> Markup {
     html! {
         div.quiet {
             (status(session.status)) " "
             (session.endpoint.as_deref().unwrap_or(session.agent.name()))
             " on " (session.device.as_deref().unwrap_or(here))
             @if !session.workspace.is_empty() { ", in " code { (session.workspace) } }
-            " · " (moment(session.updated_at))
+            " · " (time_from_seconds(session.updated_at))
             @if let Some(machine) = &session.moved_to { " · moved to " (machine) }
             @if !session.also_on.is_empty() { " · also on " (session.also_on.join(", ")) }
         }
@@ -245,24 +249,24 @@ fn line(session: &Session, here: &str) -> Markup {
 /// Renders the status of a session.
 fn status(status: SessionStatus) -> Markup {
     match status {
-        SessionStatus::Running => ui::mark("good", "at work"),
-        SessionStatus::Active => ui::mark("fair", "just now"),
+        SessionStatus::Running => ui::badge("good", "at work"),
+        SessionStatus::Active => ui::badge("fair", "just now"),
         SessionStatus::Idle => html! {},
     }
 }
 
 /// Renders a time that is given in seconds.
-fn moment(seconds: f64) -> Markup {
-    ui::moment(&time::text(time::from_seconds(seconds)))
+fn time_from_seconds(seconds: f64) -> Markup {
+    ui::time(&time::text(time::from_seconds(seconds)))
 }
 
-/// Shows the form for a new session.
-fn begin(found: &SessionList) -> Markup {
-    let has_program = |machine: &&AgentMachine| {
+/// Renders the form for a new session.
+fn new_session_form(found: &SessionList) -> Markup {
+    let has_binary = |machine: &&AgentMachine| {
         machine.agents.iter().any(|agent| agent.cli.is_some()) && machine.trouble.is_none()
     };
     let machines: Vec<&str> =
-        found.machines.iter().filter(has_program).map(|machine| machine.name.as_str()).collect();
+        found.machines.iter().filter(has_binary).map(|machine| machine.name.as_str()).collect();
     let mut folders: Vec<&str> = Vec::new();
     for session in &found.sessions {
         if !session.workspace.is_empty() && !folders.contains(&session.workspace.as_str()) {
@@ -274,7 +278,7 @@ fn begin(found: &SessionList) -> Markup {
             details #new {
                 summary { "New session" }
                 form.say method="post" action="/agents" {
-                    (choice(&found.machines))
+                    (agent_choice(&found.machines))
                     label {
                         span { "Machine" }
                         input name="machine" value=[(machines.len() == 1).then_some(first)]
@@ -287,7 +291,7 @@ fn begin(found: &SessionList) -> Markup {
                         input name="folder" list="folders" required autocomplete="off";
                     }
                     datalist #folders {
-                        @for folder in folders.iter().take(FOLDERS) { option value=(folder) {} }
+                        @for folder in folders.iter().take(FOLDERS_MAX) { option value=(folder) {} }
                     }
                     fieldset {
                         legend { "What it may do without asking" }
@@ -308,16 +312,16 @@ fn begin(found: &SessionList) -> Markup {
 }
 
 /// Renders the choice of an agent or an added model.
-fn choice(machines: &[AgentMachine]) -> Markup {
+fn agent_choice(machines: &[AgentMachine]) -> Markup {
     let added = machines.iter().flat_map(|machine| &machine.endpoints);
     let added: BTreeSet<_> = added.map(|it| (it.name.as_str(), it.name.as_str())).collect();
     let all = AgentKind::ALL.into_iter().map(|agent| (agent.id(), agent.name())).chain(added);
     html! {
         fieldset {
             legend { "Agent" }
-            @for (place, (id, name)) in all.enumerate() {
+            @for (index, (id, name)) in all.enumerate() {
                 label.box {
-                    input type="radio" name="agent" value=(id) checked[place == 0];
+                    input type="radio" name="agent" value=(id) checked[index == 0];
                     " " (name) " "
                 }
             }

@@ -12,7 +12,7 @@ use nexus_node_tools::messaging::gates;
 use nexus_node_tools::people;
 
 use crate::actions::Outcome;
-use crate::address::{Form, filtered, link};
+use crate::address::{Form, link, query_link};
 use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
@@ -23,7 +23,7 @@ const PAGE: u32 = 100;
 /// `/chat` and `/chat/{room}`
 pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError> {
     let all = RoomsInput::default();
-    let (found, rooms) = tokio::join!(room(visit, name), visit.ask::<Rooms>(&all));
+    let (found, rooms) = tokio::join!(room(visit, name), visit.query::<Rooms>(&all));
     let (found, rooms) = (found?, rooms?.rooms);
     let path = |name: &str| if name == GLOBAL { link(&["chat"]) } else { link(&["chat", name]) };
     let choices: Vec<_> = rooms
@@ -38,11 +38,11 @@ pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
     let body = html! {
         div.head {
             h1 { (title) }
-            @if rooms.len() > 1 { (ui::choices("Rooms", name, &choices)) }
+            @if rooms.len() > 1 { (ui::filter_links("Rooms", name, &choices)) }
         }
         p.quiet {
             @if named.is_none() { "Everybody on all machines reads along. " }
-            @for member in members { (ui::somebody(member)) " · " }
+            @for member in members { (ui::actor(member)) " · " }
             "@name wakes somebody."
         }
         (messages(visit, &found, named))
@@ -88,8 +88,8 @@ pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
             }
             @for (from, held) in &gates.held {
                 div.card {
-                    (visit.who(from)) " " (ui::moment(&time::text(held.at))) " "
-                    (ui::mark("fair", held.gate.word())) (ui::said(&held.text))
+                    (visit.name_of(from)) " " (ui::time(&time::text(held.at))) " "
+                    (ui::badge("fair", held.gate.word())) (ui::user_text(&held.text))
                 }
             }
             @if gates.are_on { (ui::button(&to, "gates_off", "Turn them off")) }
@@ -102,14 +102,14 @@ pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
 pub(crate) async fn open(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let name = form.get("name").trim().trim_start_matches('#').to_lowercase();
     let input = RoomsInput { action: Action::Join, name: Some(name.clone()), wake: false };
-    visit.call::<Rooms>(form.request("open"), &input).await?;
-    Ok(Outcome::Go(link(&["chat", &name])))
+    visit.call::<Rooms>(form.request_id("open"), &input).await?;
+    Ok(Outcome::Redirect(link(&["chat", &name])))
 }
 
 /// Joins or leaves a room, or switches its gates.
-pub(crate) async fn act(visit: &Visit<'_>, form: &Form, room: &str) -> Result<(), ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, room: &str) -> Result<(), ApiError> {
     let input = RoomsInput { action: form.action()?, name: Some(room.to_owned()), wake: false };
-    visit.call::<Rooms>(form.request("room"), &input).await.map(drop)
+    visit.call::<Rooms>(form.request_id("room"), &input).await.map(drop)
 }
 
 /// Loads a page of a room's messages: the newest, or those before the one that the address names.
@@ -122,7 +122,7 @@ pub(crate) async fn room(visit: &Visit<'_>, id: &str) -> Result<ReadMessagesOutp
         after_id: before.map(|before| before.saturating_sub(u64::from(PAGE)).saturating_sub(1)),
         offset: None,
     };
-    let mut found = visit.ask::<ReadMessages>(&input).await?;
+    let mut found = visit.query::<ReadMessages>(&input).await?;
     found.messages.retain(|message| before.is_none_or(|before| message.id < before));
     Ok(found)
 }
@@ -140,7 +140,9 @@ pub(crate) fn messages(
     html! {
         @if first > 1 {
             p {
-                a href=(filtered(&parts, &[("before", &first.to_string())])) { "Earlier messages" }
+                a href=(query_link(&parts, &[("before", &first.to_string())])) {
+                    "Earlier messages"
+                }
             }
         }
         @if found.messages.is_empty() { p.empty { "No messages yet." } }
@@ -148,8 +150,8 @@ pub(crate) fn messages(
             @for message in &found.messages { (self::message(message)) }
             @for text in waiting {
                 article.message {
-                    header { "You " (ui::mark("fair", "waits on this machine")) }
-                    (ui::said(&text))
+                    header { "You " (ui::badge("fair", "waits on this machine")) }
+                    (ui::user_text(&text))
                 }
             }
         }
@@ -170,14 +172,14 @@ fn message(message: &Message) -> Markup {
     html! {
         article.message id=(format!("m{}", message.id)) {
             header {
-                (ui::who(&message.from, message.sender_name.as_deref().unwrap_or_default()))
+                (ui::name(&message.from, message.sender_name.as_deref().unwrap_or_default()))
                 " "
                 a.quiet href=(format!("#m{}", message.id)) {
-                    (ui::moment(&message.timestamp)) " #" (message.id)
+                    (ui::time(&message.timestamp)) " #" (message.id)
                 }
-                @if let Some((class, word)) = category { " " (ui::mark(class, word)) }
+                @if let Some((class, word)) = category { " " (ui::badge(class, word)) }
             }
-            (ui::said(&message.text))
+            (ui::user_text(&message.text))
         }
     }
 }

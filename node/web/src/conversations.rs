@@ -7,23 +7,23 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{tasks, ui};
 
 /// Returns the online conversations and people other than the person. With `offline_too`, includes
 /// those that went offline in the last day.
-pub(crate) async fn present(
+pub(crate) async fn list_others(
     visit: &Visit<'_>,
     offline_too: bool,
 ) -> Result<Vec<Profile>, ApiError> {
-    let found = everybody(visit, offline_too).await?;
+    let found = list_all(visit, offline_too).await?;
     Ok(found.into_iter().filter(|peer| peer.id != visit.person).collect())
 }
 
-/// Returns the same list with the person included.
-async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
+/// Returns the list of [`list_others`], with the person included.
+async fn list_all(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
     let found = nexus_node_tools::messaging::conversations::list_for_people(
         &visit.node().context,
         offline_too,
@@ -35,28 +35,28 @@ async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>,
 }
 
 /// Returns the person's direct messages.
-pub(crate) async fn letters(visit: &Visit<'_>) -> Result<Vec<DirectMessageView>, ApiError> {
-    let (letters, marks) = people::direct_messages(&visit.node().context, visit.person).await?;
+pub(crate) async fn direct_messages(visit: &Visit<'_>) -> Result<Vec<DirectMessageView>, ApiError> {
+    let (messages, marks) = people::direct_messages(&visit.node().context, visit.person).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
-    Ok(letters)
+    Ok(messages)
 }
 
 /// `/conversations`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let offline_too = visit.address.get("show") == Some("all");
-    let found = present(visit, offline_too).await?;
+    let found = list_others(visit, offline_too).await?;
     let (people, agents): (Vec<_>, Vec<_>) =
         found.iter().partition(|peer| peer.client == Program::Person);
     let focus = tasks::focus(visit).await?;
     let section = ["conversations"];
     let choices = [
         ("", link(&section), "Present"),
-        ("all", filtered(&section, &[("show", "all")]), "With those that left today"),
+        ("all", query_link(&section, &[("show", "all")]), "With those that left today"),
     ];
     let body = html! {
         div.head {
             h1 { "Conversations" }
-            (ui::choices("Which", if offline_too { "all" } else { "" }, &choices))
+            (ui::filter_links("Which", if offline_too { "all" } else { "" }, &choices))
         }
         @if agents.is_empty() { p.empty { "No conversation is there." } } @else { (table(&agents)) }
         (focus)
@@ -77,11 +77,11 @@ fn table(peers: &[&Profile]) -> Markup {
                 tbody {
                     @for peer in peers {
                         tr id=(peer.id) {
-                            th scope="row" { (ui::who(&peer.id, &peer.name)) }
+                            th scope="row" { (ui::name(&peer.id, &peer.name)) }
                             td { (ui::status(peer.status)) }
                             td { (works_on(peer)) }
                             td { (peer.node) @if !peer.cwd.is_empty() { " " code { (peer.cwd) } } }
-                            td { (ui::moment(&peer.last_active_at)) }
+                            td { (ui::time(&peer.last_active_at)) }
                         }
                     }
                 }
@@ -101,22 +101,22 @@ fn works_on(peer: &Profile) -> Markup {
 
 /// `/conversations/{id}`
 pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    let found = everybody(visit, true).await?.into_iter().find(|peer| peer.id == id);
-    let letters: Vec<_> =
-        letters(visit).await?.into_iter().filter(|letter| letter.with == id).collect();
-    if found.is_none() && letters.is_empty() && id != visit.person {
+    let found = list_all(visit, true).await?.into_iter().find(|peer| peer.id == id);
+    let messages: Vec<_> =
+        direct_messages(visit).await?.into_iter().filter(|message| message.with == id).collect();
+    if found.is_none() && messages.is_empty() && id != visit.person {
         let text = format!("nobody is known as {id}, or has not been here for a day");
         return Err(ApiError::new(ErrorCode::NotFound, text));
     }
-    let known = letters.last().map(|letter| letter.name.clone());
+    let known = messages.last().map(|message| message.name.clone());
     let name = found.as_ref().map(|peer| peer.name.clone()).or(known);
     let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_owned());
     let (is_self, is_person) = (id == visit.person, Program::of(id) == Program::Person);
     let body = html! {
         h1 { bdi { (name) } }
         @if let Some(peer) = &found { (profile(peer)) } @else { p.quiet { code { (id) } } }
-        @if letters.is_empty() { p.empty { "You have not written to each other." } }
-        @for letter in &letters { (self::letter(letter, false, false)) }
+        @if messages.is_empty() { p.empty { "You have not written to each other." } }
+        @for message in &messages { (self::message(message, false, false)) }
         @if !is_self {
             form.say #say method="post" action=(link(&["conversations", id])) {
                 (ui::text_field("text", &format!("Message to {name}"), ""))
@@ -138,7 +138,7 @@ fn profile(peer: &Profile) -> Markup {
         p {
             (ui::status(peer.status)) " on " (peer.node)
             @if !peer.cwd.is_empty() { ", in " code { (peer.cwd) } }
-            ". Active " (ui::moment(&peer.last_active_at)) ". "
+            ". Active " (ui::time(&peer.last_active_at)) ". "
             (works_on(peer))
         }
         @if peer.status == Status::Offline {
@@ -149,27 +149,27 @@ fn profile(peer: &Profile) -> Markup {
 
 /// Renders a direct message. `answers` opens the reply field, and `stays` returns to the Inbox
 /// after replying.
-pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> Markup {
-    let class = if letter.is_received() { "letter" } else { "letter own" };
+pub(crate) fn message(message: &DirectMessageView, answers: bool, stays: bool) -> Markup {
+    let class = if message.is_received() { "letter" } else { "letter own" };
     html! {
-        article id=(letter.id) class=(class) {
+        article id=(message.id) class=(class) {
             header {
-                @if letter.is_received() { (ui::who(&letter.with, &letter.name)) }
-                @else { "to " (ui::who(&letter.with, &letter.name)) }
-                " " (ui::moment(&letter.at)) " "
-                (state(letter))
+                @if message.is_received() { (ui::name(&message.with, &message.name)) }
+                @else { "to " (ui::name(&message.with, &message.name)) }
+                " " (ui::time(&message.at)) " "
+                (delivery_status(message))
             }
-            @match &letter.text {
-                Some(text) => (ui::said(text)),
+            @match &message.text {
+                Some(text) => (ui::user_text(text)),
                 None => p.quiet { "Its text was deleted a day after it was read." },
             }
-            @if letter.is_received() && letter.with != nexus_domain::chat::CLUSTER {
+            @if message.is_received() && message.with != nexus_domain::chat::CLUSTER {
                 details open[answers] {
                     summary { "Answer" }
-                    form.say method="post" action=(link(&["conversations", &letter.with])) {
-                        input type="hidden" name="message" value=(letter.id);
+                    form.say method="post" action=(link(&["conversations", &message.with])) {
+                        input type="hidden" name="message" value=(message.id);
                         @if stays { input type="hidden" name="stays" value="yes"; }
-                        (ui::text_field("text", &format!("Answer to {}", letter.name), ""))
+                        (ui::text_field("text", &format!("Answer to {}", message.name), ""))
                         div.row { button.main name="do" value="reply" { "Send" } }
                     }
                 }
@@ -179,10 +179,10 @@ pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> 
 }
 
 /// Renders the delivery status of a direct message.
-fn state(letter: &DirectMessageView) -> Markup {
-    match &letter.direction {
-        Direction::Received { is_unread: true } => ui::mark("fair", "new"),
-        Direction::Received { .. } if letter.is_open => ui::mark("fair", "wants an answer"),
+fn delivery_status(message: &DirectMessageView) -> Markup {
+    match &message.direction {
+        Direction::Received { is_unread: true } => ui::badge("fair", "new"),
+        Direction::Received { .. } if message.is_open => ui::badge("fair", "wants an answer"),
         Direction::Received { .. } => html! {},
         Direction::Sent { state, note } => {
             let (class, word) = match state {
@@ -195,7 +195,7 @@ fn state(letter: &DirectMessageView) -> Markup {
                 Receipt::Seen => ("good", "seen"),
                 Receipt::Answered => ("good", "answered"),
             };
-            html! { span title=[note.as_deref()] { (ui::mark(class, word)) } }
+            html! { span title=[note.as_deref()] { (ui::badge(class, word)) } }
         }
     }
 }

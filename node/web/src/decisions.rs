@@ -12,7 +12,8 @@ use crate::{principles, ui};
 /// `/decisions`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let all = DecideInput::default();
-    let (found, principles) = tokio::try_join!(visit.ask::<Decide>(&all), principles::list(visit))?;
+    let (found, principles) =
+        tokio::try_join!(visit.query::<Decide>(&all), principles::list(visit))?;
     let body = html! {
         h1 { "Decisions" }
         details #new {
@@ -49,7 +50,7 @@ pub(crate) fn waiting(visit: &Visit<'_>, decisions: &[Decision]) -> Markup {
 
 fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
     let is_asked = decision.missing.iter().any(|who| who.id == visit.person);
-    let (what, label) = match decision.state {
+    let (action, label) = match decision.state {
         State::Voting if is_asked => ("vote", "Vote for"),
         State::Voting | State::Escalated => ("settle", "Decide it yourself"),
         State::Decided => ("reopen", "Reopen"),
@@ -58,23 +59,23 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
         form.card.decision id={ "decision-" (decision.id) } method="post" action="/decisions" {
             input type="hidden" name="id" value=(decision.id);
             input type="hidden" name="round" value=(decision.round);
-            input type="hidden" name="do" value=(what);
+            input type="hidden" name="do" value=(action);
             input type="hidden" name="stays" value=(stays);
             p {
                 b { bdi { (decision.question) } }
                 span.quiet { " #" (decision.id) " in " (decision.room) }
             }
-            @if let Some(criterion) = &decision.criterion { (ui::said(criterion)) }
+            @if let Some(criterion) = &decision.criterion { (ui::user_text(criterion)) }
             @for why in &decision.reopened { p.quiet { "Reopened by " bdi { (why) } } }
             ul.plain {
                 @for vote in &decision.votes {
                     li {
-                        (ui::somebody(&vote.by)) ": " bdi { (vote.option) } " "
+                        (ui::actor(&vote.by)) ": " bdi { (vote.option) } " "
                         bdi.quiet { (vote.why) }
                     }
                 }
             }
-            p { (standing(decision)) }
+            p { (status_line(decision)) }
             @if decision.state == State::Decided {
                 details {
                     summary { (label) }
@@ -93,35 +94,35 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
     }
 }
 
-fn standing(decision: &Decision) -> Markup {
-    let until = ui::moment(decision.until.as_deref().unwrap_or_default());
+fn status_line(decision: &Decision) -> Markup {
+    let until = ui::time(decision.until.as_deref().unwrap_or_default());
     html! {
         @if let Some((option, by)) = decision.decided.as_ref().zip(decision.decided_by.as_ref()) {
-            (ui::mark("good", "decided")) " by " (by) ": " b { bdi { (option) } }
+            (ui::badge("good", "decided")) " by " (by) ": " b { bdi { (option) } }
         } @else if decision.state == State::Voting {
-            (ui::mark("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
-            @for who in &decision.missing { " · " (ui::somebody(who)) " has not voted" }
+            (ui::badge("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
+            @for who in &decision.missing { " · " (ui::actor(who)) " has not voted" }
         } @else {
-            (ui::mark("bad", "needs a person")) " by " (until) ", else "
+            (ui::badge("bad", "needs a person")) " by " (until) ", else "
             b { bdi { (decision.default) } } " holds"
         }
     }
 }
 
 /// Opens a decision, or acts on one.
-pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let input = DecideInput {
         action: form.action()?,
         id: form.number("id")?,
         round: form.number("round")?,
-        option: form.given("option"),
-        text: form.given("text"),
-        question: form.given("question"),
+        option: form.optional("option"),
+        text: form.optional("text"),
+        question: form.optional("question"),
         options: form.lines("options"),
         default: None,
-        within: form.given("within"),
+        within: form.optional("within"),
         percent: form.number("percent")?,
-        room: form.given("room"),
+        room: form.optional("room"),
     };
-    visit.call::<Decide>(form.request("decide"), &input).await.map(drop)
+    visit.call::<Decide>(form.request_id("decide"), &input).await.map(drop)
 }

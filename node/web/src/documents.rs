@@ -7,7 +7,7 @@ use nexus_contract::documents::{
     ListGlobalDocsInput,
 };
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::editor::{self, Draft, EDIT};
 use crate::layout::View;
 use crate::visit::Visit;
@@ -17,8 +17,8 @@ use crate::{markdown, ui};
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let before = visit.address.get("before").map(str::to_owned);
     let is_first = before.is_none();
-    let found = visit.ask::<ListGlobalDocs>(&ListGlobalDocsInput { before }).await?;
-    let strategy = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    let found = visit.query::<ListGlobalDocs>(&ListGlobalDocsInput { before }).await?;
+    let strategy = visit.query::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
     let last = found.docs.last().filter(|_| found.more);
     if visit.address.get(EDIT).is_some() {
         let draft = Draft {
@@ -27,7 +27,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             title: None,
             content: &strategy.content,
             read_at: strategy.last_updated.as_deref(),
-            theirs: None,
+            conflict: None,
         };
         return Ok(View::new(
             "Strategy",
@@ -40,10 +40,10 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             section.card aria-labelledby="strategy" {
                 h2 #strategy { "Strategy" }
                 @if let (Some(by), Some(at)) = (&strategy.updated_by, &strategy.last_updated) {
-                    p.quiet { "by " (visit.who(by)) ", " (ui::moment(at)) }
+                    p.quiet { "by " (visit.name_of(by)) ", " (ui::time(at)) }
                 }
                 (markdown::render(&strategy.content))
-                (editor::edit(&["documents"], "strategy"))
+                (editor::edit_link(&["documents"], "strategy"))
             }
         }
         @if found.docs.is_empty() {
@@ -56,15 +56,17 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                         bdi { (document.title) }
                     }
                     div.quiet {
-                        (document.doc_id) " · " (visit.who(&document.updated_by)) " "
-                        (ui::moment(&document.last_updated))
+                        (document.doc_id) " · " (visit.name_of(&document.updated_by)) " "
+                        (ui::time(&document.last_updated))
                     }
                 }
             }
         }
         @if let Some(last) = last {
             p {
-                a href=(filtered(&["documents"], &[("before", &last.doc_id)])) { "Older documents" }
+                a href=(query_link(&["documents"], &[("before", &last.doc_id)])) {
+                    "Older documents"
+                }
             }
         }
         details #new {
@@ -77,7 +79,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         @if strategy.content.trim().is_empty() {
-            p { a href=(filtered(&["documents"], &[(EDIT, "strategy")])) { "Write a strategy" } }
+            p { a href=(query_link(&["documents"], &[(EDIT, "strategy")])) { "Write a strategy" } }
         }
     };
     Ok(View::new("Documents", body))
@@ -85,7 +87,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
 
 /// `/documents/{id}`
 pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    let found = visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
+    let found = visit.query::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
     let entry = found.entry;
     let page = ["documents", id];
     if visit.address.get(EDIT).is_some() {
@@ -95,7 +97,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
             title: Some(&entry.title),
             content: &found.content,
             read_at: Some(&entry.last_updated),
-            theirs: None,
+            conflict: None,
         };
         let body = html! { h1 { bdi { (entry.title) } } (editor::editor(visit, &draft)) };
         return Ok(View::new(entry.title.clone(), body));
@@ -103,8 +105,8 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let body = html! {
         h1 { bdi { (entry.title) } }
         p.quiet {
-            (entry.doc_id) " · " (visit.who(&entry.updated_by)) " "
-            (ui::moment(&entry.last_updated)) " · " (editor::edit(&page, "save"))
+            (entry.doc_id) " · " (visit.name_of(&entry.updated_by)) " "
+            (ui::time(&entry.last_updated)) " · " (editor::edit_link(&page, "save"))
         }
         (markdown::render(&found.content))
     };

@@ -9,7 +9,7 @@ use nexus_contract::documents::{
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::actions::Outcome;
-use crate::address::{Form, filtered, link};
+use crate::address::{Form, link, query_link};
 use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
@@ -30,23 +30,23 @@ pub(crate) struct Draft<'a> {
     /// The time of the revision that it is based on; `None` for a new text.
     pub(crate) read_at: Option<&'a str>,
     /// A conflicting revision, which becomes the new base.
-    pub(crate) theirs: Option<Theirs>,
+    pub(crate) conflict: Option<Revision>,
 }
 
 /// A revision that another author saved.
-pub(crate) struct Theirs {
+pub(crate) struct Revision {
     by: String,
     at: String,
     content: String,
 }
 
-/// Shows a text in a field, to be changed and saved.
+/// Renders the editor form.
 pub(crate) fn editor(visit: &Visit<'_>, draft: &Draft<'_>) -> Markup {
-    let read_at = draft.theirs.as_ref().map(|theirs| theirs.at.as_str()).or(draft.read_at);
+    let read_at = draft.conflict.as_ref().map(|conflict| conflict.at.as_str()).or(draft.read_at);
     html! {
-        form.say method="post" action=(filtered(draft.page, &[(EDIT, draft.action)]))
-            data-kept[draft.theirs.is_some()] {
-            @if let Some(theirs) = &draft.theirs { (meanwhile(visit, theirs)) }
+        form.say method="post" action=(query_link(draft.page, &[(EDIT, draft.action)]))
+            data-kept[draft.conflict.is_some()] {
+            @if let Some(conflict) = &draft.conflict { (conflict_notice(visit, conflict)) }
             @if let Some(title) = draft.title {
                 label { span { "Title" } input name="title" value=(title) required dir="auto"; }
             }
@@ -64,15 +64,15 @@ pub(crate) fn editor(visit: &Visit<'_>, draft: &Draft<'_>) -> Markup {
     }
 }
 
-/// Shows a link that leads to the field for a text.
-pub(crate) fn edit(page: &[&str], action: &str) -> Markup {
-    html! { a href=(filtered(page, &[(EDIT, action)])) { "Edit" } }
+/// Renders the link that opens the editor.
+pub(crate) fn edit_link(page: &[&str], action: &str) -> Markup {
+    html! { a href=(query_link(page, &[(EDIT, action)])) { "Edit" } }
 }
 
-/// Creates a document under a name that no other has.
+/// Creates a document, unless its name is taken.
 pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let id = form.get("name").trim().to_owned();
-    match visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.clone() }).await {
+    match visit.query::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.clone() }).await {
         // The form may have been submitted twice.
         Ok(there) if there.content != form.get("text") => {
             let title = there.entry.title;
@@ -91,12 +91,12 @@ pub(crate) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Out
         doc_id: id.to_owned(),
         title: form.get("title").trim().to_owned(),
         content: form.get("text").to_owned(),
-        expected_updated_at: form.given("read_at"),
+        expected_updated_at: form.optional("read_at"),
     };
-    if is_saved(visit.call::<SyncGlobalDoc>(form.request("save"), &input).await)? {
-        return Ok(Outcome::Go(link(&page)));
+    if is_saved(visit.call::<SyncGlobalDoc>(form.request_id("save"), &input).await)? {
+        return Ok(Outcome::Redirect(link(&page)));
     }
-    let now = visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
+    let now = visit.query::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
     let (by, at) = (now.entry.updated_by, now.entry.last_updated);
     let mine = Draft {
         page: &page,
@@ -104,9 +104,9 @@ pub(crate) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Out
         title: Some(&input.title),
         content: &input.content,
         read_at: None,
-        theirs: Some(Theirs { by, at, content: now.content }),
+        conflict: Some(Revision { by, at, content: now.content }),
     };
-    Ok(Outcome::Show(View::new(input.title.clone(), editor(visit, &mine))))
+    Ok(Outcome::Page(View::new(input.title.clone(), editor(visit, &mine))))
 }
 
 /// Saves the strategy.
@@ -114,17 +114,17 @@ pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outc
     let page = ["documents"];
     let input = UpdateGlobalStrategyInput {
         content: form.get("text").to_owned(),
-        expected_updated_at: form.given("read_at"),
+        expected_updated_at: form.optional("read_at"),
     };
-    let now = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    let now = visit.query::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
     // Two people may create the first revision at once, or one may submit it twice.
     let is_first = input.expected_updated_at.is_none();
     let is_taken = is_first && now.last_updated.is_some() && now.content != input.content;
-    let request = form.request("strategy");
+    let request = form.request_id("strategy");
     if !is_taken && is_saved(visit.call::<UpdateGlobalStrategy>(request, &input).await)? {
-        return Ok(Outcome::Go(link(&page)));
+        return Ok(Outcome::Redirect(link(&page)));
     }
-    let now = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    let now = visit.query::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
     let (by, at) = (now.updated_by.unwrap_or_default(), now.last_updated.unwrap_or_default());
     let mine = Draft {
         page: &page,
@@ -132,9 +132,9 @@ pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outc
         title: None,
         content: &input.content,
         read_at: None,
-        theirs: Some(Theirs { by, at, content: now.content }),
+        conflict: Some(Revision { by, at, content: now.content }),
     };
-    Ok(Outcome::Show(View::new("Strategy", editor(visit, &mine))))
+    Ok(Outcome::Page(View::new("Strategy", editor(visit, &mine))))
 }
 
 /// Returns whether a save succeeded; `false` on a conflict.
@@ -147,13 +147,13 @@ fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
 }
 
 /// Renders the conflicting revision and its author.
-fn meanwhile(visit: &Visit<'_>, theirs: &Theirs) -> Markup {
+fn conflict_notice(visit: &Visit<'_>, conflict: &Revision) -> Markup {
     html! {
         p.bad role="alert" {
-            (visit.who(&theirs.by)) " has changed this at " (ui::moment(&theirs.at))
+            (visit.name_of(&conflict.by)) " has changed this at " (ui::time(&conflict.at))
             ", after you began, and nothing was saved. This is your text: take over what is new in "
             "the other one, then save it."
         }
-        details open { summary { "The other text" } pre { (theirs.content) } }
+        details open { summary { "The other text" } pre { (conflict.content) } }
     }
 }

@@ -4,7 +4,7 @@ use maud::html;
 use nexus_contract::events::{ListEvents, ListEventsInput};
 use nexus_contract::{ApiError, limits};
 
-use crate::address::filtered;
+use crate::address::query_link;
 use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
@@ -16,8 +16,9 @@ const PAGE: u32 = 100;
 pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let action = visit.address.get("action").map(str::to_owned);
     let limit = if visit.address.get("show").is_some() { limits::EVENTS_MAX } else { PAGE };
-    let found = visit.ask::<ListEvents>(&ListEventsInput { limit, action: action.clone() }).await?;
-    let only = |action: &str| filtered(&["events"], &[("action", action)]);
+    let found =
+        visit.query::<ListEvents>(&ListEventsInput { limit, action: action.clone() }).await?;
+    let only = |action: &str| query_link(&["events"], &[("action", action)]);
     let is_full = found.count >= limit && limit < limits::EVENTS_MAX;
     let all = [("action", action.as_deref().unwrap_or_default()), ("show", "all")];
     let body = html! {
@@ -34,9 +35,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 tbody {
                     @for event in &found.events {
                         tr {
-                            td { (ui::moment(&event.timestamp)) }
+                            td { (ui::time(&event.timestamp)) }
                             td { a href=(only(&event.action)) { (event.action) } }
-                            td { (visit.who(&event.actor)) }
+                            td { (visit.name_of(&event.actor)) }
                             td {
                                 @if let Some(target) = &event.target { bdi { (target) } }
                                 @if let Some(detail) = &event.detail { " " bdi.quiet { (detail) } }
@@ -46,7 +47,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 }
             }
         }
-        @if is_full { p { a href=(filtered(&["events"], &all)) { "More" } } }
+        @if is_full { p { a href=(query_link(&["events"], &all)) { "More" } } }
     };
     Ok(View::new("Events", body))
 }

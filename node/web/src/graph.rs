@@ -18,65 +18,67 @@ const ROW_GAP: usize = 14;
 const LABEL_CHARS_MAX: usize = 22;
 
 /// The column and row of a project.
-type Place = (usize, usize);
+type Position = (usize, usize);
 
 /// Draws the projects around one, with links to them.
 pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) -> Markup {
-    let places = places(first, nodes, edges);
-    let columns = places.values().map(|(column, _)| column + 1).max().unwrap_or(1);
-    let rows = places.values().map(|(_, row)| row + 1).max().unwrap_or(1);
+    let positions = positions(first, nodes, edges);
+    let columns = positions.values().map(|(column, _)| column + 1).max().unwrap_or(1);
+    let rows = positions.values().map(|(_, row)| row + 1).max().unwrap_or(1);
     let (width, height) = (columns * (WIDTH + COLUMN_GAP), rows * (HEIGHT + ROW_GAP));
     html! {
         div.wide {
             svg.picture width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
                 role="group" aria-label="Projects and what they depend on" {
                 @for edge in edges {
-                    @let ends = (places.get(edge.from.as_str()), places.get(edge.to.as_str()));
+                    @let ends =
+                        (positions.get(edge.from.as_str()), positions.get(edge.to.as_str()));
                     @if let (Some(from), Some(to)) = ends {
                         path d=(line(*from, *to)) {
-                            title { (edge.from) " " (word(edge.kind)) " " (edge.to) }
+                            title { (edge.from) " " (relation_label(edge.kind)) " " (edge.to) }
                         }
                     }
                 }
                 @for node in nodes {
-                    @if let Some(place) = places.get(node.id.as_str()) {
-                        (self::node(node, *place, node.id == first))
+                    @if let Some(position) = positions.get(node.id.as_str()) {
+                        (self::node(node, *position, node.id == first))
                     }
                 }
             }
         }
-        @if nodes.len() > places.len() {
+        @if nodes.len() > positions.len() {
             p.quiet {
-                (places.len()) " of " (nodes.len()) " projects are drawn: those that are closest."
+                (positions.len()) " of " (nodes.len())
+                " projects are drawn: those that are closest."
             }
         }
     }
 }
 
-fn node(node: &ProjectNode, (column, row): Place, is_first: bool) -> Markup {
+fn node(node: &ProjectNode, (column, row): Position, is_first: bool) -> Markup {
     let (x, y) = (column * (WIDTH + COLUMN_GAP), row * (HEIGHT + ROW_GAP));
     html! {
         a href=(link(&["projects", &node.id])) {
             rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
-            text x=(x + 10) y=(y + 22) { (short(&node.name)) }
+            text x=(x + 10) y=(y + 22) { (truncate(&node.name)) }
             title { (node.name) " (" (node.id) ")" }
         }
     }
 }
 
 /// Assigns each project a position by its distance from the first one.
-fn places<'a>(
+fn positions<'a>(
     first: &str,
     nodes: &'a [ProjectNode],
     edges: &[ProjectEdge],
-) -> BTreeMap<&'a str, Place> {
-    let mut places = BTreeMap::new();
+) -> BTreeMap<&'a str, Position> {
+    let mut positions = BTreeMap::new();
     let mut column: Vec<&ProjectNode> = nodes.iter().filter(|node| node.id == first).collect();
     let mut number = 0;
     while !column.is_empty() {
         for (row, node) in column.iter().enumerate() {
-            if places.len() < NODES_MAX {
-                places.insert(node.id.as_str(), (number, row));
+            if positions.len() < NODES_MAX {
+                positions.insert(node.id.as_str(), (number, row));
             }
         }
         let is_next = |node: &&ProjectNode| {
@@ -85,17 +87,17 @@ fn places<'a>(
                 (edge.to == node.id && from_here(&edge.from))
                     || (edge.from == node.id && from_here(&edge.to))
             };
-            !places.contains_key(node.id.as_str()) && edges.iter().any(touches)
+            !positions.contains_key(node.id.as_str()) && edges.iter().any(touches)
         };
         let next = nodes.iter().filter(is_next).collect();
-        column = if places.len() < NODES_MAX { next } else { Vec::new() };
+        column = if positions.len() < NODES_MAX { next } else { Vec::new() };
         number += 1;
     }
-    places
+    positions
 }
 
 /// Returns the SVG path between two boxes.
-fn line((from_column, from_row): Place, (to_column, to_row): Place) -> String {
+fn line((from_column, from_row): Position, (to_column, to_row): Position) -> String {
     let middle = |row: usize| row * (HEIGHT + ROW_GAP) + HEIGHT / 2;
     let left = |column: usize| column * (WIDTH + COLUMN_GAP);
     let (y1, y2) = (middle(from_row), middle(to_row));
@@ -111,7 +113,7 @@ fn line((from_column, from_row): Place, (to_column, to_row): Place) -> String {
     format!("M{x1} {y1} C{bend} {y1} {bend} {y2} {x2} {y2}")
 }
 
-fn short(name: &str) -> String {
+fn truncate(name: &str) -> String {
     if name.chars().count() <= LABEL_CHARS_MAX {
         return name.to_owned();
     }
@@ -120,7 +122,7 @@ fn short(name: &str) -> String {
     short
 }
 
-fn word(kind: RelationKind) -> &'static str {
+fn relation_label(kind: RelationKind) -> &'static str {
     match kind {
         RelationKind::Dependency => "depends on",
         RelationKind::Parent => "belongs to",
@@ -151,7 +153,7 @@ mod tests {
         let nodes = ["a", "b", "c", "d"].map(node);
         let edges =
             [edge("a", "b"), edge("a", "c"), edge("b", "d"), edge("d", "a"), edge("c", "c")];
-        let found = places("a", &nodes, &edges);
+        let found = positions("a", &nodes, &edges);
         assert_eq!(
             found,
             BTreeMap::from([("a", (0, 0)), ("b", (1, 0)), ("c", (1, 1)), ("d", (1, 2))])
@@ -164,7 +166,7 @@ mod tests {
     fn many_projects_are_not_all_drawn() {
         let nodes: Vec<_> = (0..200).map(|number| node(&format!("p{number}"))).collect();
         let edges: Vec<_> = (1..200).map(|number| edge("p0", &format!("p{number}"))).collect();
-        assert_eq!(places("p0", &nodes, &edges).len(), NODES_MAX);
+        assert_eq!(positions("p0", &nodes, &edges).len(), NODES_MAX);
         assert!(draw("p0", &nodes, &edges).into_string().contains("60 of 200 projects are drawn"));
     }
 }

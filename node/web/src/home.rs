@@ -20,62 +20,64 @@ const NAMES_MAX: usize = 12;
 
 /// The items in a person's Inbox.
 #[derive(Debug, Default)]
-pub(crate) struct Needs {
-    letters: Vec<DirectMessageView>,
+pub(crate) struct InboxItems {
+    messages: Vec<DirectMessageView>,
     pending: Pending,
 }
 
-impl Needs {
+impl InboxItems {
     /// Loads the items. Read errors are ignored here, since the page reports them.
     pub(crate) async fn load(visit: &Visit<'_>) -> Self {
         let (context, approver) = (&visit.node().context, &visit.node().agents.approver);
-        let (letters, pending) = tokio::join!(
-            conversations::letters(visit),
+        let (messages, pending) = tokio::join!(
+            conversations::direct_messages(visit),
             inbox::pending(context, approver, visit.person)
         );
-        let letters = letters
+        let messages = messages
             .unwrap_or_default()
             .into_iter()
-            .filter(|letter| letter.is_unread() && !letter.has_card())
+            .filter(|message| message.is_unread() && !message.has_card())
             .collect();
-        Self { letters, pending: pending.unwrap_or_default() }
+        Self { messages, pending: pending.unwrap_or_default() }
     }
 
     /// Returns the number of items.
     pub(crate) fn count(&self) -> usize {
-        self.letters.len() + self.pending.count()
+        self.messages.len() + self.pending.count()
     }
 }
 
 /// `/`
 pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let needs = visit.needs().await;
+    let items = visit.inbox().await;
     let mut drafts = Vec::new();
-    for meeting in &needs.pending.drafts {
+    for meeting in &items.pending.drafts {
         drafts.push(meetings::draft(visit, meeting, true).await?);
     }
     let approver = &visit.node().agents.approver;
-    let approvals = approver.with_details(visit.person, needs.pending.approvals.clone()).await;
-    let settled = agents::settled(visit)?;
-    let there = conversations::present(visit, false).await?;
-    let cluster = machines::sentence(visit).await;
-    let last_unread = needs.letters.iter().rfind(|letter| letter.is_unread());
+    let approvals = approver.with_details(visit.person, items.pending.approvals.clone()).await;
+    let resolved = agents::resolved_approvals(visit)?;
+    let online = conversations::list_others(visit, false).await?;
+    let cluster = machines::health_summary(visit).await;
+    let last_unread = items.messages.iter().rfind(|message| message.is_unread());
     let body = html! {
         h1 { "Needs you" }
-        @if needs.count() == 0 { p.empty { "Nothing waits for you." } }
+        @if items.count() == 0 { p.empty { "Nothing waits for you." } }
         @if !approvals.is_empty() {
             section #to-approve aria-labelledby="approvals" {
                 h2 #approvals { "Agents ask" }
-                @for approval in &approvals { (agents::card(approval)) }
+                @for approval in &approvals { (agents::approval_card(approval)) }
             }
         }
-        @if !needs.pending.access_requests.is_empty() {
+        @if !items.pending.access_requests.is_empty() {
             section #to-let-in aria-labelledby="guests" {
                 h2 #guests { "Who may come in" }
-                @for guest in &needs.pending.access_requests { (agents::guest(guest, None)) }
+                @for request in &items.pending.access_requests {
+                    (agents::access_request(request, None))
+                }
             }
         }
-        @if !needs.letters.is_empty() {
+        @if !items.messages.is_empty() {
             section #to-you aria-labelledby="letters" {
                 div.head {
                     h2 #letters { "Messages to you" }
@@ -86,8 +88,8 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                         }
                     }
                 }
-                @for (letter, place) in needs.letters.iter().zip(1..) {
-                    (conversations::letter(letter, place <= OPEN_MAX, true))
+                @for (message, index) in items.messages.iter().zip(1..) {
+                    (conversations::message(message, index <= OPEN_MAX, true))
                 }
             }
         }
@@ -97,32 +99,32 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 @for draft in drafts { (draft) }
             }
         }
-        @if !needs.pending.tasks.is_empty() {
+        @if !items.pending.tasks.is_empty() {
             section #to-do aria-labelledby="tasks" {
                 h2 #tasks { "Tasks for you" }
-                (tasks::cards::list(visit, &needs.pending.tasks, "yes"))
+                (tasks::cards::list(visit, &items.pending.tasks, "yes"))
             }
         }
-        (decisions::waiting(visit, &needs.pending.decisions))
-        (settled)
+        (decisions::waiting(visit, &items.pending.decisions))
+        (resolved)
         section #here aria-labelledby="there" {
             h2 #there { "Who is there" }
-            (who_is_there(&there))
+            (online_list(&online))
             p.quiet { (cluster) " " a href=(link(&["machines"])) { "Machines" } }
         }
     };
     Ok(View::new("Needs you", body))
 }
 
-fn who_is_there(there: &[Profile]) -> Markup {
+fn online_list(online: &[Profile]) -> Markup {
     let (people, agents): (Vec<_>, Vec<_>) =
-        there.iter().partition(|peer| peer.client == Program::Person);
+        online.iter().partition(|peer| peer.client == Program::Person);
     let working = agents.iter().filter(|peer| peer.status == Status::Working).count();
     let names = |all: &[&Profile]| {
         html! {
-            @for (peer, place) in all.iter().take(NAMES_MAX).zip(0..) {
-                @if place > 0 { ", " }
-                (ui::who(&peer.id, &peer.name))
+            @for (peer, index) in all.iter().take(NAMES_MAX).zip(0..) {
+                @if index > 0 { ", " }
+                (ui::name(&peer.id, &peer.name))
             }
             @if all.len() > NAMES_MAX { " and others" }
             "."

@@ -29,7 +29,7 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Makes a view.
+    /// Creates a view.
     pub(crate) fn new(title: impl Into<String>, body: Markup) -> Self {
         Self { title: title.into(), body }
     }
@@ -54,7 +54,7 @@ impl IntoResponse for Document {
     }
 }
 
-/// Returns a whole page, with a notice if there is something to say.
+/// Returns a complete page, with an optional notice.
 pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) -> Document {
     let title = view.title.clone();
     let content = content(visit, &view).await;
@@ -80,7 +80,7 @@ pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) 
 
 /// Renders the part of a page that updates live.
 pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
-    let needs = visit.needs().await.count();
+    let inbox_count = visit.inbox().await.count();
     let here = visit.address.parts().first().copied().unwrap_or_default();
     html! {
         header {
@@ -91,14 +91,16 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
                     @let path = if section.is_empty() { "/".to_owned() } else { link(&[section]) };
                     a href=(path) aria-current=[(section == here).then_some("page")] {
                         (title)
-                        @if section.is_empty() && needs > 0 { " " span.count { (needs) } }
+                        @if section.is_empty() && inbox_count > 0 {
+                            " " span.count { (inbox_count) }
+                        }
                     }
                 }
             }
             p.me { "You are " b { bdi { (visit.name()) } } ", on " (visit.node().name()) "." }
         }
         main #main tabindex="-1" data-title=(view.title) {
-            (trouble(visit))
+            (warnings(visit))
             (view.body)
         }
     }
@@ -106,7 +108,7 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
 }
 
 /// Renders warnings about a missing quorum or stale data.
-fn trouble(visit: &Visit<'_>) -> Markup {
+fn warnings(visit: &Visit<'_>) -> Markup {
     let reason = visit.node().readiness_error();
     let stale = visit.stale();
     html! {
@@ -119,7 +121,7 @@ fn trouble(visit: &Visit<'_>) -> Markup {
         @if let Some(as_of) = stale {
             p.card.fair {
                 "This page is as this machine knew it"
-                @if ui::is_time(&as_of) { " at " (ui::moment(&as_of)) }
+                @if ui::is_time(&as_of) { " at " (ui::time(&as_of)) }
                 @else { "; how long ago is " (as_of) }
                 "."
             }
@@ -127,8 +129,8 @@ fn trouble(visit: &Visit<'_>) -> Markup {
     }
 }
 
-/// Returns a page that says what went wrong.
-pub(crate) async fn refusal(visit: &Visit<'_>, error: &ApiError) -> Document {
+/// Returns an error page.
+pub(crate) async fn error_page(visit: &Visit<'_>, error: &ApiError) -> Document {
     let body = html! {
         h1 { "That did not work" }
         (crate::error::render(error, visit.address))
@@ -138,7 +140,7 @@ pub(crate) async fn refusal(visit: &Visit<'_>, error: &ApiError) -> Document {
 }
 
 /// Returns the page for a browser that is not signed in.
-pub(crate) fn stranger(node: &str, had_link: bool) -> Document {
+pub(crate) fn signed_out(node: &str, had_link: bool) -> Document {
     document(
         "nexus",
         if had_link { "used-link" } else { "unknown" },

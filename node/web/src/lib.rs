@@ -40,7 +40,7 @@ mod visit;
 
 use std::sync::Arc;
 
-use actions::{Outcome, act};
+use actions::Outcome;
 use address::{Address, Form};
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
@@ -56,8 +56,8 @@ use nexus_node_core::Context;
 use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
 use nexus_rt::Jobs;
-use phone_server::Phones;
-use sessions::Browsers;
+use phone_server::PhoneServer;
+use sessions::SessionStore;
 use visit::Visit;
 
 /// The sections in navigation order: first path segment, and title.
@@ -87,9 +87,9 @@ pub struct WebUi {
     node: Arc<Node>,
     jobs: Jobs,
     /// The signed-in browsers.
-    browsers: Browsers,
+    browsers: SessionStore,
     /// The TLS listener for phones.
-    phones: Phones,
+    phones: PhoneServer,
 }
 
 impl WebUi {
@@ -97,8 +97,8 @@ impl WebUi {
     pub fn open(api: Arc<Shared>, token: &str, port: u16) -> Arc<Self> {
         let node = Arc::clone(&api.node);
         let Context { data, clock, jobs, .. } = node.context.clone();
-        let browsers = Browsers::open(&data, token, clock, jobs.clone());
-        let phones = Phones::new(&data, port, jobs.clone());
+        let browsers = SessionStore::open(&data, token, clock, jobs.clone());
+        let phones = PhoneServer::new(&data, port, jobs.clone());
         Arc::new(Self { api, node, jobs, browsers, phones })
     }
 
@@ -132,7 +132,7 @@ pub(crate) fn routes() -> Router<Arc<WebUi>> {
     let enter_path = format!("/{ENTER}/{{key}}");
     let mut routes = Router::new()
         .route("/", page())
-        .route(&enter_path, get(enter))
+        .route(&enter_path, get(sign_in))
         .route(&format!("/{FILES}/{{name}}"), get(files::get))
         .route("/agents/{id}/changes", page())
         .route("/projects/{id}/files/{name}", get(project_file));
@@ -157,14 +157,14 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     let visit = Visit::new(&web, &browser, &address);
     match view(&visit).await {
         Ok(view) => layout::page(&visit, view, None).await.into_response(),
-        Err(error) => refused(&visit, &error).await,
+        Err(error) => error_response(&visit, &error).await,
     }
 }
 
 /// Renders a page. The Inbox count is loaded concurrently, because each read is slow without a
 /// quorum.
 async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let (view, _needs) = tokio::join!(section(visit), visit.needs());
+    let (view, _inbox) = tokio::join!(section(visit), visit.inbox());
     view
 }
 
@@ -173,8 +173,8 @@ async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
         [] => home::view(visit).await,
         ["agents"] => agents::list(visit).await,
         ["agents", "usage"] => agents::usage(visit).await,
-        ["agents", place] => agents::one(visit, place).await,
-        ["agents", place, "changes"] => agents::changes(visit, place).await,
+        ["agents", target] => agents::one(visit, target).await,
+        ["agents", target, "changes"] => agents::changes(visit, target).await,
         ["conversations"] => conversations::list(visit).await,
         ["conversations", id] => conversations::one(visit, id).await,
         ["chat"] => chat::view(visit, nexus_contract::chat::GLOBAL).await,
@@ -206,40 +206,40 @@ async fn submit(
     };
     let (address, form) = (Address::of(&uri), Form::parse(&body));
     let visit = Visit::new(&web, &browser, &address);
-    let shown_to = form.given("as").filter(|person| *person != browser.person);
+    let shown_to = form.optional("as").filter(|person| *person != browser.person);
     let outcome = match web.api.limiter.take(&browser.person, visit.client()) {
         Ok(()) if shown_to.is_some() => {
             let text = format!("this browser is {}'s by now: load the page again", visit.name());
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
-        Ok(()) => act(&visit, &form).await,
+        Ok(()) => actions::dispatch(&visit, &form).await,
         Err(error) => Err(error),
     };
     let (status, notice) = match outcome {
-        Ok(Outcome::Go(to)) => return go_to(&format!("{}{to}", browser.prefix())),
-        Ok(Outcome::Say(notice)) => (StatusCode::OK, notice),
-        Ok(Outcome::Show(view)) => return layout::page(&visit, view, None).await.into_response(),
+        Ok(Outcome::Redirect(to)) => return redirect(&format!("{}{to}", browser.prefix())),
+        Ok(Outcome::Notice(notice)) => (StatusCode::OK, notice),
+        Ok(Outcome::Page(view)) => return layout::page(&visit, view, None).await.into_response(),
         Err(error) => (status(&error), error::render(&error, &address)),
     };
     match view(&visit).await {
         Ok(view) => (status, layout::page(&visit, view, Some(notice)).await).into_response(),
-        Err(error) => refused(&visit, &error).await,
+        Err(error) => error_response(&visit, &error).await,
     }
 }
 
 /// `GET /enter/{key}`: signs a browser in with a single-use link.
-async fn enter(
+async fn sign_in(
     State(web): State<Arc<WebUi>>,
     Extension(IsPhone(is_phone)): Extension<IsPhone>,
     Path(key): Path<String>,
     headers: HeaderMap,
 ) -> Response {
-    let Some((browser, cookies)) = web.browsers.enter(&key, is_phone, &headers).await else {
+    let Some((browser, cookies)) = web.browsers.sign_in(&key, is_phone, &headers).await else {
         // Browsers may ask twice, and the second time the link is used up.
         let is_signed_in = web.browsers.remembers(&headers);
-        return if is_signed_in { go_to("/") } else { stranger(&web, true) };
+        return if is_signed_in { redirect("/") } else { signed_out(&web, true) };
     };
-    let mut response = go_to(&format!("{}/", browser.prefix()));
+    let mut response = redirect(&format!("{}/", browser.prefix()));
     for cookie in cookies.iter().filter_map(|cookie| HeaderValue::from_str(cookie).ok()) {
         response.headers_mut().append(SET_COOKIE, cookie);
     }
@@ -266,12 +266,12 @@ async fn project_file(
 /// its own prefix: by a redirect if its `Referer` has the prefix, else by the page's script.
 fn no_session(web: &WebUi, headers: &HeaderMap, uri: &Uri) -> Response {
     match session_path::from_referer(headers, uri) {
-        Some(to) => (StatusCode::TEMPORARY_REDIRECT, go_to(&to)).into_response(),
-        None => stranger(web, false),
+        Some(to) => (StatusCode::TEMPORARY_REDIRECT, redirect(&to)).into_response(),
+        None => signed_out(web, false),
     }
 }
 
-fn go_to(path: &str) -> Response {
+fn redirect(path: &str) -> Response {
     let mut response = StatusCode::SEE_OTHER.into_response();
     if let Ok(path) = HeaderValue::from_str(path) {
         response.headers_mut().insert(LOCATION, path);
@@ -280,13 +280,17 @@ fn go_to(path: &str) -> Response {
 }
 
 /// Responds to a browser that is not signed in.
-fn stranger(web: &WebUi, had_link: bool) -> Response {
-    let page = layout::stranger(&web.node.name(), had_link);
+fn signed_out(web: &WebUi, had_link: bool) -> Response {
+    let page = layout::signed_out(&web.node.name(), had_link);
     (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
 /// Returns the not-found page for a browser, or `None` for an API client.
-pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
+pub(crate) async fn not_found(
+    web: &Arc<WebUi>,
+    headers: &HeaderMap,
+    uri: &Uri,
+) -> Option<Response> {
     let Some(browser) = web.browsers.find(headers) else {
         let accepts = headers.get(ACCEPT)?.to_str().ok()?;
         let wants_page = accepts.contains("text/html") && !uri.path().starts_with("/api/");
@@ -295,12 +299,12 @@ pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Op
     let address = Address::of(uri);
     let visit = Visit::new(web, &browser, &address);
     let error = ApiError::new(ErrorCode::NotFound, "there is no such page");
-    Some(Box::pin(refused(&visit, &error)).await)
+    Some(Box::pin(error_response(&visit, &error)).await)
 }
 
 /// Responds with an error page.
-async fn refused(visit: &Visit<'_>, error: &ApiError) -> Response {
-    (status(error), layout::refusal(visit, error).await).into_response()
+async fn error_response(visit: &Visit<'_>, error: &ApiError) -> Response {
+    (status(error), layout::error_page(visit, error).await).into_response()
 }
 
 fn status(error: &ApiError) -> StatusCode {

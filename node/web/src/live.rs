@@ -38,19 +38,19 @@ const RENDER_DELAY_MIN: Duration = Duration::from_millis(20);
 const RENDER_DELAY_MAX: Duration = Duration::from_millis(700);
 
 /// A page that is open in a browser.
-struct Live {
+struct LivePage {
     web: Arc<WebUi>,
     browser: Browser,
     address: Address,
     /// The version that the browser has.
     version: String,
     /// The local status at the last render.
-    seen: Option<LocalStatus>,
+    last_status: Option<LocalStatus>,
     /// The coding agent activity that the page follows.
     follows: Option<WatchTarget>,
     hints: Receiver<Hint>,
     /// The earliest time of the next render.
-    rests_until: Instant,
+    next_render_at: Instant,
     /// Set once the browser was told that its session has ended.
     is_signed_out: bool,
     _open: OpenPage,
@@ -62,8 +62,8 @@ struct LocalStatus {
     is_ready: bool,
     leader: Option<u64>,
     members: Vec<(u64, MemberState)>,
-    waiting: usize,
-    asking: usize,
+    queued_messages: usize,
+    access_requests: usize,
 }
 
 /// Streams the versions of a page, starting with the first that the browser does not have.
@@ -75,13 +75,13 @@ pub(crate) fn stream(
 ) -> Response {
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let version = last.or(address.get("live")).unwrap_or_default().to_owned();
-    let live = Live {
+    let live = LivePage {
         version,
-        seen: None,
+        last_status: None,
         is_signed_out: false,
         follows: None,
         hints: web.node.cluster.hints(),
-        rests_until: Instant::now(),
+        next_render_at: Instant::now(),
         _open: web.node.visitors.open_page(&browser.person),
         web,
         browser,
@@ -94,7 +94,7 @@ pub(crate) fn stream(
     Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
 }
 
-impl Live {
+impl LivePage {
     /// Waits for another version; `None` if there will be none on this connection.
     async fn next(&mut self) -> Option<Event> {
         // The browser may be running the script of an older version.
@@ -103,25 +103,25 @@ impl Live {
             return Some(Event::default().event("reload").data("now"));
         }
         loop {
-            if self.seen.is_some() && !self.is_signed_out {
-                self.change().await?;
+            if self.last_status.is_some() && !self.is_signed_out {
+                self.wait_for_change().await?;
             }
             if !self.web.browsers.is_valid(&self.browser) {
-                let is_told = std::mem::replace(&mut self.is_signed_out, true);
-                return (!is_told).then(|| Event::default().event("signed-out").data("now"));
+                let was_notified = std::mem::replace(&mut self.is_signed_out, true);
+                return (!was_notified).then(|| Event::default().event("signed-out").data("now"));
             }
             let since = Instant::now();
-            self.seen = Some(LocalStatus::of(&self.web.node));
+            self.last_status = Some(LocalStatus::of(&self.web.node));
             let visit = Visit::new(&self.web, &self.browser, &self.address);
             // If the page no longer exists, the browser keeps its last version.
             let Ok(view) = crate::view(&visit).await else { continue };
             let content = layout::content(&visit, &view).await;
             self.follows = visit.follows();
             let is_live = matches!(self.follows, Some(WatchTarget::Run { .. }));
-            let rest =
+            let delay =
                 since.elapsed().saturating_mul(if is_live { 1 } else { RENDER_DELAY_FACTOR });
-            let rest = rest.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
-            self.rests_until = Instant::now() + rest;
+            let delay = delay.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
+            self.next_render_at = Instant::now() + delay;
             let version = layout::version(&content);
             if version != self.version {
                 self.version.clone_from(&version);
@@ -132,22 +132,22 @@ impl Live {
     }
 
     /// Waits until something may have changed; `None` if the node stops.
-    async fn change(&mut self) -> Option<()> {
+    async fn wait_for_change(&mut self) -> Option<()> {
         let node = Arc::clone(&self.web.node);
-        let rests_until = self.rests_until;
-        let seen = &self.seen;
+        let next_render_at = self.next_render_at;
+        let last_status = &self.last_status;
         let (agents, person) = (&node.agents, &self.browser.person);
         let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
         let hints = &mut self.hints;
-        let news = async {
+        let agent_activity = async {
             match follows {
                 Some(follows) => agents.watcher.wait_for_change(person, follows).await,
                 None => std::future::pending().await,
             }
         };
         let changed = async {
-            tokio::time::sleep_until(rests_until).await;
-            tokio::pin!(news);
+            tokio::time::sleep_until(next_render_at).await;
+            tokio::pin!(agent_activity);
             loop {
                 tokio::select! {
                     hint = hints.recv() => match hint {
@@ -155,9 +155,9 @@ impl Live {
                         Ok(_) | Err(RecvError::Lagged(_)) => return Some(()),
                         Err(RecvError::Closed) => return None,
                     },
-                    () = &mut news => return Some(()),
+                    () = &mut agent_activity => return Some(()),
                     () = tokio::time::sleep_until(nexus_rt::next_aligned_tick(POLL_INTERVAL)) => {
-                        let has_changed = seen.as_ref() != Some(&LocalStatus::of(&node));
+                        let has_changed = last_status.as_ref() != Some(&LocalStatus::of(&node));
                         if has_changed || !browsers.is_valid(browser) {
                             return Some(());
                         }
@@ -183,8 +183,8 @@ impl LocalStatus {
             is_ready: node.readiness_error().is_none(),
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
-            waiting: posting::queued_count(&node.context),
-            asking: node.agents.approver.access_requests().len(),
+            queued_messages: posting::queued_count(&node.context),
+            access_requests: node.agents.approver.access_requests().len(),
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::sessions::Browser;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `POST /api/browsers`: creates a login link.
-pub(super) async fn make(
+pub(super) async fn create(
     State(web): State<Arc<WebUi>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BrowserLink>, ErrorResponse> {
@@ -43,11 +43,11 @@ impl WebUi {
         let (key, ends) =
             self.browsers.create_link(person, phone, created_by).ok_or_else(signed_out)?;
         let (url, certificate) = if phone {
-            let door = self.phones.open(self).await.map_err(|error| {
+            let listener = self.phones.open(self).await.map_err(|error| {
                 let text = format!("phones cannot be served: {}", nexus_rt::error_chain(&error));
                 ApiError::new(ErrorCode::Conflict, text)
             })?;
-            (door.url, Some(door.certificate))
+            (listener.url, Some(listener.certificate))
         } else {
             (self.api.guard.url().to_owned(), None)
         };
@@ -62,14 +62,14 @@ impl WebUi {
         session: &Browser,
         request: &InviteRequest,
     ) -> Result<NewInvite, ApiError> {
-        let made = self.api.invite(request).await?;
-        let is_valid = self.browsers.add_invite(session, &made.id);
+        let invite = self.api.invite(request).await?;
+        let is_valid = self.browsers.add_invite(session, &invite.id);
         self.browsers.save().await?;
         if !is_valid {
             self.withdraw_revoked_invites_later();
             return Err(signed_out());
         }
-        Ok(made)
+        Ok(invite)
     }
 
     /// Withdraws the open invites of revoked sessions, and returns a sentence for each that was
@@ -119,7 +119,7 @@ pub(super) async fn list(State(web): State<Arc<WebUi>>) -> Json<BrowserList> {
 }
 
 /// `DELETE /api/browsers/{id}`: revokes a session with its phones, login links and invites.
-pub(super) async fn shut_out(
+pub(super) async fn revoke(
     State(web): State<Arc<WebUi>>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
@@ -145,9 +145,10 @@ pub(super) async fn shut_out(
 
 /// Checks the id of a person.
 fn check_person(person: &str) -> Result<(), ApiError> {
-    let wrong = |violation| ApiError::invalid_arguments("browsers", violation);
-    ids::check_session("person", person).map_err(wrong)?;
+    let invalid = |violation| ApiError::invalid_arguments("browsers", violation);
+    ids::check_session("person", person).map_err(invalid)?;
     let name = person.strip_prefix(PERSON).unwrap_or_default();
-    check_name(name)
-        .map_err(|right| wrong(Violation::new("person", format!("is not {PERSON}NAME; {right}"))))
+    check_name(name).map_err(|expected| {
+        invalid(Violation::new("person", format!("is not {PERSON}NAME; {expected}")))
+    })
 }

@@ -13,19 +13,19 @@ use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
 
-async fn look(visit: &Visit<'_>) -> ClusterView {
+async fn cluster_view(visit: &Visit<'_>) -> ClusterView {
     let node = visit.node();
     status::view(&node.context).await
 }
 
 /// Returns the one-sentence summary of the cluster's health.
-pub(crate) async fn sentence(visit: &Visit<'_>) -> String {
-    summary(&look(visit).await).1
+pub(crate) async fn health_summary(visit: &Visit<'_>) -> String {
+    summary(&cluster_view(visit).await).1
 }
 
 /// `/machines`
 pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let cluster = look(visit).await;
+    let cluster = cluster_view(visit).await;
     let invites = invites::list(&visit.node().cluster).await?;
     let (level, sentence) = summary(&cluster);
     let class = match level {
@@ -87,14 +87,14 @@ fn members(cluster: &ClusterView) -> Markup {
                                 @if member.name == cluster.node { " " span.quiet { "(this one)" } }
                             }
                             td { (state(member)) }
-                            td { @if let Some(since) = &member.since { (ui::moment(since)) } }
-                            td { (part(member, cluster)) }
+                            td { @if let Some(since) = &member.since { (ui::time(since)) } }
+                            td { (role(member, cluster)) }
                             td {
                                 (member.version)
-                                @if is_older(member) { " " (ui::mark("fair", "older")) }
+                                @if is_older(member) { " " (ui::badge("fair", "older")) }
                             }
                             td.quiet { (member.addresses.join(" ")) }
-                            td { @if cluster.members.len() > 1 { (removal(member)) } }
+                            td { @if cluster.members.len() > 1 { (remove_form(member)) } }
                         }
                     }
                 }
@@ -107,16 +107,16 @@ fn state(member: &MemberView) -> Markup {
     let behind = member.lag.filter(|lag| *lag > 0);
     html! {
         @match member.state {
-            MemberState::Up => (ui::mark("good", "awake")),
-            MemberState::Asleep => (ui::mark("away", "asleep")),
-            MemberState::Down => (ui::mark("bad", "does not answer")),
-            MemberState::Joining => (ui::mark("fair", "is joining")),
+            MemberState::Up => (ui::badge("good", "awake")),
+            MemberState::Asleep => (ui::badge("away", "asleep")),
+            MemberState::Down => (ui::badge("bad", "does not answer")),
+            MemberState::Joining => (ui::badge("fair", "is joining")),
         }
         @if let Some(lag) = behind { " " span.quiet { (lag) " changes behind" } }
     }
 }
 
-fn part(member: &MemberView, cluster: &ClusterView) -> &'static str {
+fn role(member: &MemberView, cluster: &ClusterView) -> &'static str {
     match member.role {
         Role::Voter if cluster.leader.as_ref() == Some(&member.name) => "leads",
         Role::Voter => "votes",
@@ -124,7 +124,7 @@ fn part(member: &MemberView, cluster: &ClusterView) -> &'static str {
     }
 }
 
-fn removal(member: &MemberView) -> Markup {
+fn remove_form(member: &MemberView) -> Markup {
     html! {
         details {
             summary { "Remove" }
@@ -146,7 +146,7 @@ fn open_invites(list: &InviteList) -> Markup {
             ul {
                 @for invite in open {
                     li id=(format!("invite-{}", invite.id)) {
-                        code { (invite.id) } ", until " (ui::moment(&invite.expires_at)) " "
+                        code { (invite.id) } ", until " (ui::time(&invite.expires_at)) " "
                         form.inline method="post" action="/machines" {
                             input type="hidden" name="id" value=(invite.id);
                             button name="do" value="withdraw" { "Withdraw" }
@@ -159,23 +159,23 @@ fn open_invites(list: &InviteList) -> Markup {
 }
 
 /// Renders a new invite. Its code is shown once, and is not stored.
-pub(crate) fn invitation(made: &NewInvite) -> Markup {
+pub(crate) fn invitation(invite: &NewInvite) -> Markup {
     html! {
-        @if let Some(whole) = &made.line {
+        @if let Some(whole) = &invite.line {
             h2 { "On a machine without nexus" }
-            (line(whole))
+            (copyable(whole))
             p.quiet { "It fetches the program from here, and joins." }
         }
         h2 { "On a machine that has nexus" }
-        (line(&made.command))
+        (copyable(&invite.command))
         p { "If that does not find this machine (some networks carry no multicast):" }
-        (line(&made.seed_command))
-        p.quiet { "The code lets one machine join, until " (ui::moment(&made.expires_at)) "." }
+        (copyable(&invite.seed_command))
+        p.quiet { "The code lets one machine join, until " (ui::time(&invite.expires_at)) "." }
     }
 }
 
-/// Shows a line to paste, with a button that copies it.
-fn line(text: &str) -> Markup {
+/// Renders a command with a button that copies it.
+fn copyable(text: &str) -> Markup {
     html! {
         div.line { pre tabindex="0" { (text) } button type="button" data-copy=(text) { "Copy" } }
     }

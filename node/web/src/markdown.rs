@@ -14,22 +14,22 @@ pub(crate) fn render(text: &str) -> Markup {
         | Options::ENABLE_TASKLISTS
         | Options::ENABLE_FOOTNOTES;
     let mut shown = String::with_capacity(text.len().saturating_mul(2));
-    pulldown_cmark::html::push_html(&mut shown, Parser::new_ext(text, options).map(harmless));
+    pulldown_cmark::html::push_html(&mut shown, Parser::new_ext(text, options).map(sanitize));
     html! { div.markdown dir="auto" { (PreEscaped(shown)) } }
 }
 
 /// Converts raw HTML to text and images to links, and filters link targets.
-fn harmless(event: Event<'_>) -> Event<'_> {
+fn sanitize(event: Event<'_>) -> Event<'_> {
     match event {
         Event::Html(text) | Event::InlineHtml(text) => Event::Text(text),
         Event::Start(Tag::HtmlBlock) => Event::Start(Tag::Paragraph),
         Event::End(TagEnd::HtmlBlock) => Event::End(TagEnd::Paragraph),
         Event::Start(Tag::Link { link_type, dest_url, title, id }) => {
-            Event::Start(Tag::Link { link_type, dest_url: leads_to(dest_url), title, id })
+            Event::Start(Tag::Link { link_type, dest_url: sanitize_url(dest_url), title, id })
         }
         Event::Start(Tag::Image { dest_url, title, id, .. }) => Event::Start(Tag::Link {
             link_type: LinkType::Inline,
-            dest_url: leads_to(dest_url),
+            dest_url: sanitize_url(dest_url),
             title,
             id,
         }),
@@ -49,9 +49,9 @@ fn harmless(event: Event<'_>) -> Event<'_> {
 }
 
 /// Returns a link's target, or a harmless one if its scheme is not allowed.
-fn leads_to(address: CowStr<'_>) -> CowStr<'_> {
+fn sanitize_url(address: CowStr<'_>) -> CowStr<'_> {
     // Browsers leave out white space and control characters before they look for the scheme.
-    let plain: String = address.chars().filter(|letter| !letter.is_control()).collect();
+    let plain: String = address.chars().filter(|character| !character.is_control()).collect();
     let plain = plain.trim().to_lowercase();
     let path = plain.find(['/', '?', '#']).unwrap_or(plain.len());
     let scheme = plain.find(':').filter(|colon| *colon < path);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_a_text_can_run_or_load() {
+    fn scripts_and_remote_content_are_neutralized() {
         for text in [
             "<script>alert(1)</script>",
             "a <img src=x onerror=alert(1)> b",

@@ -9,7 +9,7 @@ use nexus_contract::meetings::{
 use nexus_node_format::to_u64;
 use nexus_node_tools::messaging::meetings;
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{chat, conversations, ui};
@@ -28,9 +28,9 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let before = visit.address.get("before").map(str::to_owned);
     let input = ListMeetingsInput { status, limit: PAGE, before };
-    let found = visit.ask::<ListMeetings>(&input).await?;
+    let found = visit.query::<ListMeetings>(&input).await?;
     let section = ["meetings"];
-    let of = |status: &str| filtered(&section, &[("status", status)]);
+    let of = |status: &str| query_link(&section, &[("status", status)]);
     let choices = [
         ("", link(&section), "All"),
         ("active", of("active"), "Active"),
@@ -39,15 +39,15 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     ];
     let last = found.meetings.last().filter(|_| found.more);
     let body = html! {
-        div.head { h1 { "Meetings" } (ui::choices("Which", wanted, &choices)) }
+        div.head { h1 { "Meetings" } (ui::filter_links("Which", wanted, &choices)) }
         @if found.meetings.is_empty() { p.empty { "No meetings." } }
         ul.cards {
             @for meeting in &found.meetings {
                 li id=(meeting.id) {
                     a.title href=(link(&["meetings", &meeting.id])) { bdi { (meeting.topic) } }
-                    " " (status_mark(meeting))
+                    " " (status_badge(meeting))
                     div.quiet {
-                        (ui::moment(&meeting.start_time)) " · "
+                        (ui::time(&meeting.start_time)) " · "
                         (ui::count(to_u64(meeting.members.len()), "member")) " · "
                         (ui::count(meeting.message_count, "message")) " · "
                         (ui::count(meeting.decision_count, "decision"))
@@ -57,7 +57,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         @if let Some(last) = last {
             @let earlier = [("status", wanted), ("before", &last.id)];
-            p { a href=(filtered(&section, &earlier)) { "Earlier meetings" } }
+            p { a href=(query_link(&section, &earlier)) { "Earlier meetings" } }
         }
         form.say #start method="post" action="/meetings" {
             (ui::line_field("topic", "Start a meeting about", true))
@@ -67,15 +67,15 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new("Meetings", body))
 }
 
-fn status_mark(meeting: &Meeting) -> Markup {
+fn status_badge(meeting: &Meeting) -> Markup {
     match (meeting.status, &meeting.proposal) {
-        (MeetingStatus::Active, Some(_)) => ui::mark("fair", "a draft is open"),
-        (MeetingStatus::Active, None) => ui::mark("good", "active"),
+        (MeetingStatus::Active, Some(_)) => ui::badge("fair", "a draft is open"),
+        (MeetingStatus::Active, None) => ui::badge("good", "active"),
         (MeetingStatus::Closed, _) if meeting.end_reason == Some(EndReason::Consensus) => {
-            ui::mark("good", "decided")
+            ui::badge("good", "decided")
         }
-        (MeetingStatus::Closed, _) => ui::mark("away", "ended"),
-        (MeetingStatus::Archived, _) => ui::mark("away", "archived"),
+        (MeetingStatus::Closed, _) => ui::badge("away", "ended"),
+        (MeetingStatus::Archived, _) => ui::badge("away", "archived"),
     }
 }
 
@@ -94,12 +94,12 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let body = html! {
         h1 { bdi { (meeting.topic) } }
         p {
-            (status_mark(&meeting)) ", begun " (ui::moment(&meeting.start_time))
-            @if let Some(end) = &meeting.end_time { ", ended " (ui::moment(end)) }
+            (status_badge(&meeting)) ", begun " (ui::time(&meeting.start_time))
+            @if let Some(end) = &meeting.end_time { ", ended " (ui::time(end)) }
         }
         (members(&meeting))
         @if let Some(summary) = &meeting.summary {
-            section.card { h2 { "Outcome" } (ui::said(summary)) }
+            section.card { h2 { "Outcome" } (ui::user_text(summary)) }
         }
         (draft)
         (chat::messages(visit, &messages, Some(id)))
@@ -112,9 +112,9 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
                 }
             }
         }
-        @if is_active && is_member { (guests(visit, &meeting, &to).await?) }
+        @if is_active && is_member { (invite_form(visit, &meeting, &to).await?) }
         @if is_active { (chat::gates(visit, id)?) }
-        (rest(&meeting, &to, is_member))
+        (actions(&meeting, &to, is_member))
     };
     Ok(View::new(meeting.topic.clone(), body))
 }
@@ -125,7 +125,7 @@ fn members(meeting: &Meeting) -> Markup {
             ul.people aria-label="Members" {
                 @for member in &meeting.members {
                     li id=(format!("member-{}", member.id)) {
-                        (ui::who(&member.id, member.name.as_deref().unwrap_or_default()))
+                        (ui::name(&member.id, member.name.as_deref().unwrap_or_default()))
                         @if let Some(status) = member.status { " " (ui::status(status)) }
                         @if member.approver == Approver::Required {
                             " " span.quiet { "must approve" }
@@ -138,9 +138,9 @@ fn members(meeting: &Meeting) -> Markup {
 }
 
 /// Renders the form that invites an online non-member to the meeting.
-async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup, ApiError> {
+async fn invite_form(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup, ApiError> {
     let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
-    let mut present = conversations::present(visit, false).await?;
+    let mut present = conversations::list_others(visit, false).await?;
     present.retain(|peer| !is_member(&peer.id));
     let names: Vec<&str> = present.iter().map(|peer| peer.name.as_str()).collect();
     Ok(html! {
@@ -157,7 +157,7 @@ async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup
 }
 
 /// Renders the other actions on a meeting.
-fn rest(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
+fn actions(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
     html! {
         div.row #rest {
             @match meeting.status {
@@ -195,7 +195,7 @@ pub(crate) async fn draft(
         after_id: Some(draft.message_id.saturating_sub(1)),
         ..ReadMessagesInput::default()
     };
-    let found = visit.ask::<ReadMessages>(&input).await?;
+    let found = visit.query::<ReadMessages>(&input).await?;
     let text = found.messages.into_iter().find(|message| message.id == draft.message_id);
     let is_open = meeting.status == MeetingStatus::Active;
     let is_asked = is_open && draft.approvals.required.iter().any(|id| id == visit.person);
@@ -210,9 +210,9 @@ pub(crate) async fn draft(
             h2 {
                 @if with_topic { a href=(to) { bdi { (meeting.topic) } } }
                 @else if is_open { "Draft" } @else { "Last draft" }
-                @if waits { " " (ui::mark("fair", "waits for you")) }
+                @if waits { " " (ui::badge("fair", "waits for you")) }
             }
-            @if let Some(message) = text { (ui::said(&message.text)) }
+            @if let Some(message) = text { (ui::user_text(&message.text)) }
             (stances(draft, name))
             @if is_asked {
                 div.row {
@@ -242,7 +242,7 @@ fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
         html! {
             @for remark in all {
                 li {
-                    (ui::who(&remark.id, &name(&remark.id))) " " (ui::mark("bad", word)) ": "
+                    (ui::name(&remark.id, &name(&remark.id))) " " (ui::badge("bad", word)) ": "
                     bdi { (remark.note) }
                 }
             }
@@ -251,12 +251,12 @@ fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
     html! {
         ul.stances {
             @for id in &approvals.endorsed {
-                li { (ui::who(id, &name(id))) " " (ui::mark("good", "endorses")) }
+                li { (ui::name(id, &name(id))) " " (ui::badge("good", "endorses")) }
             }
             (remarks("objects", &approvals.objections))
             (remarks("has doubts", &approvals.reservations))
             @for id in &approvals.waiting {
-                li { (ui::who(id, &name(id))) " " (ui::mark("away", "has not said")) }
+                li { (ui::name(id, &name(id))) " " (ui::badge("away", "has not said")) }
             }
         }
         // Otherwise the list says it.

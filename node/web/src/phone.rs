@@ -10,7 +10,7 @@ use crate::ui;
 /// The quiet zone around the QR code, in modules.
 const MARGIN: usize = 4;
 
-/// Shows the link for a phone.
+/// Renders the login link for a phone as a QR code.
 ///
 /// # Errors
 /// Never in practice: a link is short enough for a QR code.
@@ -20,11 +20,11 @@ pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
     Ok(html! {
         h2 { "On your phone" }
         svg.code viewBox=(format!("0 0 {side} {side}")) role="img" aria-label="The link" {
-            path d=(squares(&code)) {}
+            path d=(svg_path(&code)) {}
         }
         p { "Photograph this with a phone that is in the same network." }
         (warning(link))
-        p.quiet { "The link works once, until " (ui::moment(&link.expires_at)) "." }
+        p.quiet { "The link works once, until " (ui::time(&link.expires_at)) "." }
     })
 }
 
@@ -45,8 +45,8 @@ fn warning(link: &BrowserLink) -> Markup {
     }
 }
 
-/// Draws the dark squares of a code.
-fn squares(code: &QrCode) -> String {
+/// Returns the SVG path of a QR code's dark modules.
+fn svg_path(code: &QrCode) -> String {
     let colors = code.to_colors();
     let rows = colors.chunks(code.width().max(1)).enumerate();
     let dark = rows.flat_map(|(y, row)| {
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn qr_code_has_its_corners() {
         let code = QrCode::new("https://192.168.1.5:5690/enter/0123456789abcdef").unwrap();
-        let drawn = squares(&code);
+        let drawn = svg_path(&code);
         let far = MARGIN + code.width() - 1;
         for corner in [format!("M{MARGIN} {MARGIN}h"), format!("M{far} {MARGIN}h")] {
             assert!(drawn.contains(&corner), "{corner}");

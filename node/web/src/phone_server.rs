@@ -32,32 +32,32 @@ const PORT_OFFSET: u16 = 2;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between checks for a remaining phone session.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// Connections that wait to be served.
-const WAITING_MAX: usize = 16;
+/// The maximum number of connections that have finished the handshake and wait to be served.
+const BACKLOG_MAX: usize = 16;
 
 /// The address and the certificate of the listener for phones.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Door {
+pub(super) struct PhoneEndpoint {
     /// `https://ADDRESS:PORT`.
     pub(super) url: String,
     /// The SHA-256 of the certificate, as browsers show it.
     pub(super) certificate: String,
 }
 
-/// The port for phones, if it is open.
+/// The TLS listener for phones, which is bound on demand.
 #[derive(Debug)]
-pub(crate) struct Phones {
-    greeter: Handshaker,
+pub(crate) struct PhoneServer {
+    handshaker: Handshaker,
     /// The port to bind; 0 for any.
     port: u16,
     open: Arc<Mutex<Option<u16>>>,
 }
 
-impl Phones {
+impl PhoneServer {
     /// Creates the listener, which is not bound yet. `http` is the node's HTTP port.
     pub(crate) fn new(data: &Path, http: u16, jobs: Jobs) -> Self {
         let port = if http == 0 { 0 } else { http.saturating_add(PORT_OFFSET) };
-        Self { greeter: Handshaker { data: data.to_owned(), jobs }, port, open: Arc::default() }
+        Self { handshaker: Handshaker { data: data.to_owned(), jobs }, port, open: Arc::default() }
     }
 
     /// Starts listening if needed, and returns the port.
@@ -76,13 +76,13 @@ impl Phones {
     ///
     /// # Errors
     /// If there is no network or certificate, or the port cannot be bound.
-    pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<Door> {
-        let certificate = fingerprint(&self.greeter.identity().await?);
+    pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<PhoneEndpoint> {
+        let certificate = fingerprint(&self.handshaker.identity().await?);
         let address = interfaces::advertised()?;
-        let near = address.iter().find(|address| address.is_ipv4()).or(address.first());
-        let near = near.ok_or_else(|| io::Error::other("this machine is in no network"))?;
+        let ip = address.iter().find(|address| address.is_ipv4()).or(address.first());
+        let ip = ip.ok_or_else(|| io::Error::other("this machine is in no network"))?;
         let port = self.serve(web).await?;
-        Ok(Door { url: format!("https://{}", SocketAddr::new(*near, port)), certificate })
+        Ok(PhoneEndpoint { url: format!("https://{}", SocketAddr::new(*ip, port)), certificate })
     }
 
     async fn listen(&self, web: &Arc<WebUi>) -> io::Result<u16> {
@@ -91,36 +91,41 @@ impl Phones {
             bound => bound?,
         };
         let port = listener.local_addr()?.port();
-        tracing::info!(port, "the pages are served to phones on the LAN");
-        let (sender, ready) = mpsc::channel(WAITING_MAX);
-        let jobs = &self.greeter.jobs;
-        let closes = jobs.token().child_token();
-        let (greeter, mut connections) = (self.greeter.clone(), HttpListener::new(listener));
-        let ends = closes.clone();
+        tracing::info!(port, "serving the web UI to phones on the LAN");
+        let (sender, ready) = mpsc::channel(BACKLOG_MAX);
+        let jobs = &self.handshaker.jobs;
+        let shutdown = jobs.token().child_token();
+        let (handshaker, mut connections) = (self.handshaker.clone(), HttpListener::new(listener));
+        let ends = shutdown.clone();
         jobs.spawn("greet phones", async move {
-            let greet = async {
+            let handshake = async {
                 loop {
                     let (connection, from) = connections.accept().await;
-                    let (greeter, sender) = (greeter.clone(), sender.clone());
-                    let jobs = greeter.jobs.clone();
+                    let (handshaker, sender) = (handshaker.clone(), sender.clone());
+                    let jobs = handshaker.jobs.clone();
                     jobs.spawn("greet a phone", async move {
-                        match tokio::time::timeout(HANDSHAKE_TIMEOUT, greeter.greet(connection))
-                            .await
+                        match tokio::time::timeout(
+                            HANDSHAKE_TIMEOUT,
+                            handshaker.handshake(connection),
+                        )
+                        .await
                         {
                             Ok(Ok(stream)) => drop(sender.send((stream, from)).await),
                             // Failures are normal: port scans, and browsers that show the warning
                             // first.
-                            Ok(Err(error)) => tracing::debug!(%from, %error, "no phone"),
-                            Err(_elapsed) => tracing::debug!(%from, "no phone: silent"),
+                            Ok(Err(error)) => {
+                                tracing::debug!(%from, %error, "TLS handshake failed")
+                            }
+                            Err(_elapsed) => tracing::debug!(%from, "TLS handshake timed out"),
                         }
                     });
                 }
             };
-            ends.run_until_cancelled(greet).await;
+            ends.run_until_cancelled(handshake).await;
         });
         let router = crate::server::router(Arc::clone(web));
         let service = router.into_make_service_with_connect_info::<ClientConnection>();
-        let (stopping, ends) = (web.node.stopping.clone(), closes.clone());
+        let (stopping, ends) = (web.node.stopping.clone(), shutdown.clone());
         let served = axum::serve(TlsListener { ready, port }, service);
         jobs.spawn("phones", async move {
             let ends = async move {
@@ -130,16 +135,16 @@ impl Phones {
                 tracing::warn!(%error, "phones are not served any more");
             }
         });
-        jobs.spawn("phones' end", close_after_last(web, Arc::clone(&self.open), closes));
+        jobs.spawn("phones' end", close_when_unused(web, Arc::clone(&self.open), shutdown));
         Ok(port)
     }
 }
 
 /// Closes the port once no phone has a session or a link.
-fn close_after_last(
+fn close_when_unused(
     web: &Arc<WebUi>,
     open: Arc<Mutex<Option<u16>>>,
-    closes: CancellationToken,
+    shutdown: CancellationToken,
 ) -> impl Future<Output = ()> + Send + 'static {
     let web = Arc::clone(web);
     async move {
@@ -153,10 +158,10 @@ fn close_after_last(
                 }
             }
         };
-        if closes.run_until_cancelled(last).await.is_some() {
-            tracing::info!("no phone is let in any more: nothing is served to them");
+        if shutdown.run_until_cancelled(last).await.is_some() {
+            tracing::info!("no phone is signed in: closing the phone listener");
         }
-        closes.cancel();
+        shutdown.cancel();
     }
 }
 
@@ -171,7 +176,7 @@ async fn bind(port: u16) -> io::Result<TcpListener> {
     }
 }
 
-/// Returns the hash of a certificate, in pairs of digits.
+/// Returns the SHA-256 fingerprint of the node's certificate, as colon-separated hex pairs.
 fn fingerprint(identity: &NodeIdentity) -> String {
     let first = identity.chain().first().map(|certificate| certificate.as_ref());
     let digits = HEXUPPER.encode(&Sha256::digest(first.unwrap_or_default()));
@@ -195,7 +200,7 @@ impl Handshaker {
         read.await.map_err(io::Error::other)?.map_err(io::Error::other)
     }
 
-    async fn greet(&self, connection: Connection) -> io::Result<TlsStream<Connection>> {
+    async fn handshake(&self, connection: Connection) -> io::Result<TlsStream<Connection>> {
         let identity = self.identity().await?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ServerConfig::builder_with_provider(provider)

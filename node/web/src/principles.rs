@@ -10,14 +10,14 @@ use crate::visit::Visit;
 
 /// Renders the list, principles first.
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let mut lessons = visit.ask::<Principles>(&PrinciplesInput::default()).await?.lessons;
+    let mut lessons = visit.query::<Principles>(&PrinciplesInput::default()).await?.lessons;
     lessons.sort_by_key(|lesson| lesson.rank != Rank::Principle);
     Ok(html! {
         section #principles {
             h2 { "Principles" }
             p.quiet { "What two accepted tasks have taught is shown to new conversations." }
             @for lesson in &lessons {
-                @let (class, word, what, label) = match lesson.rank {
+                @let (class, word, action, label) = match lesson.rank {
                     Rank::Principle => ("good", "principle", "retire", "Retire"),
                     Rank::Lesson => ("fair", "lesson", "pin", "Make it a principle"),
                     Rank::Retired => ("away", "retired", "pin", "Bring it back"),
@@ -26,10 +26,10 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                     input type="hidden" name="lesson" value=(lesson.id);
                     bdi { (lesson.text) }
                     div.row {
-                        (ui::mark(class, word))
+                        (ui::badge(class, word))
                         bdi.quiet { (lesson.project.as_deref().unwrap_or("everywhere")) }
                         @for id in &lesson.tasks { a href=(link(&["tasks", id])) { "#" (id) } }
-                        button name="do" value=(what) { (label) }
+                        button name="do" value=(action) { (label) }
                     }
                 }
             }
@@ -38,11 +38,11 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
 }
 
 /// Pins or retires a lesson.
-pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let input = PrinciplesInput {
         action: form.action()?,
         id: form.number("lesson")?,
         ..PrinciplesInput::default()
     };
-    visit.call::<Principles>(form.request("rank"), &input).await.map(drop)
+    visit.call::<Principles>(form.request_id("rank"), &input).await.map(drop)
 }

@@ -18,7 +18,7 @@ use crate::{graph, markdown, ui};
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let query = visit.address.get("q").unwrap_or_default();
     let input = SearchProjectsInput { query: query.to_owned(), limit: limits::SEARCH_MAX };
-    let found = visit.ask::<SearchProjects>(&input).await?;
+    let found = visit.query::<SearchProjects>(&input).await?;
     let is_full = u32::try_from(found.results.len()).unwrap_or(u32::MAX) >= limits::SEARCH_MAX;
     let body = html! {
         div.head {
@@ -56,17 +56,17 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
 /// `/projects/{id}`
 pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let input = GetProjectInput { project_id: id.to_owned(), include_docs: true };
-    let found = visit.ask::<GetProject>(&input).await?;
-    let around = GetGlobalTopologyInput { project_id: Some(id.to_owned()) };
-    let around = visit.ask::<GetGlobalTopology>(&around).await?;
-    let (nodes, edges) = (around.nodes.unwrap_or_default(), around.edges.unwrap_or_default());
+    let found = visit.query::<GetProject>(&input).await?;
+    let topology = GetGlobalTopologyInput { project_id: Some(id.to_owned()) };
+    let topology = visit.query::<GetGlobalTopology>(&topology).await?;
+    let (nodes, edges) = (topology.nodes.unwrap_or_default(), topology.edges.unwrap_or_default());
     let manifest = &found.manifest;
     let body = html! {
         h1 { bdi { (manifest.name) } }
         p { bdi { (manifest.description) } }
         p.quiet {
-            (manifest.id) " · " (visit.who(&found.updated_by)) " "
-            (ui::moment(&found.last_updated))
+            (manifest.id) " · " (visit.name_of(&found.updated_by)) " "
+            (ui::time(&found.last_updated))
         }
         (facts(manifest))
         @if !edges.is_empty() {
@@ -84,7 +84,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
 
 fn facts(manifest: &Manifest) -> Markup {
     let fact = |name: &str, value: &str| {
-        html! { @if !value.is_empty() { dt { (name) } dd { (ui::said(value)) } } }
+        html! { @if !value.is_empty() { dt { (name) } dd { (ui::user_text(value)) } } }
     };
     html! {
         dl {
@@ -129,8 +129,8 @@ fn files(visit: &Visit<'_>, project: &str, files: &[AssetEntry]) -> Markup {
                                 }
                                 td { (ByteSize(file.size)) }
                                 td {
-                                    (ui::moment(&file.last_updated)) " "
-                                    (visit.who(&file.updated_by))
+                                    (ui::time(&file.last_updated)) " "
+                                    (visit.name_of(&file.updated_by))
                                 }
                             }
                         }

@@ -39,10 +39,10 @@ const URI_BYTES_MAX: usize = 4_096;
 /// Returns the router of a listener.
 pub fn router(web: Arc<WebUi>) -> Router {
     let routes = nexus_node_http::routes(Arc::clone(&web.api))
-        .route(PATH_BROWSERS, get(logins::list).post(logins::make))
-        .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::shut_out))
+        .route(PATH_BROWSERS, get(logins::list).post(logins::create))
+        .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::revoke))
         .merge(crate::routes())
-        .fallback(nowhere)
+        .fallback(fallback)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn_with_state(Arc::clone(&web), check_request))
@@ -73,7 +73,7 @@ async fn without_final_slash(mut request: Request) -> Request {
     request
 }
 
-/// Lets a request through or refuses it, and counts it either way.
+/// Authorizes a request, admits its body, and counts it in the metrics.
 async fn check_request(
     State(web): State<Arc<WebUi>>,
     ConnectInfo(client): ConnectInfo<ClientConnection>,
@@ -110,12 +110,12 @@ async fn check_request(
         Ok(_room) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => {
             drop(body);
-            let lost = if error.code == ErrorCode::Unauthorized && parts.method == Method::GET {
-                crate::lost(&web, &parts.headers, &parts.uri).await
+            let page = if error.code == ErrorCode::Unauthorized && parts.method == Method::GET {
+                crate::not_found(&web, &parts.headers, &parts.uri).await
             } else {
                 None
             };
-            lost.unwrap_or_else(|| ErrorResponse(error).into_response())
+            page.unwrap_or_else(|| ErrorResponse(error).into_response())
         }
     };
     web.api.bodies.drain_unread(unread);
@@ -129,8 +129,8 @@ fn uri_bytes(uri: &Uri) -> usize {
     uri.path_and_query().map_or(0, |whole| whole.as_str().len())
 }
 
-/// Returns the name of a path for metrics. Paths that callers make up are all counted as one, or
-/// there would be a metric for each.
+/// Returns the metrics label of a path. Unknown paths share one label, to bound the number of
+/// series.
 fn known_path(uri: &Uri) -> &'static str {
     let path = uri.path();
     [
@@ -170,14 +170,14 @@ fn known_path(uri: &Uri) -> &'static str {
 }
 
 /// Handles an unknown path: a page for a browser, a JSON error for an API client.
-async fn nowhere(
+async fn fallback(
     State(web): State<Arc<WebUi>>,
     headers: HeaderMap,
     method: Method,
     uri: Uri,
 ) -> Response {
     let is_page = crate::is_page(uri.path());
-    let page = if is_page { crate::lost(&web, &headers, &uri).await } else { None };
+    let page = if is_page { crate::not_found(&web, &headers, &uri).await } else { None };
     page.unwrap_or_else(|| unknown_path(&method, &uri).into_response())
 }
 

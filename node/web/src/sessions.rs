@@ -26,7 +26,7 @@ const FILE: &str = "browsers.json";
 const LINK_MILLIS: u64 = 10 * 60 * 1_000;
 /// The maximum number of open login links. The oldest is dropped.
 const LINKS_MAX: usize = 16;
-/// The most sessions at once; one more revokes the oldest.
+/// The maximum number of sessions. One more revokes the oldest.
 const BROWSERS_MAX: usize = 100;
 /// The lifetime of a session: 30 days from signing in.
 const SESSION_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
@@ -79,18 +79,18 @@ impl Browser {
 
 /// A link that was not opened yet.
 #[derive(Debug)]
-struct Link {
+struct LoginLink {
     key: String,
     person: String,
     phone: bool,
     created_by: Option<String>,
-    ends: u64,
+    expires_at: u64,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
     browsers: Vec<Browser>,
-    links: Vec<Link>,
+    links: Vec<LoginLink>,
 }
 
 impl Inner {
@@ -112,9 +112,9 @@ impl Inner {
     }
 }
 
-/// The browsers of this machine's people.
+/// The web UI sessions and login links of this node.
 #[derive(Debug)]
-pub(crate) struct Browsers {
+pub(crate) struct SessionStore {
     file: JsonFile<Vec<Browser>>,
     cookie: String,
     clock: Arc<dyn Clock>,
@@ -124,7 +124,7 @@ pub(crate) struct Browsers {
     saving: tokio::sync::Mutex<()>,
 }
 
-impl Browsers {
+impl SessionStore {
     /// Loads the sessions. `token` is this machine's, and makes the cookie's name.
     pub(crate) fn open(data: &Path, token: &str, clock: Arc<dyn Clock>, jobs: Jobs) -> Self {
         let file = JsonFile::new(data.join(FILE));
@@ -135,10 +135,10 @@ impl Browsers {
         Self { file, cookie: format!("nexus-{own}"), clock, jobs, inner, saving }
     }
 
-    /// Locks the sessions, drops what has ended, and returns the time as well.
+    /// Locks the sessions and drops expired entries. Also returns the current time.
     fn lock(&self) -> (MutexGuard<'_, Inner>, u64) {
         let (mut inner, now) = (nexus_rt::lock(&self.inner), self.clock.wall_millis());
-        inner.links.retain(|link| link.ends > now);
+        inner.links.retain(|link| link.expires_at > now);
         inner.browsers.retain(|browser| {
             browser.is_active(now) || (browser.key.is_empty() && !browser.invites.is_empty())
         });
@@ -168,14 +168,14 @@ impl Browsers {
         if inner.links.len() >= LINKS_MAX {
             inner.links.remove(0);
         }
-        let (key, ends) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
+        let (key, expires_at) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
         let (person, created_by) = (person.to_owned(), created_by.map(str::to_owned));
-        inner.links.push(Link { key: hash(&key), person, phone, created_by, ends });
-        Some((key, ends))
+        inner.links.push(LoginLink { key: hash(&key), person, phone, created_by, expires_at });
+        Some((key, expires_at))
     }
 
     /// Signs in a browser that has the key of a link. Returns its session and the cookies to set.
-    pub(crate) async fn enter(
+    pub(crate) async fn sign_in(
         &self,
         key: &str,
         over_tls: bool,
@@ -185,7 +185,7 @@ impl Browsers {
         let browser = {
             let (mut inner, now) = self.lock();
             let at = inner.links.iter().position(|link| link.key == given)?;
-            let Link { person, phone, created_by, .. } = inner.links.remove(at);
+            let LoginLink { person, phone, created_by, .. } = inner.links.remove(at);
             let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
             let mut browser = Browser {
                 id: new_key::<ID_BYTES>(),
@@ -371,15 +371,16 @@ mod tests {
 
     use super::*;
 
-    fn browsers(data: &Path) -> Browsers {
-        Browsers::open(data, "token", Arc::new(nexus_rt::SystemClock), Jobs::new())
+    fn browsers(data: &Path) -> SessionStore {
+        SessionStore::open(data, "token", Arc::new(nexus_rt::SystemClock), Jobs::new())
     }
 
     /// Signs in with a new link, and returns the session and the headers of its requests.
-    async fn sign_in(browsers: &Browsers, created_by: Option<&str>) -> (Browser, HeaderMap) {
+    async fn sign_in(browsers: &SessionStore, created_by: Option<&str>) -> (Browser, HeaderMap) {
         let (key, _) = browsers.create_link("person:anna", false, created_by).unwrap();
-        let (browser, [cookie, _]) = browsers.enter(&key, false, &HeaderMap::new()).await.unwrap();
-        assert!(browsers.enter(&key, false, &HeaderMap::new()).await.is_none(), "it works once");
+        let (browser, [cookie, _]) =
+            browsers.sign_in(&key, false, &HeaderMap::new()).await.unwrap();
+        assert!(browsers.sign_in(&key, false, &HeaderMap::new()).await.is_none(), "it works once");
         let pair = cookie.split(';').next().unwrap();
         let cookies = format!("other=1; {}=planted; {pair}", browsers.cookie);
         let headers = HeaderMap::from_iter([
@@ -414,7 +415,7 @@ mod tests {
         assert!(browsers.add_invite(&third, "a") && browsers.add_invite(&other, "b"));
         assert_eq!(browsers.revoke(&first.id).len(), 3);
         assert!(!browsers.is_valid(&third) && browsers.is_valid(&other));
-        assert!(browsers.enter(&link, true, &HeaderMap::new()).await.is_none());
+        assert!(browsers.sign_in(&link, true, &HeaderMap::new()).await.is_none());
         assert!(browsers.create_link("person:anna", true, Some(&first.id)).is_none());
         assert!(!browsers.add_invite(&first, "c"));
         assert_eq!(browsers.revoked_invites(), ["a", "c"]);
@@ -428,7 +429,7 @@ mod tests {
         for _ in 0..LINKS_MAX {
             browsers.create_link("person:b", false, None).unwrap();
         }
-        assert!(browsers.enter(&first, false, &HeaderMap::new()).await.is_none());
+        assert!(browsers.sign_in(&first, false, &HeaderMap::new()).await.is_none());
         let (oldest, _) = sign_in(&browsers, None).await;
         for _ in 0..BROWSERS_MAX {
             sign_in(&browsers, None).await;

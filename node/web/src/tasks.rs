@@ -10,7 +10,7 @@ use nexus_contract::board::{Board, BoardInput, Stage};
 use nexus_contract::tasks::{ListTasks, ListTasksInput, TaskStatus};
 use nexus_contract::workers::WorkerList;
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{conversations, ui};
@@ -40,17 +40,17 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let wanted = visit.address.get("status").unwrap_or_default();
     let section = ["tasks"];
     let mut choices = vec![("", link(&section), "Board")];
-    let of = |word: &str| filtered(&section, &[("status", word)]);
+    let of = |word: &str| query_link(&section, &[("status", word)]);
     choices.extend(FILTERS.iter().map(|(word, _, title)| (*word, of(word), *title)));
     let chosen = FILTERS.iter().find(|(word, _, _)| *word == wanted);
     let shown = match chosen {
         Some((word, status, _)) => with_status(visit, word, *status).await?,
         None => board(visit).await?,
     };
-    let names = conversations::present(visit, false).await?;
+    let names = conversations::list_others(visit, false).await?;
     let names: Vec<&str> = names.iter().map(|peer| peer.name.as_str()).collect();
     let body = html! {
-        div.head { h1 { "Tasks" } (ui::choices("Which", wanted, &choices)) }
+        div.head { h1 { "Tasks" } (ui::filter_links("Which", wanted, &choices)) }
         (forms::new_task(&names))
         (shown)
     };
@@ -59,7 +59,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
 
 /// Renders the tasks in progress whose owners are shielded from chat messages: those with criteria.
 pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let mut all = visit.ask::<Board>(&BoardInput::default()).await?.tasks;
+    let mut all = visit.query::<Board>(&BoardInput::default()).await?.tasks;
     all.retain(|task| task.board.is_some() && task.stage() == Stage::InProgress);
     Ok(html! {
         @if !all.is_empty() {
@@ -75,7 +75,7 @@ pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
 async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let input = BoardInput::default();
     let (mut found, workshops) =
-        tokio::try_join!(visit.ask::<Board>(&input), visit.node().agents.worker.settings.list())?;
+        tokio::try_join!(visit.query::<Board>(&input), visit.node().agents.worker.settings.list())?;
     Ok(html! {
         div.board {
             @for (name, title, filter) in COLUMNS {
@@ -86,7 +86,7 @@ async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                     h2 { (title) " " span.quiet { (own.len()) @if has_more { "+" } } }
                     (cards::list(visit, &own, "board"))
                     @if has_more {
-                        p { a href=(filtered(&["tasks"], &[("status", filter)])) { "All" } }
+                        p { a href=(query_link(&["tasks"], &[("status", filter)])) { "All" } }
                     }
                 }
             }
@@ -113,13 +113,13 @@ async fn with_status(
 ) -> Result<Markup, ApiError> {
     let before = visit.address.get("before").map(str::to_owned);
     let input = ListTasksInput { status: Some(status), limit: PAGE, before };
-    let found = visit.ask::<ListTasks>(&input).await?;
+    let found = visit.query::<ListTasks>(&input).await?;
     let last = found.tasks.last().filter(|_| found.more);
     Ok(html! {
         (cards::list(visit, &found.tasks, "board"))
         @if let Some(last) = last {
             @let older = [("status", word), ("before", &last.id)];
-            p { a href=(filtered(&["tasks"], &older)) { "Older tasks" } }
+            p { a href=(query_link(&["tasks"], &older)) { "Older tasks" } }
         }
     })
 }
@@ -134,7 +134,7 @@ fn machines(workshops: &WorkerList) -> Markup {
                     (offer.most) " at a time"
                 }
                 @if let Some(most) = workshop.tokens_a_day { " · " (most) " tokens a day" }
-                @if workshop.is_over_budget { " " (ui::mark("bad", "used up")) }
+                @if workshop.is_over_budget { " " (ui::badge("bad", "used up")) }
             }
         }
         @if workshops.machines.iter().all(|workshop| workshop.offers.is_empty()) {

@@ -26,7 +26,7 @@ pub(crate) fn count(number: u64, what: &str) -> String {
 }
 
 /// Shows a time in this machine's time zone.
-pub(crate) fn moment(at: &str) -> Markup {
+pub(crate) fn time(at: &str) -> Markup {
     let Ok(stamp) = at.parse::<jiff::Timestamp>() else { return html! { (at) } };
     let local = stamp.to_zoned_datetime(jiff::tz::TimeZone::system());
     let (short, long) = (local.strftime("%b %-d, %H:%M"), local.strftime("%Y-%m-%d %H:%M:%S %Z"));
@@ -34,7 +34,7 @@ pub(crate) fn moment(at: &str) -> Markup {
 }
 
 /// Renders a name: as a link for a conversation or person, otherwise as text.
-pub(crate) fn who(id: &str, name: &str) -> Markup {
+pub(crate) fn name(id: &str, name: &str) -> Markup {
     let shown = if name.is_empty() { id } else { name };
     html! {
         @if id.contains(':') {
@@ -46,8 +46,8 @@ pub(crate) fn who(id: &str, name: &str) -> Markup {
 }
 
 /// Renders a participant of a task or a decision.
-pub(crate) fn somebody(one: &Participant) -> Markup {
-    who(&one.id, &one.name)
+pub(crate) fn actor(one: &Participant) -> Markup {
+    name(&one.id, &one.name)
 }
 
 /// Shows a field for several lines that may stay empty.
@@ -56,7 +56,7 @@ pub(crate) fn lines_field(name: &str, label: &str) -> Markup {
 }
 
 /// Renders plain text with its URLs as links. A long text is collapsed.
-pub(crate) fn said(text: &str) -> Markup {
+pub(crate) fn user_text(text: &str) -> Markup {
     let cut =
         text.char_indices().nth(COLLAPSE_CHARS).map(|_| text.floor_char_boundary(PREVIEW_BYTES));
     let (shown, rest) = text.split_at(cut.unwrap_or(text.len()));
@@ -92,7 +92,8 @@ fn split_links(text: &str) -> Vec<(bool, &str)> {
     };
     while let Some(at) = found(rest) {
         let (before, from) = rest.split_at(at);
-        let is_end = |letter: char| letter.is_whitespace() || "<>\"|\\^`{}".contains(letter);
+        let is_end =
+            |character: char| character.is_whitespace() || "<>\"|\\^`{}".contains(character);
         let (link, _) = from.split_at(from.find(is_end).unwrap_or(from.len()));
         let link = link.trim_end_matches(TRAILING_PUNCTUATION);
         let (link, after) = from.split_at(link.len().max("http:".len()));
@@ -114,11 +115,11 @@ pub(crate) fn status(status: Status) -> Markup {
         Status::Asleep => ("away", "asleep"),
         Status::Offline => ("away", "offline"),
     };
-    mark(class, word)
+    badge(class, word)
 }
 
 /// Renders a status badge in the colour of `class`.
-pub(crate) fn mark(class: &str, word: &str) -> Markup {
+pub(crate) fn badge(class: &str, word: &str) -> Markup {
     html! { span.mark.(class) { (word) } }
 }
 
@@ -161,11 +162,11 @@ pub(crate) fn button(to: &str, action: &str, label: &str) -> Markup {
 }
 
 /// Renders the filter links of a list, marking the current one.
-pub(crate) fn choices(label: &str, present: &str, all: &[(&str, String, &str)]) -> Markup {
+pub(crate) fn filter_links(label: &str, current: &str, all: &[(&str, String, &str)]) -> Markup {
     html! {
         nav.choices aria-label=(label) {
             @for (value, path, title) in all {
-                a href=(path) aria-current=[(*value == present).then_some("true")] { (title) }
+                a href=(path) aria-current=[(*value == current).then_some("true")] { (title) }
             }
         }
     }
@@ -196,15 +197,15 @@ mod tests {
     #[test]
     fn text_is_escaped() {
         let bad = "<script>alert(\"1\")</script> & \u{202e}drow";
-        for shown in [said(bad), who("claude:<b>", bad), mark("good", bad), moment(bad)] {
+        for shown in [user_text(bad), name("claude:<b>", bad), badge("good", bad), time(bad)] {
             let shown = shown.into_string();
             assert!(!shown.contains("<script") && !shown.contains("<b>"), "{shown}");
         }
     }
 
     #[test]
-    fn a_time_is_shown_short_and_kept_whole() {
-        let shown = moment("2026-01-02T03:04:05.678Z").into_string();
+    fn time_keeps_the_full_timestamp_in_its_attribute() {
+        let shown = time("2026-01-02T03:04:05.678Z").into_string();
         assert!(shown.contains("datetime=\"2026-01-02T03:04:05.678Z\""), "{shown}");
     }
 }

@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use tokio::sync::OnceCell;
 
 use crate::address::Address;
-use crate::home::Needs;
+use crate::home::InboxItems;
 use crate::sessions::Browser;
 use crate::{WebUi, ui};
 
@@ -32,11 +32,11 @@ pub(crate) struct Visit<'a> {
     stale: Mutex<Option<String>>,
     /// The coding agent activity that the page follows, in addition to the log.
     follows: Mutex<Option<WatchTarget>>,
-    needs: OnceCell<Needs>,
+    inbox: OnceCell<InboxItems>,
 }
 
 impl<'a> Visit<'a> {
-    /// Begins a visit.
+    /// Creates the context of a request.
     pub(crate) fn new(web: &'a Arc<WebUi>, browser: &'a Browser, address: &'a Address) -> Self {
         Self {
             web,
@@ -45,7 +45,7 @@ impl<'a> Visit<'a> {
             address,
             stale: Mutex::default(),
             follows: Mutex::default(),
-            needs: OnceCell::new(),
+            inbox: OnceCell::new(),
         }
     }
 
@@ -76,13 +76,13 @@ impl<'a> Visit<'a> {
     }
 
     /// Returns the person's Inbox items, whose count every page shows.
-    pub(crate) async fn needs(&self) -> &Needs {
-        Box::pin(self.needs.get_or_init(|| Needs::load(self))).await
+    pub(crate) async fn inbox(&self) -> &InboxItems {
+        Box::pin(self.inbox.get_or_init(|| InboxItems::load(self))).await
     }
 
     /// Renders the name for an id.
-    pub(crate) fn who(&self, id: &str) -> Markup {
-        ui::who(id, &display_name(&self.node().context, id))
+    pub(crate) fn name_of(&self, id: &str) -> Markup {
+        ui::name(id, &display_name(&self.node().context, id))
     }
 
     /// Notes that something on the page is stale.
@@ -108,7 +108,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Calls a read-only tool anonymously, so no read cursor moves.
-    pub(crate) async fn ask<T: Tool>(&self, input: &T::Input) -> Result<T::Output, ApiError> {
+    pub(crate) async fn query<T: Tool>(&self, input: &T::Input) -> Result<T::Output, ApiError> {
         let call = ToolCall { tool: T::NAME.to_owned(), args: json(input)?, ..ToolCall::default() };
         let result = Box::pin(self.node().tools.call(call)).await?;
         let is_stale = result.get("stale").is_some_and(|stale| stale == &Value::Bool(true));

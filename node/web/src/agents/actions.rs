@@ -10,38 +10,38 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, TransferStep};
 use serde_json::Value;
 
-use super::target::{Place, What};
+use super::target::{Subject, Target};
 use super::{approval, permissions};
 use crate::actions::{Outcome, unknown};
 use crate::address::{Form, link};
 use crate::visit::Visit;
 
 /// The duration of a temporary grant.
-const ONCE_SECONDS: u32 = 3_600;
+const TEMPORARY_GRANT_SECONDS: u32 = 3_600;
 
 /// Starts a session, requests access, or changes the permissions for this machine's agents.
-pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+pub(crate) async fn submit_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let request = match form.get("do") {
         "start" => return start(visit, form).await,
-        "ask" => return ask(visit, form).await,
-        what => permissions::request(form)?.ok_or_else(|| unknown(what))?,
+        "ask" => return request_access(visit, form).await,
+        action => permissions::request(form)?.ok_or_else(|| unknown(action))?,
     };
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
     let grants = &visit.node().agents.grants;
-    grants.grant(visit.person, request, form.request("access").as_deref()).await?;
-    Ok(Outcome::Go(visit.address.path()))
+    grants.grant(visit.person, request, form.request_id("access").as_deref()).await?;
+    Ok(Outcome::Redirect(visit.address.path()))
 }
 
 /// Sends an access request for another machine's agents.
-async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+async fn request_access(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let (agents, machine) = (&visit.node().agents, form.get("machine"));
     let question = AgentRequest::Overview { fresh: false };
     match agents.router.ask::<AgentsView>(visit.person, Some(machine), question).await {
-        Ok(_) => Ok(Outcome::Go(visit.address.path())),
+        Ok(_) => Ok(Outcome::Redirect(visit.address.path())),
         Err(error) if error.is(Reason::NotAllowed) => {
-            Ok(Outcome::Say(html! { p { (error.to_string()) } }))
+            Ok(Outcome::Notice(html! { p { (error.to_string()) } }))
         }
         Err(error) => Err(error),
     }
@@ -52,7 +52,7 @@ async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let request = SendRequest {
         agent: form.get("agent").to_owned(),
         text: form.get("text").to_owned(),
-        workspace: form.given("folder").map(|folder| folder.trim().to_owned()),
+        workspace: form.optional("folder").map(|folder| folder.trim().to_owned()),
         freedom: match form.get("freedom") {
             "read" => PermissionMode::ReadOnly,
             "full" => PermissionMode::Full,
@@ -61,7 +61,7 @@ async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
         ..SendRequest::default()
     };
     let run = send(visit, form, machine, request).await?;
-    Ok(Outcome::Go(Place::of_run(&run, machine)))
+    Ok(Outcome::Redirect(Target::of_run(&run, machine)))
 }
 
 async fn send(
@@ -71,88 +71,90 @@ async fn send(
     request: SendRequest,
 ) -> Result<Run, ApiError> {
     let agents = &visit.node().agents;
-    let order = AgentRequest::send(form.request("run"), request);
-    agents.router.ask(visit.person, Some(machine), order).await
+    let request = AgentRequest::send(form.request_id("run"), request);
+    agents.router.ask(visit.person, Some(machine), request).await
 }
 
 /// Sends the next message of a session, or stops a run.
-pub(crate) async fn on_place(
+pub(crate) async fn submit_session(
     visit: &Visit<'_>,
     form: &Form,
-    place: &str,
+    target: &str,
 ) -> Result<Outcome, ApiError> {
-    let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session");
-    let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
-    match (form.get("do"), what) {
+    let not_found = || ApiError::new(ErrorCode::NotFound, "there is no such session");
+    let Target { subject, machine } = Target::parse(target).ok_or_else(not_found)?;
+    match (form.get("do"), subject) {
         ("stop", _) => {
             let question = AgentRequest::Stop { run: form.get("run").to_owned() };
             let agents = &visit.node().agents;
             let _had_ended: Stopped =
                 agents.router.ask(visit.person, Some(&machine), question).await?;
         }
-        ("interrupt", what) => {
-            interrupt(visit, session_of(visit, what, &machine).await?, &machine, false).await?;
+        ("interrupt", subject) => {
+            interrupt(visit, session_of(visit, subject, &machine).await?, &machine, false).await?;
         }
-        ("move", What::Session(agent, session_id)) => {
+        ("move", Subject::Session(agent, session_id)) => {
             let (device, to) = (Some(machine.clone()), form.get("machine").to_owned());
             let request = MoveRequest {
                 agent,
                 session_id,
                 device,
                 to,
-                folder: form.given("folder"),
+                folder: form.optional("folder"),
                 by: None,
             };
             let moved = visit.node().agents.mover.move_session(visit.person, request).await?;
-            return Ok(arrived(&moved));
+            return Ok(moved_outcome(&moved));
         }
-        ("copy", What::Session(agent, id)) => {
+        ("copy", Subject::Session(agent, id)) => {
             let on = form.get("machine").to_owned();
             let copy = TransferStep::SetCopy { agent, id, keeper: Some(on.clone()) };
             let agents = &visit.node().agents;
             let copy = AgentRequest::Transfer(copy);
             agents.router.ask::<Value>(visit.person, Some(&machine), copy).await?;
             let text = format!("{on} has a copy now, and gets a new one after each turn.");
-            return Ok(Outcome::Say(html! { p { (text) } }));
+            return Ok(Outcome::Notice(html! { p { (text) } }));
         }
-        ("write", what) => {
-            let (agent, id) = session_of(visit, what, &machine).await?;
+        ("write", subject) => {
+            let (agent, id) = session_of(visit, subject, &machine).await?;
             let (to, text) = (format!("{}:{id}", agent.id()), form.get("text").to_owned());
             let input =
                 SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
-            visit.call::<Send>(form.request("write"), &input).await?;
-            return Ok(Outcome::Say(html! { p { "The conversation in the terminal gets it." } }));
+            visit.call::<Send>(form.request_id("write"), &input).await?;
+            return Ok(Outcome::Notice(
+                html! { p { "The conversation in the terminal gets it." } },
+            ));
         }
-        (word @ ("send" | "take"), what) => {
-            let (agent, id) = session_of(visit, what, &machine).await?;
+        (word @ ("send" | "take"), subject) => {
+            let (agent, id) = session_of(visit, subject, &machine).await?;
             if word == "take" {
                 interrupt(visit, (agent, id.clone()), &machine, true).await?;
             }
             let freedom =
-                if form.is_on("full") { PermissionMode::Full } else { PermissionMode::Edit };
+                if form.is_checked("full") { PermissionMode::Full } else { PermissionMode::Edit };
             let request = SendRequest {
                 agent: agent.id().to_owned(),
                 text: form.get("text").to_owned(),
                 session_id: Some(id),
                 freedom,
-                now: !form.is_on("wait"),
+                now: !form.is_checked("wait"),
                 ..SendRequest::default()
             };
             send(visit, form, &machine, request).await?;
         }
-        (what, _) => return Err(unknown(what)),
+        (action, _) => return Err(unknown(action)),
     }
-    Ok(Outcome::Go(visit.address.path()))
+    Ok(Outcome::Redirect(visit.address.path()))
 }
 
 /// Redirects to a moved session, or first shows what was left behind.
-fn arrived(moved: &Moved) -> Outcome {
-    let place = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
-    let there = link(&["agents", &place]);
+fn moved_outcome(moved: &Moved) -> Outcome {
+    let target = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
+    let there = link(&["agents", &target]);
     if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
-        return Outcome::Go(there);
+        return Outcome::Redirect(there);
     }
-    Outcome::Say(html! {
+    Outcome::Notice(html! {
         p { a href=(there) { (moved.device) " has it now." } }
         @for what in &moved.left_out { p { "Left behind: " (what) } }
         @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
@@ -176,12 +178,12 @@ async fn interrupt(
 /// Returns the session that a page shows.
 async fn session_of(
     visit: &Visit<'_>,
-    what: What,
+    subject: Subject,
     machine: &str,
 ) -> Result<(AgentKind, String), ApiError> {
-    match what {
-        What::Session(agent, id) => Ok((agent, id)),
-        What::Run(id) => {
+    match subject {
+        Subject::Session(agent, id) => Ok((agent, id)),
+        Subject::Run(id) => {
             let question = AgentRequest::Run { id, after: None };
             let agents = &visit.node().agents;
             let found: nexus_contract::coding::RunUpdate =
@@ -192,28 +194,28 @@ async fn session_of(
 }
 
 /// Answers an approval or an access request.
-pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
-    if form.given("approval").is_some() {
+pub(crate) async fn answer_request(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    if form.optional("approval").is_some() {
         return approval::answer(visit, form).await;
     }
     let access =
         if form.get("access") == Access::Steer.as_str() { Access::Steer } else { Access::Read };
     let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
-    let (node, device) = (visit.node(), form.given("on"));
+    let (node, device) = (visit.node(), form.optional("on"));
     let (rights, seconds) = match form.get("do") {
         "always" => (vec![access], None),
-        "once" => (vec![access], Some(ONCE_SECONDS)),
+        "once" => (vec![access], Some(TEMPORARY_GRANT_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
             node.agents.approver.deny_access_request(&AccessRequestView { machine, by, access });
             return Ok(());
         }
-        what => return Err(unknown(what)),
+        action => return Err(unknown(action)),
     };
     let request = RightsRequest { who: machine, rights, seconds, device, ..Default::default() };
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
     let grants = &node.agents.grants;
-    grants.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
+    grants.grant(visit.person, request, form.request_id("access").as_deref()).await.map(drop)
 }

@@ -19,19 +19,19 @@ const QUESTIONS_MAX: usize = 8;
 const OPTIONS_MAX: usize = 16;
 
 /// Renders the card of an approval.
-pub(crate) fn card(approval: &ApprovalView) -> Markup {
-    let place = format!("{}:{}@{}", approval.agent, approval.session_id, approval.device);
+pub(crate) fn approval_card(approval: &ApprovalView) -> Markup {
+    let target = format!("{}:{}@{}", approval.agent, approval.session_id, approval.device);
     let is_question = approval.tool == QUESTION_TOOL;
     html! {
         form.card method="post" action="/agents" id=(format!("approval-{}", approval.id)) {
             p {
-                a href=(link(&["agents", &place])) { (approval.agent) " on " (approval.device) }
+                a href=(link(&["agents", &target])) { (approval.agent) " on " (approval.device) }
                 @if is_question { " asks" }
                 @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
                 @if !approval.workspace.is_empty() {
                     ", in " code { (one_line(&approval.workspace)) }
                 }
-                " " span.quiet { (ui::moment(&approval.asked_at)) }
+                " " span.quiet { (ui::time(&approval.asked_at)) }
             }
             input type="hidden" name="stays" value="yes";
             input type="hidden" name="approval" value=(approval.id);
@@ -55,19 +55,21 @@ pub(crate) fn card(approval: &ApprovalView) -> Markup {
 }
 
 /// Renders the outcomes of recent approvals, so that none disappears silently.
-pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let ends = visit.node().agents.approver.resolved_approvals()?;
+pub(crate) fn resolved_approvals(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let events = visit.node().agents.approver.resolved_approvals()?;
     Ok(html! {
-        @if !ends.is_empty() {
+        @if !events.is_empty() {
             section #settled aria-labelledby="asked" {
                 h2 #asked { "Agents have asked" }
                 ul.plain {
-                    @for end in &ends {
+                    @for event in &events {
                         li {
-                            b { bdi { (end.target.as_deref().unwrap_or_default()) } } ": "
-                            bdi { (end.detail.as_deref().unwrap_or_default()) }
-                            @if end.actor.starts_with(PERSON) { ", by " (visit.who(&end.actor)) }
-                            " " span.quiet { (ui::moment(&time::text(end.at))) }
+                            b { bdi { (event.target.as_deref().unwrap_or_default()) } } ": "
+                            bdi { (event.detail.as_deref().unwrap_or_default()) }
+                            @if event.actor.starts_with(PERSON) {
+                                ", by " (visit.name_of(&event.actor))
+                            }
+                            " " span.quiet { (ui::time(&time::text(event.at))) }
                         }
                     }
                 }
@@ -105,10 +107,10 @@ fn questions(input: &Value) -> Markup {
             fieldset {
                 legend { bdi { (text(question, "question")) } }
                 input type="hidden" name=(format!("q{at}")) value=(text(question, "question"));
-                @for (place, option) in options.take(OPTIONS_MAX).enumerate() {
+                @for (index, option) in options.take(OPTIONS_MAX).enumerate() {
                     label {
                         @if is_multiple {
-                            input type="checkbox" name=(format!("q{at}-{place}"))
+                            input type="checkbox" name=(format!("q{at}-{index}"))
                                 value=(text(option, "label"));
                         } @else {
                             input type="radio" name=(format!("q{at}-0"))
@@ -137,12 +139,12 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         if question.is_empty() || !allow {
             break;
         }
-        let chosen = (0..OPTIONS_MAX).filter_map(|place| form.given(&format!("q{at}-{place}")));
-        let all: Vec<String> = chosen.chain(form.given(&format!("q{at}-own"))).collect();
+        let chosen = (0..OPTIONS_MAX).filter_map(|index| form.optional(&format!("q{at}-{index}")));
+        let all: Vec<String> = chosen.chain(form.optional(&format!("q{at}-own"))).collect();
         answers.insert(question, all.join(", ").into());
     }
     let id = form.get("approval").to_owned();
     let request = AnswerRequest { id, allow, answers, by: None };
     let approver = &visit.node().agents.approver;
-    approver.answer(visit.person, request, form.request("answer").as_deref()).await.map(drop)
+    approver.answer(visit.person, request, form.request_id("answer").as_deref()).await.map(drop)
 }

@@ -21,7 +21,7 @@ const PERMISSIONS: [(Access, &str); 5] = [
 ];
 
 /// Renders the grants for this machine's agents, and the form that changes them.
-pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
+pub(super) fn grants(grants: &GrantList, found: &SessionList) -> Markup {
     let others: Vec<&str> =
         found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
     html! {
@@ -32,7 +32,7 @@ pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
                 "unless you let them."
             }
             @if !grants.grants.is_empty() {
-                ul.cards { @for grant in &grants.grants { (granted(grant)) } }
+                ul.cards { @for grant in &grants.grants { (grant_row(grant)) } }
             }
             form.say method="post" action="/agents" {
                 (ui::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
@@ -41,54 +41,56 @@ pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
                     button name="do" value="read" { "Let them see" }
                     button name="do" value="steer" { "Let them steer" }
                 }
-                details #single { summary { "Single rights, agents and folders" } (single()) }
+                details #single {
+                    summary { "Single rights, agents and folders" } (individual_permissions())
+                }
             }
         }
     }
 }
 
 /// Renders the person's permissions on another machine, and its open access requests.
-pub(super) fn there(machine: &AgentMachine) -> Markup {
+pub(super) fn remote_access(machine: &AgentMachine) -> Markup {
     let may: Vec<_> = machine.may.iter().map(ToString::to_string).collect();
     html! {
         @if !machine.is_this && !may.is_empty() { p.quiet { "You may " (may.join("; ")) "." } }
-        @for asking in &machine.requests { (guest(asking, Some(&machine.name))) }
+        @for request in &machine.requests { (access_request(request, Some(&machine.name))) }
     }
 }
 
 /// Renders an access request for this machine, or for the machine `on`.
-pub(crate) fn guest(guest: &AccessRequestView, on: Option<&str>) -> Markup {
+pub(crate) fn access_request(question: &AccessRequestView, on: Option<&str>) -> Markup {
     let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
-    let wish = match guest.access == Access::Read {
+    let wanted = match question.access == Access::Read {
         true => format!("see the coding agents of {machine}, and what was said to them"),
         false => {
             format!("give orders to the coding agents of {machine}: they run commands {there}")
         }
     };
-    let by = guest.by.strip_prefix(PERSON).unwrap_or(&guest.by);
+    let by = question.by.strip_prefix(PERSON).unwrap_or(&question.by);
     html! {
         form.card method="post" action="/agents" {
-            p { b { bdi { (by) } } " at " b { (guest.machine) } " wants to " (wish) "." }
+            p { b { bdi { (by) } } " at " b { (question.machine) } " wants to " (wanted) "." }
             input type="hidden" name="stays" value="yes";
-            input type="hidden" name="machine" value=(guest.machine);
-            input type="hidden" name="by" value=(guest.by);
-            input type="hidden" name="access" value=(guest.access.as_str());
+            input type="hidden" name="machine" value=(question.machine);
+            input type="hidden" name="by" value=(question.by);
+            input type="hidden" name="access" value=(question.access.as_str());
             @if let Some(on) = on { input type="hidden" name="on" value=(on); }
             div.row {
                 button name="do" value="once" { "For an hour" }
-                button name="do" value="always" { "Always from " (guest.machine) }
+                button name="do" value="always" { "Always from " (question.machine) }
                 button name="do" value="never" { "No" }
             }
         }
     }
 }
 
-/// Parses the form of [`who_may`]; `None` for any other form.
+/// Parses the form of [`grants`]; `None` for any other form.
 pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
     let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
     let mut request = RightsRequest { who: form.get("who").to_owned(), ..RightsRequest::default() };
     let chosen =
-        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.as_str()));
+        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_checked(right.as_str()));
     request.rights = match form.get("do") {
         "deny" => return Ok(Some(request)),
         "read" => vec![Access::Read],
@@ -103,20 +105,21 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
             "choose one at least",
         ));
     }
-    // A limit that was filled in counts, whichever button is pressed.
-    request.agents = AgentKind::ALL.into_iter().filter(|agent| form.is_on(agent.id())).collect();
+    // Restrictions that were filled in apply, whichever button is pressed.
+    request.agents =
+        AgentKind::ALL.into_iter().filter(|agent| form.is_checked(agent.id())).collect();
     request.folders = form.lines("folders");
-    let seconds = form.given("for").map(|time| value::seconds(&time.trim().to_lowercase()));
+    let seconds = form.optional("for").map(|time| value::seconds(&time.trim().to_lowercase()));
     let seconds = seconds.transpose().map_err(|right| invalid(format!("for how long: {right}")))?;
     request.seconds = seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX));
     Ok(Some(request))
 }
 
-fn granted(grant: &Grant) -> Markup {
+fn grant_row(grant: &Grant) -> Markup {
     html! {
         li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
             b { bdi { (grant.who) } } " may " bdi { (grant.describe()) }
-            @if let Some(until) = &grant.until { ", until " (ui::moment(until)) }
+            @if let Some(until) = &grant.until { ", until " (ui::time(until)) }
             @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
             " "
             @if grant.in_settings {
@@ -131,7 +134,7 @@ fn granted(grant: &Grant) -> Markup {
     }
 }
 
-fn single() -> Markup {
+fn individual_permissions() -> Markup {
     html! {
         fieldset {
             legend { "They may" }

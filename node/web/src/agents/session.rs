@@ -9,18 +9,18 @@ use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::{AgentRequest, WatchTarget};
 
-use super::target::{Place, What};
-use crate::address::filtered;
+use super::target::{Subject, Target};
+use crate::address::query_link;
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{markdown, ui};
 
 /// The number of messages on a page, which is rendered again for each chunk of output.
-const MESSAGES: usize = 100;
+const MESSAGES_MAX: usize = 100;
 
-/// `/agents/{place}`
-pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
-    let refused = match found(visit, place).await {
+/// `/agents/{target}`
+pub(crate) async fn one(visit: &Visit<'_>, target: &str) -> Result<View, ApiError> {
+    let refused = match load(visit, target).await {
         // The machine may come back online, and a revoked permission may be granted again.
         Err(error) if error.code == ErrorCode::Conflict => error,
         found => return found,
@@ -29,22 +29,22 @@ pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError
     let body = html! {
         h1 { "Not to be seen now" }
         (crate::error::render(&refused, visit.address))
-        (take_over(visit, place))
+        (resume_from_copy(visit, target))
         p { a href=(super::link(&["agents"])) { "All agents" } }
     };
     Ok(View::new("Not to be seen now", body))
 }
 
 /// Offers to resume from this machine's copy of the session, if there is one.
-fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
+fn resume_from_copy(visit: &Visit<'_>, target: &str) -> Markup {
     let copies = visit.node().agents.copies.list().copies;
     let mut copies = copies.into_iter();
     let copy =
-        copies.find(|it| format!("{}:{}@{}", it.agent.id(), it.session_id, it.from) == place);
+        copies.find(|it| format!("{}:{}@{}", it.agent.id(), it.session_id, it.from) == target);
     html! {
         @if let Some(CopyView { title, on, as_of: Some(as_of), .. }) = copy {
-            form.card method="post" action=(super::link(&["agents", place])) {
-                p { "A copy of " b { bdi { (title) } } " is here, from " (ui::moment(&as_of)) }
+            form.card method="post" action=(super::link(&["agents", target])) {
+                p { "A copy of " b { bdi { (title) } } " is here, from " (ui::time(&as_of)) }
                 input type="hidden" name="machine" value=(on);
                 (folder_field())
                 button.main name="do" value="move" { "Go on from the copy" }
@@ -53,23 +53,23 @@ fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
     }
 }
 
-async fn found(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
-    let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session or run");
-    let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
-    let (agent, id) = match what {
-        What::Session(agent, id) => (agent, id),
-        What::Run(run) => {
+async fn load(visit: &Visit<'_>, target: &str) -> Result<View, ApiError> {
+    let not_found = || ApiError::new(ErrorCode::NotFound, "there is no such session or run");
+    let Target { subject, machine } = Target::parse(target).ok_or_else(not_found)?;
+    let (agent, id) = match subject {
+        Subject::Session(agent, id) => (agent, id),
+        Subject::Run(run) => {
             let question = AgentRequest::Run { id: run.clone(), after: None };
             let found: RunUpdate = ask(visit, &machine, question).await?;
             if found.run.session_id.is_empty() {
                 let after = found.run.seq;
                 visit.follow(WatchTarget::Run { machine: machine.clone(), run, after });
-                return Ok(alone(&found.run, &machine, place));
+                return Ok(run_page(&found.run, &machine, target));
             }
             (found.run.agent, found.run.session_id)
         }
     };
-    session(visit, (agent, &id), &machine, place).await
+    session(visit, (agent, &id), &machine, target).await
 }
 
 async fn ask<T: serde::de::DeserializeOwned>(
@@ -84,10 +84,10 @@ async fn session(
     visit: &Visit<'_>,
     (agent, id): (AgentKind, &str),
     machine: &str,
-    place: &str,
+    target: &str,
 ) -> Result<View, ApiError> {
     let before = visit.address.number("before").and_then(|before| before.try_into().ok());
-    let limit = Some(MESSAGES);
+    let limit = Some(MESSAGES_MAX);
     let question = AgentRequest::Session { agent, id: id.to_owned(), before, since: None, limit };
     let found: Transcript = ask(visit, machine, question).await?;
     let live = found.runs.iter().rfind(|run| run.status == RunStatus::Running);
@@ -103,46 +103,47 @@ async fn session(
         },
     });
     // A run shows its own usage.
-    let is_run = found.runs.iter().any(|run| run.usage.is_some() && is_said(run, &found));
+    let is_run = found.runs.iter().any(|run| run.usage.is_some() && has_prompt(run, &found));
     let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
     let approver = &visit.node().agents.approver;
-    let mut asked = approver.pending_approvals(visit.person)?;
-    asked.retain(|approval| approval.session_id == found.session.id && approval.device == machine);
-    let asked = approver.with_details(visit.person, asked).await;
+    let mut approvals = approver.pending_approvals(visit.person)?;
+    approvals
+        .retain(|approval| approval.session_id == found.session.id && approval.device == machine);
+    let approvals = approver.with_details(visit.person, approvals).await;
     let body = html! {
         h1 { bdi { (title) } }
-        (super::line(&found.session, machine))
-        @if found.session.moved_to.is_none() { (tools(visit, &found.session, machine)) }
+        (super::session_details(&found.session, machine))
+        @if found.session.moved_to.is_none() { (actions(visit, &found.session, machine)) }
         @if found.first > 0 {
-            p { a href=(filtered(&["agents", place], &[("before", &found.first.to_string())])) {
+            p { a href=(query_link(&["agents", target], &[("before", &found.first.to_string())])) {
                 "Earlier messages"
             } }
         }
         div role="log" {
-            @for (message, place) in found.transcript.iter().zip(found.first..) {
-                (said(message, place, found.session.agent))
+            @for (message, index) in found.transcript.iter().zip(found.first..) {
+                (transcript_message(message, index, found.session.agent))
             }
-            @if before.is_none() { @for run in &found.runs { (shown(run, &found, place)) } }
+            @if before.is_none() { @for run in &found.runs { (run_status(run, &found, target)) } }
             @if let Some(usage) = last_turn { p.quiet { (usage) } }
         }
-        @for approval in &asked { (super::card(approval)) }
-        @if before.is_none() { (composer(&found.session, live.is_some(), place)) }
+        @for approval in &approvals { (super::approval_card(approval)) }
+        @if before.is_none() { (composer(&found.session, live.is_some(), target)) }
     };
     Ok(View::new(title, body))
 }
 
 /// Renders the other actions on a session: show its changes, move it, stop its turn.
-fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
+fn actions(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     // The page may be that of a run.
-    let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
+    let target = &format!("{}:{}@{machine}", session.agent.id(), session.id);
     let members = visit.node().agents.peers.names();
     let others: Vec<_> = members.into_iter().filter(|name| name != machine).collect();
-    let here = super::link(&["agents", place]);
+    let here = super::link(&["agents", target]);
     let is_working = session.status == SessionStatus::Running && session.run.is_none();
     html! {
         div.row {
-            a href=(super::link(&["agents", place, "changes"])) { "Changes in its folder" }
+            a href=(super::link(&["agents", target, "changes"])) { "Changes in its folder" }
             @if is_working {
                 form.inline method="post" action=(here) {
                     button name="do" value="interrupt" { "Stop its turn" }
@@ -177,9 +178,9 @@ fn machines(names: &[String]) -> Markup {
     html! {
         fieldset {
             legend { "Machine" }
-            @for (place, name) in names.iter().enumerate() {
+            @for (index, name) in names.iter().enumerate() {
                 label.box {
-                    input type="radio" name="machine" value=(name) checked[place == 0];
+                    input type="radio" name="machine" value=(name) checked[index == 0];
                     " " bdi { (name) } " "
                 }
             }
@@ -187,11 +188,11 @@ fn machines(names: &[String]) -> Markup {
     }
 }
 
-/// `/agents/{place}/changes`
-pub(crate) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
-    let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session");
-    let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
-    let What::Session(agent, id) = what else { return Err(lost()) };
+/// `/agents/{target}/changes`
+pub(crate) async fn changes(visit: &Visit<'_>, target: &str) -> Result<View, ApiError> {
+    let not_found = || ApiError::new(ErrorCode::NotFound, "there is no such session");
+    let Target { subject, machine } = Target::parse(target).ok_or_else(not_found)?;
+    let Subject::Session(agent, id) = subject else { return Err(not_found()) };
     let found: Changes = ask(visit, &machine, AgentRequest::Changes { agent, id }).await?;
     let body = html! {
         h1 { "Changes" }
@@ -199,7 +200,7 @@ pub(crate) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiE
             "In " code { (found.folder) } " on " (machine) ", since the last commit"
             @if let Some(branch) = &found.branch { " on " code { (branch) } } "."
         }
-        p { a href=(super::link(&["agents", place])) { "Back to the session" } }
+        p { a href=(super::link(&["agents", target])) { "Back to the session" } }
         @if found.files.is_empty() { p.empty { "Nothing has changed." } }
         ul.plain {
             @for file in &found.files {
@@ -229,27 +230,27 @@ pub(super) fn coloured(diff: &str) -> Markup {
 }
 
 /// Shows a run whose session is not known yet.
-fn alone(run: &Run, machine: &str, place: &str) -> View {
+fn run_page(run: &Run, machine: &str, target: &str) -> View {
     let body = html! {
         h1 { bdi { (run.text) } }
         p.quiet {
             (run.agent) " on " (machine) ", in " code { (run.workspace) } " · "
-            (super::moment(run.started_at))
+            (super::time_from_seconds(run.started_at))
         }
-        div role="log" { (bubble(run, place, true)) }
+        div role="log" { (run_message(run, target, true)) }
     };
     View::new(run.text.clone(), body)
 }
 
-fn said(message: &SessionMessage, place: u32, agent: AgentKind) -> Markup {
+fn transcript_message(message: &SessionMessage, index: u32, agent: AgentKind) -> Markup {
     let (is_user, words) = (message.role == Role::User, message.plain_text());
     html! {
         @if is_user {
-            article.letter.own id=(format!("m{place}")) { (ui::said(&message.text)) }
+            article.letter.own id=(format!("m{index}")) { (ui::user_text(&message.text)) }
         } @else if words.is_empty() {
-            div id=(format!("m{place}")) { (steps(&message.steps)) }
+            div id=(format!("m{index}")) { (steps(&message.steps)) }
         } @else {
-            article.letter id=(format!("m{place}")) {
+            article.letter id=(format!("m{index}")) {
                 span.unseen { (agent) ": " }
                 div.markdown dir="auto" { (markdown::render(&words)) }
                 (steps(&message.steps))
@@ -266,16 +267,18 @@ fn steps(steps: &[String]) -> Markup {
 }
 
 /// Renders the part of a run that the transcript lacks: running, queued, or failed at the end.
-fn shown(run: &Run, found: &Transcript, place: &str) -> Markup {
+fn run_status(run: &Run, found: &Transcript, target: &str) -> Markup {
     let is_last = found.runs.last().is_some_and(|last| last.id == run.id);
     html! {
         @match run.status {
-            RunStatus::Running | RunStatus::Queued => (bubble(run, place, !is_said(run, found))),
-            RunStatus::Failed | RunStatus::Stopped if is_last => (bubble(run, place, false)),
+            RunStatus::Running | RunStatus::Queued => {
+                (run_message(run, target, !has_prompt(run, found)))
+            }
+            RunStatus::Failed | RunStatus::Stopped if is_last => (run_message(run, target, false)),
             RunStatus::Done if is_last && !run.asked_session_id.is_empty() && !run.resumed => {
                 p.quiet { "This went on as a new session: the old one could not be continued." }
             }
-            RunStatus::Done if is_last && is_said(run, found) => {
+            RunStatus::Done if is_last && has_prompt(run, found) => {
                 @if let Some(usage) = run.usage { p.quiet { (usage) } }
             }
             RunStatus::Done | RunStatus::Failed | RunStatus::Stopped => {}
@@ -284,23 +287,25 @@ fn shown(run: &Run, found: &Transcript, place: &str) -> Markup {
 }
 
 /// Returns whether the transcript already contains a run's prompt.
-fn is_said(run: &Run, found: &Transcript) -> bool {
+fn has_prompt(run: &Run, found: &Transcript) -> bool {
     let mut own = found.transcript.iter().rev().filter(|message| message.role == Role::User);
     own.next().is_some_and(|message| message.text.trim() == run.text.trim())
 }
 
-fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
+fn run_message(run: &Run, target: &str, with_text: bool) -> Markup {
     let is_live = matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let word = match run.status {
-        RunStatus::Queued => ui::mark("fair", "waits until the session is free"),
-        RunStatus::Running => ui::mark("good", "at work"),
-        RunStatus::Done => ui::mark("good", "done"),
-        RunStatus::Failed => ui::mark("bad", "failed"),
-        RunStatus::Stopped => ui::mark("away", "stopped"),
+        RunStatus::Queued => ui::badge("fair", "waits until the session is free"),
+        RunStatus::Running => ui::badge("good", "at work"),
+        RunStatus::Done => ui::badge("good", "done"),
+        RunStatus::Failed => ui::badge("bad", "failed"),
+        RunStatus::Stopped => ui::badge("away", "stopped"),
     };
     html! {
         @if with_text {
-            article id=(format!("{}-text", run.id)) class="letter own" { (ui::said(&run.text)) }
+            article id=(format!("{}-text", run.id)) class="letter own" {
+                (ui::user_text(&run.text))
+            }
         }
         article.letter id=(run.id) {
             header {
@@ -308,10 +313,10 @@ fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
                 @if let Some(usage) = run.usage { " · " (usage) }
             }
             (steps(&run.steps))
-            @if is_live && !run.output.is_empty() { (ui::said(&run.output)) }
+            @if is_live && !run.output.is_empty() { (ui::user_text(&run.output)) }
             @if !run.error.is_empty() { p.bad { (run.error) } }
             @if is_live {
-                form method="post" action=(super::link(&["agents", place])) {
+                form method="post" action=(super::link(&["agents", target])) {
                     input type="hidden" name="run" value=(run.id);
                     button name="do" value="stop" { "Stop" }
                 }
@@ -321,9 +326,9 @@ fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
 }
 
 /// Renders the form for a session that is open in a terminal, which gets a direct message.
-fn letter(place: &str) -> Markup {
+fn direct_message_form(target: &str) -> Markup {
     html! {
-        form.say #say method="post" action=(super::link(&["agents", place])) {
+        form.say #say method="post" action=(super::link(&["agents", target])) {
             p.quiet {
                 "It is open in a terminal. Your message reaches it there as one from you to the "
                 "agent, and wakes it. Or close it there, and go on here as its user."
@@ -337,17 +342,17 @@ fn letter(place: &str) -> Markup {
     }
 }
 
-fn composer(session: &Session, is_busy: bool, place: &str) -> Markup {
+fn composer(session: &Session, is_busy: bool, target: &str) -> Markup {
     if let Some(machine) = &session.moved_to {
-        let there = Place::of_session(&Session { device: None, ..session.clone() }, machine);
+        let there = Target::of_session(&Session { device: None, ..session.clone() }, machine);
         return html! { p #say { "It has moved to " a href=(there) { (machine) } "." } };
     }
     if session.open {
-        return letter(place);
+        return direct_message_form(target);
     }
     let label = if is_busy { "Next message" } else { "Message" };
     html! {
-        form.say #say method="post" action=(super::link(&["agents", place])) {
+        form.say #say method="post" action=(super::link(&["agents", target])) {
             @if !session.resumable {
                 p.quiet {
                     "This session cannot be continued from here: your message begins a new one in "

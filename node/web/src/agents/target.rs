@@ -6,31 +6,31 @@ use crate::address::link;
 
 /// A session or run, and its machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Target {
     /// The session or the run.
-    pub(super) what: What,
+    pub(super) subject: Subject,
     /// The machine.
     pub(super) machine: String,
 }
 
 /// A session or a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum Subject {
     /// A session of an agent.
     Session(AgentKind, String),
     /// A run, which may not have a session yet.
     Run(String),
 }
 
-impl Place {
+impl Target {
     /// Parses a path segment. A machine's name may contain `@`, but an id cannot.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (id, machine) = text.split_once('@')?;
-        let what = match id.split_once(':') {
-            Some((agent, id)) => What::Session(agent.parse().ok()?, id.to_owned()),
-            None => What::Run(id.to_owned()),
+        let subject = match id.split_once(':') {
+            Some((agent, id)) => Subject::Session(agent.parse().ok()?, id.to_owned()),
+            None => Subject::Run(id.to_owned()),
         };
-        Some(Self { what, machine: machine.to_owned() })
+        Some(Self { subject, machine: machine.to_owned() })
     }
 
     /// Returns the link to a session; `here` is this machine's name.
@@ -51,12 +51,12 @@ mod tests {
 
     #[test]
     fn parses_sessions_and_runs_with_their_machine() {
-        let place = |text| Place::parse(text).map(|place| (place.what, place.machine));
-        let session = What::Session(AgentKind::Codex, "019a-b2".to_owned());
-        assert_eq!(place("codex:019a-b2@root@desk"), Some((session, "root@desk".to_owned())));
-        let run = What::Run("run_0a1b2c3d".to_owned());
-        assert_eq!(place("run_0a1b2c3d@desk"), Some((run, "desk".to_owned())));
-        assert_eq!(place("aider:1@desk"), None);
-        assert_eq!(place("claude:1"), None);
+        let target = |text| Target::parse(text).map(|target| (target.subject, target.machine));
+        let session = Subject::Session(AgentKind::Codex, "019a-b2".to_owned());
+        assert_eq!(target("codex:019a-b2@root@desk"), Some((session, "root@desk".to_owned())));
+        let run = Subject::Run("run_0a1b2c3d".to_owned());
+        assert_eq!(target("run_0a1b2c3d@desk"), Some((run, "desk".to_owned())));
+        assert_eq!(target("aider:1@desk"), None);
+        assert_eq!(target("claude:1"), None);
     }
 }

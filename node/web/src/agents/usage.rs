@@ -5,7 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS, Grouping};
 use nexus_node_coding::WatchTarget;
 
-use crate::address::{filtered, link};
+use crate::address::{link, query_link};
 use crate::layout::View;
 use crate::ui;
 use crate::visit::Visit;
@@ -22,15 +22,15 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     let report = visit.node().agents.usage_reports.collect(visit.person, None, per, days).await?;
     let days = days.to_string();
     let to = |per: Grouping, days: &str| {
-        filtered(&["agents", "usage"], &[("per", per.as_str()), ("days", days)])
+        query_link(&["agents", "usage"], &[("per", per.as_str()), ("days", days)])
     };
     let rows = Grouping::ALL.map(|per| (per.as_str(), to(per, &days), heading(per)));
     let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
     let body = html! {
         div.head {
             h1 { "Usage" }
-            (ui::choices("A row for each", per.as_str(), &rows))
-            (ui::choices("Which days", &days, &spans))
+            (ui::filter_links("A row for each", per.as_str(), &rows))
+            (ui::filter_links("Which days", &days, &spans))
         }
         p.quiet { "Tokens and time, as Claude Code and Codex write them down." }
         @if report.rows.is_empty() {

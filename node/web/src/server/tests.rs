@@ -22,7 +22,7 @@ async fn panic_becomes_a_json_error() {
 }
 
 #[tokio::test]
-async fn refusals_carry_their_headers() {
+async fn errors_set_retry_and_authenticate_headers() {
     let limited = ApiError::new(ErrorCode::RateLimited, "x").with_retry_after(3);
     let response = ErrorResponse(limited).into_response();
     assert_eq!(response.headers()["retry-after"], "3");
@@ -37,7 +37,7 @@ async fn refusals_carry_their_headers() {
 }
 
 #[test]
-fn bad_bodies_say_where_they_are_bad() {
+fn invalid_body_error_names_the_position_or_field() {
     let call = |text: &'static str| parse_body::<ToolCall>(Ok(Bytes::from_static(text.as_bytes())));
     for (text, what) in [
         ("{", "is not JSON: EOF while parsing an object at line 1 column 1"),

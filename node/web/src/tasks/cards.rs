@@ -44,7 +44,7 @@ pub(super) fn summary(task: &Task) -> Markup {
         Stage::Waiting | Stage::Cancelled => "away",
     };
     html! {
-        "#" (task.id) " " (ui::mark(class, stage.label()))
+        "#" (task.id) " " (ui::badge(class, stage.label()))
         @if stage == Stage::Waiting { " for #" (work.depends_on.join(", #")) }
         @if let Some(owner) = &work.owner {
             " · "
@@ -52,7 +52,7 @@ pub(super) fn summary(task: &Task) -> Markup {
                 a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
                     "an agent on " (machine)
                 }
-            } @else { (ui::somebody(owner)) }
+            } @else { (ui::actor(owner)) }
         } @else if let Some(name) = task.owner_name() {
             " · " bdi { (name) }
         }
@@ -79,7 +79,7 @@ pub(super) fn epoch(task: &Task) -> Markup {
 
 /// Returns whether a task allows an action to a person. With criteria, only the owner submits or
 /// releases it, and the owner never reviews it.
-pub(super) fn offers(task: &Task, person: &str, action: Action) -> bool {
+pub(super) fn is_allowed(task: &Task, person: &str, action: Action) -> bool {
     let is_permitted = task.board.as_ref().is_none_or(|work| {
         let is_owner = work.owner.as_ref().is_some_and(|owner| owner.id == person);
         let needs_owner = matches!(action, Action::HandIn | Action::Release);
@@ -91,27 +91,28 @@ pub(super) fn offers(task: &Task, person: &str, action: Action) -> bool {
 
 /// Renders the actions that move a card to another column: buttons, or links if input is needed.
 fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
-    let button = |what: &str, to: &str, label: &str| {
-        html! { button name="do" value=(what) data-to=(to) { (label) } }
+    let button = |action: &str, to: &str, label: &str| {
+        html! { button name="do" value=(action) data-to=(to) { (label) } }
     };
-    let asks = |to: &str, label: &str| html! { a href={ (page) "#act" } data-to=(to) { (label) } };
-    let can = |action| offers(task, visit.person, action);
+    let form_link =
+        |to: &str, label: &str| html! { a href={ (page) "#act" } data-to=(to) { (label) } };
+    let can = |action| is_allowed(task, visit.person, action);
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
     html! {
         @if stage == Stage::PendingApproval { (button("confirm", "running", "Approve start")) }
         @if stage == Stage::Escalated { (button("assign", "running", "Assign again")) }
         @if can(Action::Claim) { (button("claim", "running", "Claim")) }
         @if can(Action::HandIn) {
-            @if has_criteria { (asks("review", "Submit")) }
+            @if has_criteria { (form_link("review", "Submit")) }
             @else { (button("hand_in", "completed", "Done")) }
         }
         @if can(Action::Release) { (button("release", "pending", "Release")) }
-        @else if stage == Stage::InProgress { (asks("pending", "Reassign")) }
+        @else if stage == Stage::InProgress { (form_link("pending", "Reassign")) }
         @if can(Action::Accept) {
-            (asks("running", "Review")) (button("accept", "completed", "Accept"))
+            (form_link("running", "Review")) (button("accept", "completed", "Accept"))
         }
         @if can(Action::Reopen) {
-            @if has_criteria { (asks("running", "Reopen")) }
+            @if has_criteria { (form_link("running", "Reopen")) }
             @else { (button("reopen", "pending", "Reopen")) }
         }
     }

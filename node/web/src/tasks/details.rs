@@ -15,35 +15,35 @@ use crate::visit::Visit;
 pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let input =
         BoardInput { action: Action::Show, task_id: Some(id.to_owned()), ..BoardInput::default() };
-    let found = visit.ask::<Board>(&input).await?;
+    let found = visit.query::<Board>(&input).await?;
     let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
     let (work, title) = (task.board.clone().unwrap_or_default(), task.display_title());
     let body = html! {
         h1 { bdi { (title) } }
         p { (cards::summary(&task)) }
         (cards::progress(&task))
-        @if let Some(reason) = task.reason() { div.card #reason { (ui::said(reason)) } }
-        @if let Some(text) = &task.text { (ui::said(text)) }
+        @if let Some(reason) = task.reason() { div.card #reason { (ui::user_text(reason)) } }
+        @if let Some(text) = &task.text { (ui::user_text(text)) }
         @if !work.criteria.is_empty() {
             h2 { "Accepted when" }
             ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
         }
-        @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::said(result)) }
+        @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::user_text(result)) }
         @if let Some(evidence) = &found.evidence { (submission(evidence)) }
         section #act { (actions(visit, &task, &work)) }
         (facts(&task, &work))
         h2 { "History" }
         ol.steps {
-            li { (ui::moment(&task.created_at)) " " (visit.who(&task.created_by)) " created it" }
+            li { (ui::time(&task.created_at)) " " (visit.name_of(&task.created_by)) " created it" }
             @for step in &found.steps {
                 li {
-                    (ui::moment(&step.at)) " " (ui::somebody(&step.by)) " " (step.did)
+                    (ui::time(&step.at)) " " (ui::actor(&step.by)) " " (step.did)
                     @if !step.text.is_empty() { ": " bdi { (step.text) } }
                 }
             }
             @if found.steps.is_empty() && task.updated_at != task.created_at {
                 li {
-                    (ui::moment(&task.updated_at)) " " (visit.who(&task.updated_by))
+                    (ui::time(&task.updated_at)) " " (visit.name_of(&task.updated_by))
                     " changed it last"
                 }
             }
@@ -56,7 +56,7 @@ fn submission(evidence: &Evidence) -> Markup {
     html! {
         section #evidence {
             h2 { "Submitted" }
-            @if !evidence.output.is_empty() { (ui::said(&evidence.output)) }
+            @if !evidence.output.is_empty() { (ui::user_text(&evidence.output)) }
             p { @for file in &evidence.files { code { (file) } " " } }
             @if !evidence.diff.is_empty() {
                 pre.wish tabindex="0" {
@@ -74,7 +74,7 @@ fn submission(evidence: &Evidence) -> Markup {
 fn facts(task: &Task, work: &Work) -> Markup {
     html! {
         dl {
-            @if let Some(who) = &work.approver { dt { "Approver" } dd { (ui::somebody(who)) } }
+            @if let Some(who) = &work.approver { dt { "Approver" } dd { (ui::actor(who)) } }
             @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
             @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
             @if !work.depends_on.is_empty() {
@@ -83,11 +83,11 @@ fn facts(task: &Task, work: &Work) -> Markup {
                     @for id in &work.depends_on { a href=(link(&["tasks", id])) { "#" (id) } " " }
                 }
             }
-            @if let Some(until) = &work.until { dt { "Has until" } dd { (ui::moment(until)) } }
+            @if let Some(until) = &work.until { dt { "Has until" } dd { (ui::time(until)) } }
             @if let Some(promise) = &work.promise {
                 dt { "Promise" }
                 dd {
-                    (ui::somebody(&promise.by)) ", " (ui::moment(&promise.at)) ": "
+                    (ui::actor(&promise.by)) ", " (ui::time(&promise.at)) ": "
                     (promise.state)
                 }
             }
@@ -109,16 +109,16 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
     let to = link(&["tasks", &task.id]);
     let form = |fields: Markup, buttons: &[(&str, &str)]| {
         html! {
-            form.say method="post" action=(to) id=[buttons.first().map(|(what, _)| what)] {
+            form.say method="post" action=(to) id=[buttons.first().map(|(action, _)| action)] {
                 (cards::epoch(task))
                 (fields)
                 div.row {
-                    @for (what, label) in buttons { button name="do" value=(what) { (label) } }
+                    @for (action, label) in buttons { button name="do" value=(action) { (label) } }
                 }
             }
         }
     };
-    let can = |action| cards::offers(task, visit.person, action);
+    let can = |action| cards::is_allowed(task, visit.person, action);
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
     let is_asked = work.promise.as_ref().is_some_and(|promise| promise.by.id == visit.person);
     let result = ui::lines_field("output", "The result: a link, files, or test output");

@@ -43,13 +43,13 @@ pub(super) fn new_task(names: &[&str]) -> Markup {
 pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let mut input = CreateTaskInput {
         title: Some(form.get("title").trim().to_owned()),
-        text: form.given("text"),
+        text: form.optional("text"),
         criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
-        approver: form.given("approver"),
-        project: form.given("project"),
-        source_meeting_id: form.given("room"),
+        approver: form.optional("approver"),
+        project: form.optional("project"),
+        source_meeting_id: form.optional("room"),
         depends_on: numbers(form),
-        risk: form.is_on("risk").then_some(Risk::High),
+        risk: form.is_checked("risk").then_some(Risk::High),
         max_tokens: form.number("tokens")?,
         ..CreateTaskInput::default()
     };
@@ -58,38 +58,38 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
                     criteria: fill in \"Accepted when\"";
         return Err(ApiError::new(ErrorCode::BadRequest, text));
     }
-    if let Some(name) = form.given("assignee") {
+    if let Some(name) = form.optional("assignee") {
         input.assign_to(&name);
     }
-    visit.call::<CreateTask>(form.request("create"), &input).await.map(drop)
+    visit.call::<CreateTask>(form.request_id("create"), &input).await.map(drop)
 }
 
 /// Applies an action to a task, at the epoch that the page showed.
-pub(crate) async fn act(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     // Failing is a status that only `update_task` sets.
     if form.get("do") == "fail" {
         let input = UpdateTaskInput {
             task_id: id.to_owned(),
             status: Some(TaskStatus::Failed),
             expected_status: Some(TaskStatus::Running),
-            error_message: form.given("output"),
+            error_message: form.optional("output"),
             ..UpdateTaskInput::default()
         };
-        return visit.call::<UpdateTask>(form.request("fail"), &input).await.map(drop);
+        return visit.call::<UpdateTask>(form.request_id("fail"), &input).await.map(drop);
     }
     let input = BoardInput {
         action: form.action()?,
         task_id: Some(id.to_owned()),
         epoch: form.number("epoch")?,
-        text: form.given("text"),
-        output: form.given("output"),
-        owner: form.given("owner"),
+        text: form.optional("text"),
+        output: form.optional("output"),
+        owner: form.optional("owner"),
         depends_on: numbers(form),
-        at: form.given("at"),
+        at: form.optional("at"),
         max_tokens: form.number("tokens")?,
         ..BoardInput::default()
     };
-    visit.call::<Board>(form.request("move"), &input).await.map(drop)
+    visit.call::<Board>(form.request_id("move"), &input).await.map(drop)
 }
 
 fn numbers(form: &Form) -> Vec<String> {
