@@ -1,9 +1,9 @@
 //! The directory of LAN announcements and of the user's seeds. It is pure and bounded, and proves
 //! nothing.
 //!
-//! Previously reached addresses and those in the cluster's state are in the address book of the
-//! log's transport, which prefers them to any announcement. Time comes from outside, in
-//! milliseconds of the clock that goes on during sleep.
+//! Previously reached addresses, and those in the cluster's state, are in the transport's address
+//! book, which prefers them to any announcement. Callers pass in the time, in milliseconds of the
+//! suspend-aware clock.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -79,9 +79,9 @@ struct Announced {
     until: u64,
 }
 
-/// Everything that is known, as a value.
+/// The known announcements and seeds.
 ///
-/// The methods that change it return whether a reader could notice the change.
+/// Mutating methods return whether the change is visible to readers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
     announced: BTreeMap<String, Announced>,

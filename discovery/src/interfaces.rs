@@ -47,7 +47,7 @@ const WIRELESS_PREFIXES: &[&str] = &["wl", "wifi", "wi-fi", "ath", "wwan"];
 /// The kind of an interface, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Medium {
-    /// A wired interface, or one that cannot be told from it.
+    /// A wired interface, or one of unknown kind.
     Wired,
     /// A wireless network.
     Wireless,
@@ -93,7 +93,7 @@ pub enum Reach {
 ///
 /// # Errors
 ///
-/// Those of the system, when it does not return the list.
+/// Fails if the operating system cannot list the interfaces.
 pub fn list() -> io::Result<Vec<Interface>> {
     let mut found = Vec::new();
     for interface in if_addrs::get_if_addrs()? {
@@ -121,7 +121,7 @@ pub fn list() -> io::Result<Vec<Interface>> {
 ///
 /// # Errors
 ///
-/// Those of the system, when it does not return the list of interfaces.
+/// Fails if the operating system cannot list the interfaces.
 pub fn advertised() -> io::Result<Vec<IpAddr>> {
     Ok(rank(&list()?))
 }
@@ -186,7 +186,7 @@ pub fn reach(interfaces: &[Interface], address: &SocketAddr) -> Reach {
     if is_link_local(&ip) {
         return Reach::LinkLocal;
     }
-    // In a container, the only interface may have a virtual name, and is real all the same.
+    // In a container, the only interface counts as real even if it has a virtual name.
     let names = lan_names(interfaces);
     let mut network = interfaces.iter().filter(|own| same_network(&own.address, &ip, own.prefix));
     match network.next() {

@@ -211,7 +211,8 @@ pub struct Search {
 type TargetId = (Option<(ClusterHint, u64)>, Option<SocketAddr>);
 
 impl Search {
-    /// Waits at most `limit` for a place that has not been returned yet, or that has a new address.
+    /// Waits at most `limit` for a target that has not been returned yet, or that has a new
+    /// address.
     ///
     /// Returns `None` on timeout. Another call continues the search.
     pub async fn next(&mut self, limit: Duration) -> Option<Found> {
@@ -229,7 +230,7 @@ impl Search {
         }
     }
 
-    /// Returns every place again from now on, for another round of dials.
+    /// Forgets which targets were returned, for another round of dials.
     pub fn restart(&mut self) {
         self.given.clear();
     }

@@ -83,7 +83,7 @@ pub(crate) async fn run(
 ) {
     let mut driver = Driver::new(options, intent, sink);
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
-    // A panic here would leave the node deaf until its next start, so the driver starts again.
+    // Restart after a panic, or the node would have no mDNS until its next start.
     while let Err(_panic) = AssertUnwindSafe(driver.follow(&token)).catch_unwind().await {
         driver.sink.report_problem("the mDNS driver panicked and starts again".to_owned());
         driver.live = None;
@@ -115,7 +115,7 @@ struct Driver {
     retry_at: Option<Instant>,
 }
 
-/// A running daemon, and what it has been told so far.
+/// A running daemon, and its current subscription and announcement.
 struct Live {
     daemon: ServiceDaemon,
     monitor: Receiver<DaemonEvent>,
@@ -183,7 +183,7 @@ impl Driver {
         if intent.announce.is_none()
             && let Some(mut live) = self.live.take()
         {
-            // A goodbye does not wait for the end of a pause.
+            // A goodbye is sent even during a backoff.
             self.withdraw(&mut live).await;
             self.live = Some(live);
         }
@@ -273,8 +273,7 @@ impl Driver {
         self.sink.report(|status| status.activity = Activity::Failing);
     }
 
-    /// Sets when to try again. A daemon that ran well for a while does not pay for earlier
-    /// failures.
+    /// Schedules the next attempt. The backoff resets if the daemon ran for [`HEALTHY_UPTIME`].
     fn pause(&mut self) {
         if self.live.as_ref().is_some_and(|live| live.since.elapsed() >= HEALTHY_UPTIME) {
             self.backoff.reset();
@@ -487,7 +486,7 @@ fn addresses(service: &ResolvedService, loopback: bool) -> Vec<SocketAddr> {
         // Another machine's loopback address would be this machine.
         .filter(|address: &SocketAddr| loopback || !address.ip().to_canonical().is_loopback())
         .collect();
-    // They come in the order of a hash.
+    // The daemon returns them in hash order.
     found.sort_unstable();
     found
 }

@@ -1,4 +1,4 @@
-//! A LAN inside the process, for tests: everybody on it sees what is announced there.
+//! An in-process LAN for tests, on which every node sees every announcement.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

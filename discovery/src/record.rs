@@ -51,7 +51,8 @@ pub enum RecordError {
 #[error("invite id is malformed: it should be 4 to 16 letters and digits")]
 pub struct InviteIdError;
 
-/// Stands for a cluster without naming its id: the first four bytes of the id's SHA-256.
+/// A short hash that identifies a cluster without revealing its id: the first four bytes of the
+/// id's SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterHint([u8; 4]);
 

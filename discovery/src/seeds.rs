@@ -1,6 +1,6 @@
 //! Addresses that the user gave: `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT`.
 //!
-//! Names are resolved when they are needed, at each search, since they may lead elsewhere by then.
+//! Names are resolved again for each search, since their addresses may change.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -77,8 +77,7 @@ impl Seed {
     ///
     /// # Errors
     ///
-    /// [`SeedError`] when the name leads nowhere within five seconds, or the interface does not
-    /// exist.
+    /// Fails if the name does not resolve within five seconds, or the interface does not exist.
     pub async fn resolve(&self) -> Result<Vec<SocketAddr>, SeedError> {
         match &self.host {
             Host::Address(ip) => Ok(vec![SocketAddr::new(*ip, self.port)]),
@@ -219,7 +218,7 @@ fn parse_host(text: &str) -> Result<Host, &'static str> {
     if name.len() > NAME_BYTES_MAX || !name.split('.').all(is_label) {
         return Err("has a host that is neither an address nor a name");
     }
-    // Only digits and dots, and yet no address: a resolver would read it in some old format.
+    // Resolvers would read digits and dots as a legacy address format, such as `1.2.3`.
     if name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
         return Err("has a host that is not an IPv4 address");
     }

@@ -89,8 +89,7 @@ impl Sink {
         self.clock.boot_millis()
     }
 
-    /// Changes the directory, and wakes its readers if the change returns that they could notice
-    /// it.
+    /// Changes the directory, and wakes its readers if `change` returns true.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Directory, u64) -> bool) -> bool {
         let now = self.now();
         self.directory.send_if_modified(|directory| change(directory, now))
@@ -133,7 +132,7 @@ impl Sink {
         });
     }
 
-    /// Warns of a problem, once until there is another one.
+    /// Logs and publishes a problem, unless it repeats the previous one.
     pub(crate) fn report_problem(&self, problem: String) {
         let known = self.status.borrow().problem.as_ref() == Some(&problem);
         if !known {

@@ -159,15 +159,15 @@ impl Cluster {
     /// Proposes a command and waits until it is applied here.
     ///
     /// # Errors
-    /// See [`ProposeError`]; only `Unknown` and `DiskFull` leave open whether it was done.
+    /// See [`ProposeError`]. Only after `Unknown` and `DiskFull` may the write have been applied.
     pub async fn propose(&self, request: Request) -> Result<Committed, ProposeError> {
         self.core.propose(request).await
     }
 
-    /// Does the same, but nothing is done after this tick of the cluster.
+    /// Like [`Self::propose`], but the command is not applied after `last_tick`.
     ///
     /// # Errors
-    /// As for [`Self::propose`]; too late is a refusal.
+    /// As for [`Self::propose`]. A command that arrives too late is rejected.
     pub async fn propose_until(
         &self,
         request: Request,
@@ -176,8 +176,7 @@ impl Cluster {
         self.core.propose_until(request, last_tick).await
     }
 
-    /// Returns the tick that the cluster has reached, as far as this node can tell: milliseconds of
-    /// its life (decision 104).
+    /// Returns this node's estimate of the cluster's tick, in milliseconds (decision 104).
     #[must_use]
     pub fn tick(&self) -> u64 {
         self.core.stamp().0
@@ -187,7 +186,7 @@ impl Cluster {
     /// marks the result stale.
     ///
     /// # Errors
-    /// When the local state cannot be read.
+    /// Fails if the local state cannot be read.
     pub async fn read<T: Send>(
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
@@ -198,7 +197,7 @@ impl Cluster {
     /// Runs a query on the local state at once.
     ///
     /// # Errors
-    /// When the local state cannot be read.
+    /// Fails if the local state cannot be read.
     pub fn read_local<T>(
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
@@ -333,7 +332,7 @@ impl Cluster {
     /// Listens on another address from now on; all connections are dialled again.
     ///
     /// # Errors
-    /// When the address cannot be bound; the old one is then kept.
+    /// Fails if the address cannot be bound; the old one is then kept.
     pub async fn rebind(&self, bind: SocketAddr) -> Result<SocketAddr, OpenError> {
         if let Some(quic) = &self.quic {
             quic.rebind(bind).await?;
@@ -349,7 +348,7 @@ impl Cluster {
     /// Returns the digests of the state.
     ///
     /// # Errors
-    /// When the local state cannot be read.
+    /// Fails if the local state cannot be read.
     pub fn digests(&self) -> Result<DigestReport, ReadError> {
         self.read_local(|view| {
             let now = digest::read(view)?;
@@ -383,7 +382,7 @@ impl Cluster {
     /// state.
     ///
     /// # Errors
-    /// When the state cannot be read, or the snapshot cannot be written.
+    /// Fails if the state cannot be read, or the snapshot cannot be written.
     pub async fn backup(&self) -> Result<Fresh<Backup>, BackupError> {
         self.core.backup().await
     }
@@ -422,7 +421,7 @@ impl Cluster {
         }
     }
 
-    /// Notes that this machine is awake again, so that others may leave it their vote.
+    /// Records that this machine is awake again, so that it accepts writes and can be given a vote.
     pub fn wake_up(&self) {
         self.core.end_leaving();
     }
@@ -436,7 +435,7 @@ impl Cluster {
         core.probe_leader();
     }
 
-    /// Hands leadership over, and with it the only vote, if this node has them.
+    /// Hands over leadership and the sole vote, if this node has them.
     async fn leave_to_others(&self, limit: Duration, sleeps: bool) {
         let core = &self.core;
         core.begin_leaving(sleeps);
@@ -558,8 +557,8 @@ fn until_stopped(
 
 /// Reports when Raft stops by itself, and counts changes of leader.
 ///
-/// It watches the server metrics, which rarely change; the full metrics change several times with
-/// each write. When Raft has stopped, the sender of the former is gone, and the latter say why.
+/// It watches the server metrics, which rarely change, instead of the full metrics, which change
+/// with each write. When Raft stops, the server metrics close and the full metrics hold the reason.
 async fn watch_raft(core: Arc<Core>) {
     let mut metrics = core.raft().server_metrics();
     let (mut leader, mut knew) = (None, false);

@@ -1,5 +1,5 @@
-//! Tests of whole nodes that look inside: stalls, postponed snapshots, ageing, corruption and cut
-//! links.
+//! White-box tests of whole nodes: stalls, postponed snapshots, log retention, corruption and
+//! broken links.
 
 mod age;
 mod asleep;
@@ -169,7 +169,7 @@ impl Node {
     }
 }
 
-/// Returns the call that makes a conversation known.
+/// Returns the request that registers a conversation.
 fn registration(id: &str) -> Request {
     let register = ConversationCommand::Register {
         client: Client::Instance,

@@ -117,7 +117,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Creates it without any.
+    /// Creates an empty set of requests.
     pub(crate) fn new() -> Self {
         let waiting = usize::try_from(WAITING_MAX).unwrap_or(usize::MAX);
         let bytes = usize::try_from(WAITING_BYTES_MAX).unwrap_or(usize::MAX);
@@ -130,7 +130,7 @@ impl Requests {
     }
 }
 
-/// A tick and when it was, for one term: the leader counts on from it with its own clock.
+/// The reference point from which a leader counts ticks with its own clock, for one term.
 ///
 /// Counting from each applied entry instead would lose a fraction of a millisecond every time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -174,7 +174,7 @@ impl Core {
         &self.raft
     }
 
-    /// Returns the numbers of the present timing.
+    /// Returns the current timing profile.
     pub(crate) fn profile(&self) -> Profile {
         profile(self.timing.get())
     }
@@ -207,7 +207,7 @@ impl Core {
         matches!(tokio::time::timeout(limit, reached).await, Ok(Ok(_)))
     }
 
-    /// Waits until another leader than `than` is known, or none if there was one.
+    /// Waits until the known leader differs from `than`, or until the timeout.
     pub(crate) async fn leader_change(&self, than: Option<NodeId>, limit: Duration) {
         let mut metrics = self.raft().server_metrics();
         let changed = async {
@@ -266,12 +266,12 @@ impl Core {
         self.progress.applied.borrow().id.is_some_and(|id| id.leader_id == leader)
     }
 
-    /// Notes that this node leaves the others alone for a while.
+    /// Records that this node is about to stop or sleep.
     pub(crate) fn begin_leaving(&self, sleeps: bool) {
         *lock(&self.leaving) = Some(Leave { since: Instant::now(), sleeps });
     }
 
-    /// Notes that it is back.
+    /// Records that this node stays online.
     pub(crate) fn end_leaving(&self) {
         *lock(&self.leaving) = None;
     }

@@ -106,7 +106,7 @@ impl Machine {
         self.log.flusher().entry_on_disk(last.index).await?;
         #[cfg(test)]
         drop(self.progress.stalled.subscribe().wait_for(|stalled| !stalled).await);
-        // Before anything of the batch is visible.
+        // Wait for the second copy before any of the batch becomes visible.
         self.copies.wait(last.index).await;
         let mut events = Vec::new();
         let entries = batch.iter().map(|(entry, _)| entry);
@@ -132,11 +132,11 @@ impl Machine {
     }
 }
 
-/// Applies entries to a state, and writes that in one batch with the new position. `membership` is
-/// the one before them, and then the one after.
+/// Applies entries to a state, and writes the changes and the new position in one batch. Updates
+/// `membership` along the way.
 ///
 /// # Errors
-/// When an entry cannot be decoded, or the state cannot be read or written.
+/// Fails if an entry cannot be decoded, or the state cannot be read or written.
 pub(crate) fn write_entries<'a>(
     generation: &Generation,
     entries: impl Iterator<Item = &'a LogEntry>,

@@ -113,7 +113,7 @@ pub(crate) enum Call {
     /// An appointed signer asks for the key of the cluster's authority.
     #[n(21)]
     Key,
-    /// A question of the node itself, which its like answers.
+    /// An application call, which is passed to the receiver's handler.
     #[n(22)]
     Ask(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
 }
@@ -259,7 +259,7 @@ pub(crate) struct ClockReading {
 /// convert to its own clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WireQuorum {
-    /// Everything that was answered before that time is at or below this index.
+    /// Every write acknowledged before that time is at or below this index.
     #[n(0)]
     pub(crate) commit: u64,
     /// A clock reading of the receiver, from an acknowledgement that had arrived before that time.
@@ -432,7 +432,7 @@ impl WireAppend {
     /// Converts this back to openraft's request.
     ///
     /// # Errors
-    /// When it contains an invalid membership.
+    /// Fails if it contains an invalid membership.
     pub(crate) fn into_request(self) -> Result<AppendEntriesRequest<TypeConfig>, String> {
         let entries: Result<Vec<_>, String> =
             self.entries.into_iter().map(WireEntry::into_entry).collect();

@@ -125,7 +125,8 @@ impl Network {
         Ok(VoteResponse::new(Vote::from(vote), last.map(Into::into), granted))
     }
 
-    /// Heartbeats: openraft's stream has only one request then, so each is a short call.
+    /// Sends each request as a short call. Used for heartbeats, whose streams have only one
+    /// request.
     fn append_each<S>(
         &mut self,
         input: S,
@@ -249,7 +250,7 @@ where
     sender.finish();
 }
 
-/// Waits for the next answer; the stream ends if the peer owes one for too long.
+/// Waits for the next answer. Fails if a request stays unanswered for too long.
 async fn next_answer(
     receiver: &mut FrameReceiver,
     counts: &StreamCounts,

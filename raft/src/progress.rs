@@ -58,7 +58,7 @@ pub(crate) struct Progress {
     /// Signals that members, names, addresses, invites or the timing may have changed: few
     /// listeners need every entry.
     pub(crate) members: watch::Sender<()>,
-    /// Signals that the leader may have something else to do next.
+    /// Signals that the leader's next action may have changed.
     pub(crate) duties: watch::Sender<()>,
     pub(crate) fatal: watch::Sender<Option<String>>,
     /// True while a test stalls the state machine.

@@ -1,4 +1,4 @@
-//! The serving side: checks who sent a call, then passes it on to Raft.
+//! The handler for incoming calls: checks the sender, and dispatches to Raft or to the node.
 
 use std::io;
 use std::net::SocketAddr;

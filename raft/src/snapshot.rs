@@ -104,7 +104,7 @@ impl Snapshots {
     /// that is ahead of the state was not installed in time, and counts as half received.
     ///
     /// # Errors
-    /// When the folder cannot be read or cleaned.
+    /// Fails if the folder cannot be read or cleaned.
     pub(crate) fn open(state: &StateStore, jobs: Jobs) -> io::Result<Self> {
         let root = state.root();
         let (applied, _membership) = state.current().position()?;
@@ -144,7 +144,7 @@ impl Snapshots {
     /// Returns the newest snapshot in the form that openraft expects.
     ///
     /// # Errors
-    /// When its membership is invalid.
+    /// Fails if its membership is invalid.
     pub(crate) fn newest(&self) -> io::Result<Option<Snapshot>> {
         let Some(folder) = lock(&self.newest).clone() else { return Ok(None) };
         let meta = folder.manifest().meta()?;
@@ -187,7 +187,7 @@ impl Snapshots {
     /// work.
     ///
     /// # Errors
-    /// When disk I/O fails, or the files do not match the metadata.
+    /// Fails if disk I/O fails, or the files do not match the metadata.
     pub(crate) async fn install(
         self: &Arc<Self>,
         state: Arc<StateStore>,
@@ -220,7 +220,7 @@ impl Snapshots {
 /// the reason if this binary cannot use the snapshot.
 ///
 /// # Errors
-/// When they do not open, or hold another state.
+/// Fails if they do not open, or hold another state.
 pub(crate) fn verify(folder: &Path, manifest: &Manifest) -> io::Result<Option<String>> {
     let mut options = rocksdb::Options::default();
     options.set_paranoid_checks(true);

@@ -1,4 +1,4 @@
-//! Starting a member, from the ground up: its folder, the transport, Raft, and what they share.
+//! Node startup: opens the folder, binds the transport, and builds Raft and the shared state.
 
 pub(crate) mod former;
 pub(crate) mod open;
@@ -115,7 +115,7 @@ pub(crate) fn bind_quic(
     Ok(quic)
 }
 
-/// Creates the transport that leads around broken links of the direct one.
+/// Wraps the direct transport in one that relays around broken links.
 pub(crate) fn build_detours(
     config: &Config,
     identity: &NodeIdentity,

@@ -6,7 +6,7 @@
 //! DATA/log.mark   how far the log was on disk a moment ago: last index and vote (decision 22)
 //! DATA/log.torn   the last log whose unsynced tail was torn by a power failure, for inspection
 //! DATA/state/     generations of the state, one current, and at most two snapshots
-//! DATA/local/     what belongs to this machine alone: what peers showed, remembered addresses
+//! DATA/local/     node-local files: peer records and last known addresses
 //! ```
 //!
 //! Everything depends on this order (decision 15): an entry is readable when `append` returns,

@@ -74,7 +74,7 @@ impl Stores {
         self.append_soon(entries).await.await.unwrap().unwrap();
     }
 
-    /// Appends, and returns what waits for the disk.
+    /// Appends, and returns a receiver that resolves after the flush.
     async fn append_soon(
         &mut self,
         entries: Vec<LogEntry>,

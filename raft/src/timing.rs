@@ -11,7 +11,7 @@ use std::time::Duration;
 use nexus_domain::command::Timing;
 use tokio::sync::watch;
 
-/// The numbers of a profile.
+/// The intervals and timeouts of a timing profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Profile {
     pub(crate) heartbeat_millis: u64,
@@ -28,7 +28,7 @@ pub(crate) struct Profile {
     pub(crate) failover: Duration,
 }
 
-/// Returns the numbers of a profile.
+/// Returns the profile for a timing.
 pub(crate) const fn profile(timing: Timing) -> Profile {
     match timing {
         // A heartbeat counts only if it is answered within three quarters of its interval. So this
@@ -72,8 +72,8 @@ impl Profile {
         self.failover.saturating_add(Duration::from_secs(1))
     }
 
-    /// Returns how long one question to the leader may take: enough to miss it, find a relay, and
-    /// ask again.
+    /// Returns the timeout of one call to the leader: enough to detect silence, find a relay and
+    /// retry.
     pub(crate) fn round_limit(&self) -> Duration {
         self.silence_limit.saturating_add(Duration::from_millis(1500))
     }
@@ -81,7 +81,7 @@ impl Profile {
     /// Returns openraft's configuration; `waiting_max` is how many proposals may wait in one node.
     ///
     /// # Errors
-    /// When openraft finds the numbers contradictory, which is a mistake in this file.
+    /// Fails if openraft rejects the values, which is a bug in this file.
     pub(crate) fn config(
         &self,
         cluster: &str,
@@ -137,7 +137,7 @@ impl CurrentTiming {
         self.is_own
     }
 
-    /// Returns the present timing.
+    /// Returns the current timing.
     pub(crate) fn get(&self) -> Timing {
         *self.now.borrow()
     }
@@ -147,7 +147,7 @@ impl CurrentTiming {
         self.now.subscribe()
     }
 
-    /// Returns how long a node may be silent, now and later.
+    /// Returns a channel that holds the current [`Profile::silence_limit`].
     pub(crate) fn silence(&self) -> watch::Receiver<Duration> {
         self.silence.subscribe()
     }

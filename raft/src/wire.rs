@@ -91,7 +91,7 @@ impl WireMembership {
     /// Returns openraft's membership.
     ///
     /// # Errors
-    /// When a voter is not a member, or a voter set is empty.
+    /// Fails if a voter is not a member, or a voter set is empty.
     pub(crate) fn to_membership(&self) -> Result<Membership, String> {
         let sets: Vec<BTreeSet<u64>> =
             self.voters.iter().map(|set| set.iter().copied().collect()).collect();
@@ -242,7 +242,7 @@ pub(crate) fn seal<T: Encode<()>>(value: &T) -> Vec<u8> {
 /// Decodes what [`seal`] made.
 ///
 /// # Errors
-/// When the bytes are too short, have another version or a wrong checksum, or do not decode.
+/// Fails if the bytes are too short, have another version or a wrong checksum, or do not decode.
 pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
     let (head, body) = bytes.split_at_checked(SEAL_HEAD).ok_or("too short")?;
     let Some((version, checksum)) = head.split_first() else {
@@ -270,7 +270,7 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
 /// Decodes the value of a frame.
 ///
 /// # Errors
-/// When the bytes do not decode.
+/// Fails if the bytes do not decode.
 pub(crate) fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
     minicbor::decode(bytes).map_err(|error| error.to_string())
 }

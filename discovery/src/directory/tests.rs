@@ -1,4 +1,4 @@
-//! The directory as a table of situations.
+//! Tests of the directory's ranking, expiry and bounds.
 
 use proptest::prelude::*;
 

@@ -119,7 +119,7 @@ async fn no_daemon_starts_until_requested() {
     let mut status = discovery.status_changes();
     let silent = status.wait_for(|status| status.activity == Activity::Silent);
     tokio::time::timeout(LIMIT, silent).await.unwrap().unwrap();
-    // The daemon opens its sockets on this port; alone and without sharing it can be bound.
+    // A daemon would have opened this port, and an exclusive bind would then fail.
     let bound = std::net::UdpSocket::bind(("0.0.0.0", port));
     assert!(bound.is_ok(), "{bound:?}");
 }

@@ -1,4 +1,4 @@
-//! The codec against its own records and against hostile ones.
+//! Tests of the record codec, with valid and hostile records.
 
 use proptest::prelude::*;
 

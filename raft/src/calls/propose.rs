@@ -41,7 +41,7 @@ const PARKED_MAX: Duration = Duration::from_secs(3600);
 const PARKED_DISTANCE_MAX: u64 = 5_000;
 /// The retry delay that a busy node suggests.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
-/// The index that stands for none: the leader declined a proposal before it was in the log.
+/// The placeholder index of a proposal that the leader declined before it was in the log.
 const DECLINED: u64 = 0;
 /// The retry delay suggested when there is no quorum.
 const NO_QUORUM_RETRY: Duration = Duration::from_secs(2);
@@ -60,13 +60,13 @@ pub struct Request {
 /// A proposal that was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Its answer.
+    /// The state machine's reply.
     pub reply: Reply,
-    /// Its place in the log: a read at or after it sees the effect.
+    /// The log index. A read at or after it sees the effect.
     pub index: u64,
     /// True if this node has applied the entry.
     pub applied_here: bool,
-    /// The request id that it had.
+    /// The request id.
     pub request: RequestId,
 }
 
@@ -91,13 +91,13 @@ pub enum ProposeError {
         missing.as_deref().map(missing_text).unwrap_or_default()
     )]
     Unknown {
-        /// The id to ask again with.
+        /// The request id to retry with.
         request: String,
         /// If no leader with a quorum is known: the members that are missing or reject this node,
         /// and the fix. Retrying is pointless until then.
         missing: Option<String>,
     },
-    /// Too much is waiting already.
+    /// Too many writes are pending.
     #[error(
         "busy: too many writes are waiting on this node; try again in {} ms",
         retry_after.as_millis()
@@ -115,7 +115,7 @@ pub enum ProposeError {
     /// The node is stopping, or its machine is about to sleep.
     #[error("node: is about to stop or to sleep; ask another node, or this one when it is back")]
     Stopping,
-    /// The disk is full, and the node stops; whether this write was done is not known.
+    /// The disk is full, and the node stops. The outcome of this write is unknown.
     #[error(
         "the disk is full: this node stops; free space under its data folder and start it again, \
          then {}",
@@ -154,7 +154,7 @@ enum Attempt {
         index: u64,
         outcome: Result<Reply, Rejection>,
     },
-    /// Certainly not written; this node may lead instead.
+    /// The write was not proposed. Holds the leader, if the target knows it.
     NotLeader(Option<NodeId>),
     /// Possibly written; retry when something has changed.
     MaybeWritten,
@@ -178,7 +178,7 @@ impl<'a> OpenRequest<'a> {
         let mut open = lock(&core.requests.open);
         let counter = core.requests.next.fetch_add(1, Ordering::Relaxed);
         open.insert(counter, None);
-        // Outcomes that have been unknown for too long are given up: the table of ids must shrink.
+        // Expire ids whose outcome has been unknown for too long, so that the table can shrink.
         let late = |counter_then: u64, since: &Option<Instant>| {
             since.is_some_and(|since| {
                 since.elapsed() > PARKED_MAX
@@ -211,15 +211,15 @@ impl Core {
     /// Proposes and waits until it is applied here.
     ///
     /// # Errors
-    /// See [`ProposeError`]; only `Unknown` and `DiskFull` leave open whether it was done.
+    /// See [`ProposeError`]. Only after `Unknown` and `DiskFull` may the write have been applied.
     pub(crate) async fn propose(&self, request: Request) -> Result<Committed, ProposeError> {
         self.propose_until(request, u64::MAX).await
     }
 
-    /// Does the same, but nothing is done after this tick.
+    /// Like [`Self::propose`], but the command is not applied after `last_tick`.
     ///
     /// # Errors
-    /// As for [`Self::propose`]; too late is a refusal.
+    /// As for [`Self::propose`]. A command that arrives too late is rejected.
     pub(crate) async fn propose_until(
         &self,
         request: Request,
@@ -314,7 +314,7 @@ impl Core {
         if parked {
             return Ok(id);
         }
-        // If it were taken for a new id, the call could be done twice.
+        // Treating it as a new id could apply the command twice.
         let rule = expired_id_message(&text, node, self.node);
         Err(ProposeError::Rejected(Rejection::Invalid { field: "requestId".to_owned(), rule }))
     }
@@ -344,7 +344,7 @@ impl Core {
             let whole = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
             match self.try_leader(leader, bytes, proposal, whole).await {
                 Attempt::Applied { index, outcome } => return Ok((index, outcome)),
-                // This node has just won, and takes writes in a moment.
+                // This node has just won the election, and accepts writes shortly.
                 Attempt::NotLeader(_) if self.leads() => {
                     tokio::time::sleep(moment.next().min(left)).await;
                 }
@@ -358,7 +358,7 @@ impl Core {
                     maybe_written = true;
                     self.leader_change(known, backoff.next()).await;
                 }
-                // An earlier attempt may have been written, which this answer does not tell.
+                // An earlier attempt may have been written, so this answer is not final.
                 Attempt::Declined(_) if maybe_written => {
                     self.leader_change(known, backoff.next().min(left)).await;
                 }
@@ -399,7 +399,7 @@ impl Core {
             Leader::ThisNode => {
                 let written = self.write_as_leader(self.node, proposal.clone());
                 let mut hangs = self.disk_hangs.subscribe();
-                // If the wait is dropped, the entry stays in the log, and may still be done.
+                // If the wait is dropped, the entry stays in the log and may still be applied.
                 return tokio::select! {
                     biased;
                     written = tokio::time::timeout(limit, written) => {
@@ -484,7 +484,7 @@ impl Core {
         };
         match self.write_as_leader(from, proposal).await {
             Attempt::Applied { index, outcome } => {
-                // That node answers its caller when it knows that this is committed.
+                // The forwarding node answers its caller only after it learns of the commit.
                 self.notices.send_now(from);
                 Answer::Proposed { index, outcome: outcome.into() }
             }

@@ -1,5 +1,5 @@
-//! Questions that members ask each other beside the log. Raft only carries them: the node asks and
-//! answers, and members are told apart as in all calls.
+//! Application calls between members, which bypass the log. This crate only carries them, and
+//! authenticates the sender as for any other call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::messages::{Answer, Call, failed, legacy};
 use crate::transport::{CallError, code};
 
 impl Core {
-    /// Answers a question of another member.
+    /// Passes another member's application call to the handler.
     pub(crate) async fn answer_question(&self, from: NodeId, question: Bytes) -> Answer {
         let Some(answers) = self.answers.get().map(Arc::clone) else {
             return failed("this node has not started yet");
@@ -21,10 +21,10 @@ impl Core {
         answers.answer(from, question).await.map_or_else(to_answer, Answer::Told)
     }
 
-    /// Asks a member a question.
+    /// Makes an application call to a member.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// Fails if the member is unreachable, returns an error, or does not support the call.
     pub(crate) async fn put_question(
         &self,
         node: NodeId,

@@ -1,7 +1,7 @@
 //! Finding and calling the leader, using what this node and other members know.
 //!
-//! Which links a call takes is decided in `transport/detour.rs`. A call is never sent again because
-//! time has passed (decision 107): a ping tells silence from a slow answer.
+//! `transport/detour.rs` chooses the route of a call. A call is never resent on a timer (decision
+//! 107). Pings distinguish a dead leader from a slow one.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl Core {
     /// Calls a member on the rpc lane, and records its reachability.
     ///
     /// # Errors
-    /// Those of the transport; an answer that cannot be read is an `Answer::Failed`.
+    /// Returns the transport's error. An undecodable answer becomes `Answer::Failed`.
     pub(crate) async fn ask(
         &self,
         node: NodeId,
@@ -82,7 +82,7 @@ impl Core {
         })
     }
 
-    /// Asks the leader, whichever node that is.
+    /// Finds the leader and calls it.
     ///
     /// # Errors
     /// Returns the reason if no leader answered, or if this node is the leader.
@@ -116,7 +116,7 @@ impl Core {
         Err(last)
     }
 
-    /// Asks a node as the leader, and gives up when it falls silent or another one leads.
+    /// Calls a presumed leader, and gives up if it stops responding or is replaced.
     ///
     /// # Errors
     /// Returns the reason for the missing answer, and whether the call may have been handled.
@@ -132,8 +132,8 @@ impl Core {
         let sign = if is_repeatable(call) {
             self.reach.seen_within(leader, silence)
         } else {
-            // A call that must not be repeated needs an answer as a sign: a node that we hear may
-            // be out of our reach.
+            // For a call that must not be repeated, only an answer counts: incoming heartbeats do
+            // not prove that this node can reach the leader.
             self.reach.has_answered(leader, silence)
         };
         if !sign {
@@ -165,7 +165,7 @@ impl Core {
         })
     }
 
-    /// Asks a member for a sign of life; only one such question per member is under way at a time.
+    /// Pings a member. Concurrent callers share one ping.
     async fn ping(&self, node: NodeId, limit: Duration) -> Result<(), CallError> {
         let begun = Instant::now();
         loop {
@@ -183,17 +183,17 @@ impl Core {
         }
     }
 
-    /// Asks a member whether it is there, and about neither to stop nor to sleep.
+    /// Returns whether a member responds and is not about to stop or sleep.
     pub(crate) async fn stays(&self, node: NodeId) -> bool {
         matches!(self.ask(node, &Call::Ping, LEAVING_CHECK_TIMEOUT).await, Ok(Answer::Pong { .. }))
     }
 
-    /// Concludes from a failed call whether the leader can be reached.
+    /// Marks the leader as lost if a failed call shows that it is unreachable.
     fn note_failed_call(&self, leader: NodeId, error: &CallError) {
         tracing::debug!(leader, "{error}");
         let unreached = match error {
             CallError::Unreachable { .. } => true,
-            // A node that only takes long to answer does answer pings.
+            // A node that is merely slow still answers pings.
             CallError::TimedOut { .. } => {
                 !self.reach.has_answered(leader, self.profile().silence_limit)
             }
@@ -249,7 +249,7 @@ impl Core {
     /// Returns the leader to ask; `suggested` is the one that another member named.
     pub(crate) async fn find_leader(&self, suggested: Option<NodeId>) -> Option<Leader> {
         let known = suggested.or_else(|| self.leader());
-        // With a disk that hangs, this node can do nothing as leader: another one is needed.
+        // This node cannot serve as leader while its disk hangs.
         let serves = !*self.disk_hangs.borrow();
         match known {
             Some(leader) if leader == self.node && serves => return Some(Leader::ThisNode),
@@ -274,8 +274,7 @@ impl Core {
         if leader == self.node { Leader::ThisNode } else { Leader::Other(leader) }
     }
 
-    /// Searches for the leader as [`Core::ask_who_leads`] does, once for all that search at the
-    /// same time.
+    /// Runs [`Core::ask_who_leads`] once for all concurrent callers.
     async fn shared_search(&self) -> Option<Leader> {
         loop {
             match self.reach.begin_search() {
@@ -295,7 +294,7 @@ impl Core {
         }
     }
 
-    /// Asks other members who leads; the first useful answer counts.
+    /// Asks other members for the leader, and returns the first usable answer.
     async fn ask_who_leads(&self) -> Option<Leader> {
         let limit = self.profile().silence_limit / 2;
         let asking = self
@@ -335,7 +334,7 @@ impl Core {
         Answer::Pong { leader: self.leader().unwrap_or(0) }
     }
 
-    /// Returns whether this node leads, or has heard a leader within the time of a failover.
+    /// Returns whether this node leads, or has received an append within the failover time.
     pub(crate) fn hears_leader(&self) -> bool {
         self.leads() || self.reach.leader_heard_within(self.profile().failover)
     }
@@ -350,8 +349,8 @@ impl Core {
 
     /// Returns why another member refuses this node, while one does.
     ///
-    /// A refusal that is not renewed has ended: a refused node without a leader asks everybody each
-    /// second. A leader asks nobody, so no answer would ever clear the refusal.
+    /// A refusal expires unless it is repeated. A refused node without a leader polls all members
+    /// each second, but a leader makes no such calls, so no answer would ever clear its refusal.
     pub(crate) fn refused(&self) -> Option<Refusal> {
         let refused = lock(&self.refused);
         let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_TTL);

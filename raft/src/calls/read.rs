@@ -5,7 +5,7 @@
 //! sleeps. If no quorum answers in time, the local state answers, and says up to when it is
 //! complete.
 //!
-//! # The way of a read: `read_messages` with `latest`
+//! # Example: `read_messages` with `latest`
 //!
 //! 1. The call gets to `node/tools/src/messaging/chat.rs` `read_messages` like every call;
 //!    `chat/history.rs` `read` calls `Service::read`, and that calls `Cluster::read`.
@@ -67,7 +67,7 @@ pub struct Fresh<T> {
 pub struct Stale {
     /// The time up to which the answer is known to be complete, in milliseconds since 1970.
     pub as_of: Option<u64>,
-    /// The same in words.
+    /// A description of the staleness, for users.
     pub note: String,
 }
 
@@ -75,20 +75,20 @@ impl Core {
     /// Runs a query linearizably, or on the local state when no quorum answers in time.
     ///
     /// # Errors
-    /// When the local state cannot be read.
+    /// Fails if the local state cannot be read.
     pub(crate) async fn read<T>(
         self: &std::sync::Arc<Self>,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
     ) -> Result<Fresh<T>, ReadError> {
         let confirmed = self.confirm().await;
-        // Taken before the view: it holds only for views that are taken later.
+        // Computed before the view is opened, because it holds only for later views.
         let stale = (!confirmed).then(|| self.staleness());
         let (value, applied) = self.state.query(|view| Ok((query(view)?, view.applied()?)))?;
         Ok(Fresh { value, applied, stale })
     }
 
-    /// Waits until the local state holds everything that was answered before now; returns false if
-    /// no quorum confirms that in time.
+    /// Waits until the local state contains every write acknowledged before this call. Returns
+    /// false if no quorum confirms that in time.
     pub(crate) async fn confirm(self: &std::sync::Arc<Self>) -> bool {
         let patience = self.profile().patience();
         let begun = Instant::now();
@@ -128,7 +128,7 @@ impl Core {
         });
     }
 
-    /// Saves up to when the state is complete, for stale answers after the next start.
+    /// Saves the state's freshness, for stale reads after the next start.
     pub(crate) async fn save_freshness(&self) {
         let (freshness, peers) = (self.freshness.clone(), self.peers.clone());
         let kept = self.jobs.blocking("keep freshness", move || freshness.save(peers.local()));

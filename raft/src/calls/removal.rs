@@ -1,10 +1,9 @@
 //! The safety check for removing a member: the remaining members must keep a quorum.
 //!
-//! A removed member is cut off at once, but its vote counts until the planner has taken it out of
-//! Raft's membership. A second removal before that, or one while another voter is down, can leave
-//! fewer voters than a majority, and then nobody can change anything any more. So the leader lets a
-//! removal into its log only if the voters that stay and answer are a majority of every voter set
-//! that counts, and no other removal or change of membership is under way.
+//! A removed member is disconnected at once, but its vote counts until the planner has taken it out
+//! of Raft's membership. A second removal before that, or one while another voter is down, can lose
+//! the quorum permanently. So the leader appends a removal only if the remaining responsive voters
+//! are a majority of every voter set, and no other removal or membership change is in progress.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -97,7 +96,7 @@ impl Core {
                 }
                 Some(_) => {}
             }
-            // The planner needs the guard to clear the way.
+            // The planner needs the lock to finish the earlier change.
             drop(alone);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -200,7 +199,7 @@ mod tests {
         assert_eq!(changing.obstacle(3), Some(Obstacle::Unsettled));
         let growing = situation(&[&[1], &[1, 2, 3]], &[1, 2, 3], &[1, 2]);
         assert_eq!(growing.obstacle(2), Some(Obstacle::Silent(vec![3])));
-        // The state does not record it as the only voter yet, and would let it go.
+        // The state does not record it as the only voter yet, and would allow the removal.
         let unrecorded =
             RemovalInput { recorded: vec![1, 2, 3], ..situation(&[&[1]], &[1, 3], &[1, 3]) };
         assert_eq!(unrecorded.obstacle(1), Some(Obstacle::Unsettled));

@@ -35,7 +35,7 @@ impl Core {
                 return Status { node: self.node, ..self.mark_self_up(status) };
             }
         }
-        // Taken before the state is read: it holds only for views that are taken later.
+        // Computed before the state is read, because it holds only for later views.
         let as_of = self.freshness.as_of();
         let refusal = self.refused();
         let is_removed = refusal.as_ref().is_some_and(is_not_a_member);
@@ -152,7 +152,7 @@ impl Core {
             }
             // A new leader has not heard from everybody yet, and a follower can ask the leader.
             Some(_) | None if self.hears_leader() => (MemberState::Up, 0),
-            // Raft still names a leader that has died: what counts is who answers `seek`.
+            // Raft may still name a dead leader, so rely on the answers to `seek`.
             Some(_) | None if self.reach.seen_within(node, LIVENESS_TTL) => (MemberState::Up, 0),
             Some(_) | None => (MemberState::Down, 0),
         }

@@ -10,13 +10,13 @@ use crate::messages::status::{MemberState, MemberStatus, Status};
 pub struct Slowest {
     /// Its name.
     pub name: String,
-    /// Bytes of entries that it lacks: up to 512 KiB too many, never too few.
+    /// The bytes of log that it lacks: an upper bound, accurate to 512 KiB.
     pub bytes: u64,
 }
 
 impl Cluster {
-    /// Returns which of the members that are up lacks the most of the log, as the leader sees it;
-    /// `None` if no leader answers.
+    /// Returns the live member that lags the most, as the leader sees it; `None` if no leader
+    /// answers.
     pub async fn slowest(&self) -> Option<Slowest> {
         let status = self.core.status().await;
         let (member, index) = slowest(&status)?;

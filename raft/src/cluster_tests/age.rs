@@ -41,7 +41,7 @@ async fn a_cut_off_node_knows_how_old_its_state_is() {
         assert!(status.stale && status.as_of.is_some_and(|it| within.contains(&it)), "{status:?}");
     };
     futures::future::join_all(nodes.map(look)).await;
-    // Nobody has learnt anything since the cut.
+    // No node has newer information than at the cut.
     for node in nodes {
         assert!(node.core.freshness.as_of() <= Some(cut_off));
     }

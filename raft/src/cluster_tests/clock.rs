@@ -41,7 +41,7 @@ async fn wrong_leader_clock_does_not_step_cluster_time() {
         clock.at.saturating_sub(SystemClock.wall_millis())
     };
     assert!(ahead() < HALF_AN_HOUR_MILLIS);
-    // The leader tells whose clock differs, and so does everybody who asks it.
+    // The leader reports the clock offsets, and followers pass its report on.
     let hour = i64::try_from(HOUR.as_millis()).unwrap();
     for node in [&one, &joined[0]] {
         let shown = node.cluster.status().await.members;
@@ -50,7 +50,7 @@ async fn wrong_leader_clock_does_not_step_cluster_time() {
         let [0, two, three] = clocks[..] else { panic!("{shown:?}") };
         assert!([two, three].iter().all(|ahead| (ahead + hour).abs() < 60_000), "{clocks:?}");
     }
-    // All clocks were wrong before, and are now set right: that takes no new connection.
+    // The other clocks move too. The leader notices without a new connection.
     others.set_ahead(HOUR);
     wait_for("the time of all", ahead, |ahead| *ahead > HALF_AN_HOUR_MILLIS).await;
 }

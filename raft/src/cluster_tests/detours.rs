@@ -25,8 +25,7 @@ async fn direct(from: &Node, to: &Node) {
     wait_for("the direct route", || from.detours.relay_to(to.id()), Option::is_none).await;
 }
 
-/// Waits until a node has had no sign of life of another one for so long that it asks for one
-/// before it sends anything.
+/// Waits until a node has not seen another one for so long that it pings before any call.
 async fn misses(node: &Node, other: &Node) {
     let silence = node.core.profile().silence_limit;
     let hears = || node.core.reach.seen_within(other.id(), silence);
@@ -69,7 +68,7 @@ async fn a_voter_cut_off_from_the_leader_misses_nothing() {
     on_detour(&three, &world.one, &two).await;
     let status = three.core.status().await;
     assert_eq!((status.stale, status.leader), (false, Some(world.one.id())), "{status:?}");
-    // What others write arrives as well, through the leader's own detour.
+    // Writes of other nodes arrive too, through the leader's own detour.
     works(&world.one, "mcp-one", 2).await;
     let state = || {
         three
@@ -127,7 +126,7 @@ async fn a_node_that_never_reached_the_leader_gets_its_snapshot_through_a_relay(
     world.one.register("mcp-one").await.unwrap();
     works(&world.one, "mcp-one", 1).await;
     let admitted = world.admit("four", Role::Learner).await;
-    // What node four lacks is no longer in the leader's log.
+    // Purge the entries that node four needs from the leader's log.
     let upto = world.one.core.applied();
     world.one.core.snapshot().await;
     let snapshot = || world.one.core.snapshots.newest_folder().map(|it| it.manifest().index());
@@ -234,7 +233,7 @@ async fn a_relay_that_the_far_end_does_not_know_yet_serves() {
     world.settles(&three).await;
     let before = [&world.one, &two].map(|node| node.id());
     world.net.partition(&before, &[three.id()]);
-    // It joins while nobody can tell the isolated node.
+    // The new node joins while node three is isolated.
     let admitted = world.admit("four", Role::Learner).await;
     world.net.partition(&[admitted.member.node], &[three.id()]);
     let four = world.start(admitted).await;
@@ -282,7 +281,7 @@ async fn a_relay_cannot_pose_as_another_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn relayed_circuits_are_limited() {
-    // One alone decides: with three voters, the two that reach each other would replace it.
+    // Use a single voter: with three, the two connected ones would elect another leader.
     let world = World::found().await;
     let two = world.join("two", Role::Learner).await;
     let three = world.join("three", Role::Learner).await;
@@ -310,7 +309,7 @@ async fn a_machine_joins_through_a_member_that_does_not_reach_the_leader() {
     loop {
         match three.core.join_machine(request.clone()).await {
             JoinAnswer::Welcome { .. } => break,
-            // As a joining machine does: it tries again until there is a way.
+            // Retry until there is a route, as a joining machine does.
             JoinAnswer::Later(text) => assert!(Instant::now() < deadline, "{text}"),
             JoinAnswer::Refused(text) => panic!("{text}"),
         }

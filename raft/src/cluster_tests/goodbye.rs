@@ -21,6 +21,6 @@ async fn member_is_not_shown_as_up_after_goodbye() {
     wait_for("a second member", state, |state| *state == Some(MemberState::Up)).await;
     drop(two.stop().await);
     wait_for("a stopped member", state, |state| *state == Some(MemberState::Down)).await;
-    // A silence counts after ten seconds, and this one is shorter.
+    // The member was seen within the 10 s timeout, so its announcement is what marked it down.
     assert!(one.cluster.core.heard_within(Duration::from_secs(9))[&id]);
 }

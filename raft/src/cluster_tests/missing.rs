@@ -26,7 +26,7 @@ async fn errors_without_quorum_name_the_missing_members() {
     for (one, other) in [(&world.one, &two), (&world.one, &three), (&two, &three)] {
         world.cut(one, other);
     }
-    // The leader has it in its log: it may still be done.
+    // The entry is in the leader's log, so it may still be applied.
     let unknown = world.one.post("mcp-one", "into the void").await.unwrap_err();
     assert!(matches!(&unknown, ProposeError::Unknown { .. }), "{unknown:?}");
     let text = unknown.to_string();

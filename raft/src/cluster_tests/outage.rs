@@ -21,7 +21,7 @@ async fn the_first_read_after_an_outage_is_fresh() {
         assert!(three.last_message().await.stale.is_some());
     }
     world.net.heal();
-    // Nobody reads here in the meantime, and the leader is still the same.
+    // The outage ends without a read and without a change of leader.
     wait_for("hope", || three.core.quorum_lost(), |quorum_lost| !quorum_lost).await;
     assert_eq!(three.last_message().await.stale, None);
 }

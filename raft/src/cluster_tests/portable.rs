@@ -21,7 +21,7 @@ async fn laptop_gives_its_vote_to_a_stationary_machine() {
         (status.leader == Some(desk.cluster.node()), desk.voters())
     };
     wait_for("the desk to decide", decides, |seen| *seen == (true, 1)).await;
-    // Both go on, and the lid may close without a word.
+    // Writes continue, and the laptop can go offline.
     laptop.post("mcp-a", 5, 10).await;
     drop(laptop.stop().await);
     assert!(desk.cluster.ready(super::TIMEOUT).await, "{:?}", desk.cluster.local_status());

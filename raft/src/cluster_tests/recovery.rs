@@ -42,7 +42,7 @@ fn messages(node: &Node) -> u64 {
     node.cluster.read_local(|view| chat::last_id(view, &Room::Global)).unwrap()
 }
 
-/// Starts the new cluster, lets a machine join it, and checks that both have what was there.
+/// Starts the new cluster, joins a second machine, and checks that both have the old data.
 async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
     let held = inspect(folder.path()).unwrap();
     assert!(matches!(held, Folder::Member { cluster, .. } if cluster == made.cluster));
@@ -81,7 +81,7 @@ async fn backup_restores_as_a_new_cluster() {
     node.post("mcp-a", 40, 2_000).await;
     let file = folders[1].path().join("backup.tar");
     backup(&node, &file).await;
-    // What comes later is not in it.
+    // Later writes are not in the backup.
     node.post("mcp-a", 5, 10).await;
     node.stop().await;
     let made = restored(&file, &folders[2]).await.unwrap();
@@ -122,7 +122,7 @@ async fn damaged_backup_is_reported() {
     }
 }
 
-/// Two machines of which the one with the vote is lost: the other one has all that was answered.
+/// After the voter of two machines is lost, the other one has every acknowledged write.
 #[tokio::test(flavor = "multi_thread")]
 async fn recovery_keeps_all_acknowledged_writes() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
@@ -133,7 +133,7 @@ async fn recovery_keeps_all_acknowledged_writes() {
     one.post("mcp-a", 60, 100).await;
     let as_of = || two.cluster.core.freshness.as_of();
     wait_for("word of a quorum", as_of, Option::is_some).await;
-    // The one with the vote is gone without a word.
+    // The voter stops without handing over.
     one.cluster.core.stopping.send_replace(true);
     two.stop().await;
     assert!(wait_until_closed(folders[1].path(), TIMEOUT).await);
@@ -143,7 +143,7 @@ async fn recovery_keeps_all_acknowledged_writes() {
     assert!(lost.complete_until.is_some());
     assert_resumes(&folders[2], &lost.cluster, 60).await;
     one.stop().await;
-    // The old folder is as it was.
+    // The old folder is unchanged.
     let config = config(folders[0].path(), "one", Arc::new(SystemClock));
     let one = Node::start(config).await.unwrap();
     assert_eq!(messages(&one), 60);
@@ -185,7 +185,7 @@ async fn recovery_works_with_a_damaged_key() {
     assert!(wait_until_closed(folders[0].path(), TIMEOUT).await);
     fs::write(folders[0].path().join("node.key"), "torn").unwrap();
     let saved = recover(&destination(folders[1].path()), folders[0].path(), false).await.unwrap();
-    // Nor does one that is damaged afterwards.
+    // A damaged former key does not prevent the start either.
     let former = folders[1].path().join("former");
     fs::create_dir(&former).unwrap();
     fs::write(former.join("node.key"), "torn").unwrap();

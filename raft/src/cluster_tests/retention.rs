@@ -16,7 +16,7 @@ async fn postponed_snapshot_is_taken_later() {
     let newest = || node.cluster.storage().snapshot;
     node.post("mcp-a", enough(), 8 << 10).await;
     let first = wait_for("a snapshot", newest, |index| *index > 0).await;
-    // Somebody reads it for a long time: one more may be made, and the next one must wait.
+    // A slow reader holds the snapshot: one more may be built, and the next must wait.
     let reader = node.cluster.core.snapshots.newest_folder().unwrap();
     node.post("mcp-a", enough(), 8 << 10).await;
     let second = wait_for("another snapshot", newest, |index| *index > first).await;
@@ -24,7 +24,7 @@ async fn postponed_snapshot_is_taken_later() {
     let put_off = || *node.cluster.core.progress.postponed.borrow();
     wait_for("two snapshots put off", put_off, |count| *count >= 2).await;
     assert_eq!(newest(), second);
-    // Nothing is written any more; the log after the second one is reason enough.
+    // No further write is needed: the log after the second snapshot triggers the third.
     drop(reader);
     wait_for("the snapshot that was put off", newest, |index| *index > second).await;
 }
@@ -34,7 +34,7 @@ async fn log_growth_across_restarts_triggers_a_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = Node::found(&folder, Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
-    // Each life writes a quarter of what makes a snapshot due.
+    // Each run writes a quarter of the snapshot threshold.
     for life in 0..3 {
         node.post("mcp-a", enough() / 4, 8 << 10).await;
         assert_eq!(node.cluster.storage().snapshot, 0, "life {life}");
@@ -45,7 +45,7 @@ async fn log_growth_across_restarts_triggers_a_snapshot() {
     node.post("mcp-a", enough() / 4 + 4, 8 << 10).await;
     let newest = || node.cluster.storage().snapshot;
     let made = wait_for("a snapshot", newest, |index| *index > 0).await;
-    // What it covers is not counted again in the next life.
+    // The log that the snapshot covers is not counted again after a restart.
     let config = node.stop().await;
     let node = Node::start(config).await.unwrap();
     assert!(node.cluster.ready(TIMEOUT).await);
@@ -96,7 +96,7 @@ async fn log_for_sleeping_member_survives_leader_changes_and_restarts() {
     let applied = one.cluster.local_status().applied;
     assert!(three.cluster.wait_applied(applied, TIMEOUT).await);
     let asleep = three.stop().await;
-    // Several snapshots are made, each of which would let the log before it go.
+    // Each of these snapshots would allow a purge if no member were lagging.
     let mut two = two;
     let mut before = 0;
     for round in 0..3 {

@@ -26,7 +26,7 @@ async fn acknowledged_write_is_on_two_disks_while_two_machines_are_up() {
         assert!(stored(posted.index), "message {number} was answered with one copy");
     }
 
-    // It falls silent: the first answer waits a moment, the others do not.
+    // The member goes offline: only the first write waits for it.
     world.cut(one, &two);
     for number in 0..20 {
         one.post("mcp-one", &format!("alone {number}")).await.unwrap();
@@ -34,7 +34,7 @@ async fn acknowledged_write_is_on_two_disks_while_two_machines_are_up() {
     assert!(one.core.copies.is_missing());
     assert_eq!(one.core.local_status().single_copy, Some(true));
 
-    // It comes back, and counts once it has answered for a while.
+    // The member returns, and is included again once it has responded steadily.
     world.net.heal();
     wait_for("a copy again", || one.core.copies.is_missing(), |missing| !missing).await;
     let posted = one.post("mcp-one", "together").await.unwrap();
@@ -83,7 +83,7 @@ async fn remaining_machine_of_two_gets_the_vote() {
         // The member that stays online gets the vote, even if it has just come back.
         let applied = here.cluster.local_status().applied;
         assert!(there.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
-        // Here it comes back at another port, which its counterpart may still have to learn.
+        // The member restarted on another port, which the leader may not know yet.
         let deadline = Instant::now() + TIMEOUT;
         while !here.cluster.core.stays(there.cluster.node()).await {
             assert!(Instant::now() < deadline, "round {round}");

@@ -1,4 +1,4 @@
-//! Several machines let others join, and a removed one can no longer.
+//! Several signers can admit machines, and a removed signer cannot.
 
 use rustls::pki_types::CertificateDer;
 
@@ -7,18 +7,18 @@ use crate::identity::{Authority, NodeIdentity, NodeKey};
 use crate::messages::{Call, KnownMember};
 use crate::start::open::{MemberFile, save_member};
 
-/// Returns who has the key of the present authority, and how many authorities came before it.
+/// Returns the holders of the current authority's key, and the authority's generation.
 fn holders(node: &Node) -> (Vec<u64>, u32) {
     let signers = node.cluster.read_local(|view| nexus_domain::cluster::signers(view)).unwrap();
     (signers.holders, signers.generation)
 }
 
-/// Returns the authority in whose name a node's certificate on the disk is.
+/// Returns the authority that issued a node's saved certificate.
 fn certified_by(node: &Node) -> CertificateDer<'static> {
     NodeIdentity::load(&node.config.data).unwrap().chain()[1].clone()
 }
 
-/// Makes a folder of a member that nobody has admitted, with a key that once let machines join.
+/// Starts a node that was never admitted, with a certificate from a stolen authority key.
 async fn intruder(folder: &TempDir, stolen: &Authority, member: &Node) -> Node {
     let (node, cluster) = (1_000_000, member.cluster.cluster_id());
     let key = NodeKey::generate().unwrap();
@@ -75,7 +75,7 @@ async fn removing_the_first_machine_invalidates_its_authority_key() {
 
     let early = two.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
 
-    // It is removed: the others go on with an authority whose key it does not know.
+    // Its removal makes the others replace the authority.
     two.cluster.remove(gone).await.unwrap();
     for node in [&two, &three, &four] {
         let left = all[1..].to_vec();
@@ -83,19 +83,20 @@ async fn removing_the_first_machine_invalidates_its_authority_key() {
         wait_for("another certificate", || certified_by(node), |seen| *seen != first).await;
     }
 
-    // Who knows only the earlier authority accepts the new one, since the earlier one certified it.
+    // An invite from the old authority still works, because that authority cross-signed the new
+    // one.
     let seeds = vec![two.cluster.address()];
     let late = config(folders[6].path(), "late", Arc::new(SystemClock));
     let late = Node::open(late, Start::Join { code: early, seeds }).await.unwrap();
     assert_ne!(certified_by(&late), first);
 
-    // Who slept through all that finds the others, and is found.
+    // A member that was offline during the change reconnects.
     let sleeper = Node::start(sleeper).await.unwrap();
     let applied = two.cluster.local_status().applied;
     assert!(sleeper.cluster.wait_applied(applied, TIMEOUT).await);
     wait_for("its new certificate", || certified_by(&sleeper), |seen| *seen != first).await;
 
-    // The removed machine is told so, and nobody else gets in with its key.
+    // The removed machine is refused, and so is a certificate issued with its authority key.
     let one = Node::start(one).await.unwrap();
     let asked = one.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();

@@ -81,7 +81,7 @@ impl World {
         Self::of_three_with(Some(Timing::Wired)).await
     }
 
-    /// Does the same, with a timing in the nodes' settings, or none.
+    /// Like [`Self::of_three`], with an optional timing in the nodes' settings.
     pub(super) async fn of_three_with(timing: Option<Timing>) -> (Self, Node, Node) {
         let world = Self::found_with(timing).await;
         let two = world.join("two", Role::Voter).await;

@@ -8,10 +8,10 @@ use nexus_domain::NodeId;
 
 use crate::messages::legacy::UNKNOWN_QUESTION;
 
-/// The reason why a member did not answer a question.
+/// A failed application call.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {
-    /// The member's version of nexus does not know the question.
+    /// The member's version of nexus does not support the call.
     #[error("{0}")]
     Unsupported(String),
     /// The member was not reached, or failed.
@@ -20,13 +20,13 @@ pub enum AskError {
 }
 
 impl AskError {
-    /// Returns the error with which this version of nexus refuses an unknown question.
+    /// Returns the error with which this version of nexus refuses an unknown call.
     pub fn unsupported_by(version: &str) -> Self {
         Self::Unsupported(format!("it runs nexus {version}, which {UNKNOWN_QUESTION}"))
     }
 }
 
-/// Answers the questions of other members.
+/// The handler for application calls from other members.
 pub trait AskHandler: Debug + Send + Sync {
     /// Answers a member's call, or returns the error that the member gets.
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>>;

@@ -27,7 +27,7 @@ struct Queue {
 }
 
 impl Rounds {
-    /// Waits for the next round; the caller has to run the rounds if this returns `true` with it.
+    /// Joins the next round. If the flag is true, the caller must start running the rounds.
     pub(crate) fn join(&self) -> (oneshot::Receiver<Outcome>, bool) {
         let (done, wait) = oneshot::channel();
         let mut queue = lock(&self.0);

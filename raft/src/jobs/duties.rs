@@ -71,8 +71,8 @@ pub(crate) async fn run_leader_duties(core: Arc<Core>) {
     }
 }
 
-/// Asks the members for each other's addresses while this node knows no leader, does not hear it,
-/// or does not reach it directly.
+/// Asks the members for each other's addresses while the leader is unknown, silent or not directly
+/// reachable.
 ///
 /// So two members whose addresses have both changed find each other through a third. The leader is
 /// asked too, and its answer ends the use of a relay.
@@ -153,7 +153,7 @@ impl Core {
             .await;
     }
 
-    /// Returns the members that this leader does not hear.
+    /// Returns the members that do not respond to this leader.
     fn silent_members(&self) -> Vec<NodeId> {
         let sightings = lock(&self.sightings);
         sightings.iter().filter(|(_, it)| !it.up).map(|(node, _)| *node).collect()
@@ -176,8 +176,8 @@ impl Core {
         }
     }
 
-    /// Does what is due now, and returns how long to wait before the next check; `None` if this
-    /// node does not lead.
+    /// Runs the action that is due, and returns the time until the next check; `None` if this node
+    /// does not lead.
     async fn do_next_duty(&self) -> Option<Duration> {
         if !self.leads() {
             return None;
@@ -246,8 +246,8 @@ impl Core {
 
     /// Returns whether the clocks of most members that are up agree with ours (decision 104).
     ///
-    /// A new leader has not heard from anybody yet. It must not conclude that it is the only one
-    /// up, and set the time by a clock that may be wrong.
+    /// A new leader has had no responses yet. It must not conclude that it is the only live member,
+    /// and set the time from a clock that may be wrong.
     fn clocks_agree(&self) -> bool {
         let mut up = self.peers.others();
         {

@@ -102,8 +102,8 @@ fn is_of(identity: &NodeIdentity, authority: &CertificateDer<'_>) -> bool {
     identity.chain().get(1) == Some(authority)
 }
 
-/// Joins the key to its next certificate, which must name the same node, and last longer unless it
-/// is the first one of another authority.
+/// Pairs the key with its new certificate. The certificate must name the same node, and must expire
+/// later unless it comes from another authority.
 fn renewed_identity(
     old: &NodeIdentity,
     certificate: CertificateDer<'static>,

@@ -22,14 +22,14 @@ const PURGE_ENTRIES_MIN: u64 = 1000;
 /// The inputs of the decision how far to purge the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PurgeInput {
-    /// The index up to which entries are gone.
+    /// The index up to which entries have been purged.
     pub(crate) purged: u64,
     /// The index of the newest snapshot on this disk; 0 if there is none.
     pub(crate) newest_snapshot: u64,
     /// The last index that the slowest member has; `None` if no leader has reported it since the
     /// start. Followers also keep the log for that member, since they may become leader.
     pub(crate) slowest_member: Option<u64>,
-    /// The last entry after which the log is as long as it may be.
+    /// The last entry that exceeds the size limit.
     pub(crate) over_size: u64,
     /// The last entry that is too old to be kept.
     pub(crate) over_age: u64,
@@ -57,7 +57,7 @@ pub(crate) fn snapshot_due(bytes_after: u64, quiet: Option<Duration>) -> bool {
 /// `tick_at` returns the tick of an entry. An entry without one counts as young.
 ///
 /// # Errors
-/// Those of `tick_at`.
+/// Returns the error of `tick_at`.
 pub(crate) fn last_older<E>(
     after: u64,
     upto: u64,

@@ -160,8 +160,8 @@ impl Core {
     }
 }
 
-/// Returns the tick of an entry, or of the next one that has any: entries that consensus writes for
-/// itself have no time.
+/// Returns the tick of an entry, or of the next one that has a tick. Blank and membership entries
+/// have none.
 fn tick_at(log: &LogStore, index: u64) -> io::Result<Option<u64>> {
     for index in index..index.saturating_add(UNTIMED_ENTRIES_MAX) {
         let Some(entry) = log.entry(index)? else { return Ok(None) };

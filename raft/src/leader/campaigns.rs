@@ -1,9 +1,9 @@
 //! The rules for when this node may campaign for leadership.
 //!
-//! openraft campaigns by the times of the shortest profile, which cannot change while it runs. A
-//! longer one is kept by forbidding that until the leader has been silent for long enough. A node
-//! whose folder is refused never campaigns: an old folder may lack votes and entries that it has
-//! acknowledged (decision 60).
+//! openraft uses the election timeouts of the shortest profile, and cannot change them while it
+//! runs. For a longer profile, elections stay disabled until the leader has been silent for long
+//! enough. A node whose folder is refused never campaigns: an old folder may lack votes and entries
+//! that it has acknowledged (decision 60).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 enum Campaigns {
     /// openraft decides when to campaign.
     Always,
-    /// Now, because no leader is heard.
+    /// The node may campaign, because the leader is silent.
     Now,
     /// After this time, if the leader stays silent.
     After(Duration),
-    /// Not as long as its folder is refused.
+    /// The node must not campaign while its folder is refused.
     Never,
 }
 

@@ -1,7 +1,7 @@
-//! Sends the log to a member that was away as soon as it is heard again.
+//! Resumes replication to a member as soon as it reconnects.
 //!
-//! openraft pauses for up to a second between two attempts to reach a member, and once more before
-//! its second request to one that is back. Hearing from the member ends that pause.
+//! openraft backs off for up to a second between attempts to reach a member, and once more before
+//! its second request after a reconnect. Contact with the member resets that backoff.
 
 use std::sync::Arc;
 

@@ -120,7 +120,7 @@ impl Core {
         Ok(())
     }
 
-    /// Returns up to where each of the other members that answer has the log.
+    /// Returns the matched log index of each other live member.
     fn members_in_reach(&self) -> BTreeMap<NodeId, u64> {
         let up: Vec<NodeId> = lock(&self.sightings)
             .iter()
@@ -156,7 +156,7 @@ impl Core {
         Ok(())
     }
 
-    /// Asks a member for its digests at an index, or tells it what the majority has there.
+    /// Requests a member's digests at an index, optionally sending those of the majority.
     async fn ask_digest(
         &self,
         node: NodeId,
@@ -209,8 +209,8 @@ impl Core {
         None
     }
 
-    /// Answers the leader with the digests that this node keeps for an index, once it has applied
-    /// that. If the leader says what the majority has there, this node compares.
+    /// Returns this node's digests at an index, once that is applied. If the leader sent the
+    /// majority's digests, compares them with its own.
     pub(crate) async fn answer_digest(
         &self,
         from: NodeId,
@@ -230,8 +230,8 @@ impl Core {
         Answer::Digest { kept: kept.map(Into::into) }
     }
 
-    /// Stops this node if its own digests at an index differ from those of the majority. A claim of
-    /// a difference that does not exist stops nobody.
+    /// Stops this node if its digests at an index differ from the majority's. A false claim of
+    /// divergence has no effect.
     fn stop_if_different(&self, index: u64, majority: Digests) {
         let kept = self.state.view(|view| digest::kept(view, index));
         match difference_text(index, kept.ok().flatten(), majority) {
@@ -282,7 +282,7 @@ impl ComparisonState {
     }
 }
 
-/// Returns why a node stops whose digests at an index are `kept`, if the majority has others.
+/// Returns the fatal error message if this node's digests, `kept`, differ from the majority's.
 fn difference_text(index: u64, kept: Option<Digests>, majority: Digests) -> Option<String> {
     let kept = kept?;
     let what = match (kept.content == majority.content, kept.bookkeeping == majority.bookkeeping) {

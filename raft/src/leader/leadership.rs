@@ -1,5 +1,4 @@
-//! Handing leadership over, and with it the only vote: before a stop, and when this node's disk
-//! hangs.
+//! Handover of leadership and of the sole vote, before a shutdown or when this node's disk hangs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +18,9 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Notices when the log's disk hangs, and then hands leadership over.
 ///
-/// Raft would keep it here: the followers' disks are a majority, so entries are committed. But this
-/// node applies no entry that its own disk does not have, and so answers nobody.
+/// Raft would keep this leader, because the followers' disks are a majority and entries still
+/// commit. But this node applies only entries that are on its own disk, so it would answer no
+/// write.
 pub(crate) async fn watch_disk(core: Arc<Core>) {
     loop {
         tokio::time::sleep_until(next_aligned_tick(DISK_CHECK_INTERVAL)).await;

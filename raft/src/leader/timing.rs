@@ -23,13 +23,13 @@ const STEADY_PERCENT: u32 = 1;
 /// The number of consecutive stable evaluations needed to return to `wired`.
 const STEADY_MIN: u32 = if cfg!(test) { 2 } else { 10 };
 
-/// Returns the timing that fits, given how many judgements in a row were steady.
+/// Chooses the timing. `steady` counts the consecutive stable evaluations.
 fn fitting(now: Timing, late_percent: u32, steady: &mut u32) -> Timing {
     *steady = if late_percent <= STEADY_PERCENT { steady.saturating_add(1) } else { 0 };
     match now {
         Timing::Wired if late_percent >= UNSTABLE_PERCENT => Timing::Wifi,
         Timing::Wifi if *steady >= STEADY_MIN => Timing::Wired,
-        // Only people choose `relaxed`.
+        // `relaxed` is only set by hand.
         Timing::Wired | Timing::Wifi | Timing::Relaxed => now,
     }
 }

@@ -4,7 +4,7 @@
 //! secret and proposes `Admit`. A signer then issues a certificate for exactly the (id, key) in the
 //! state. The same key gets the same id if it asks again, so a lost answer costs only a repeat.
 //!
-//! # The way of a join
+//! # The steps of a join
 //!
 //! 1. Member: `nexus invite` → `node/http/src/invites.rs` `make` → `node/admin/src/invites.rs`
 //!    `make`: opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node
@@ -16,7 +16,7 @@
 //!    the node is told to stop before that (`app/signals.rs`), the join is undone
 //!    (`raft/src/start/open.rs` `abandon_join`).
 //! 3. `transport/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's chain ends
-//!    in the authority of the code *before* it says the secret. Then it sends the secret, its
+//!    in the authority of the code *before* it sends the secret. Then it sends the secret, its
 //!    public key, a proof bound to this connection, its name, and the addresses at which it
 //!    listens.
 //! 4. Any member: `quic/accept.rs` `newcomer` (attempts are counted by source, `quic/rate.rs`) →

@@ -5,9 +5,8 @@
 //!
 //! A member is recorded as up at once. It is recorded as down after ten seconds without an
 //! acknowledgement, but not within ten seconds of having been recorded as up: an unstable link
-//! costs two entries each time, and a cluster in which nothing changes costs none. A member that
-//! says that it goes to sleep is recorded as asleep, until it is heard again, and one that says
-//! that it stops as down.
+//! costs two entries each time, and a stable cluster costs none. A member that announces a sleep is
+//! recorded as asleep until it responds again. One that announces a shutdown is recorded as down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,9 +65,9 @@ fn state_to_record(seen: Observation, noted: Option<NodeRecord>, tick: u64) -> O
     }
 }
 
-/// Returns whether a member that said goodbye `said` ago counts as offline, given its silence. Its
-/// last messages must not count as a sign of life, so it stays offline until they are too old to
-/// count.
+/// Returns whether a member that announced its shutdown `said` ago counts as offline, given its
+/// silence. Its last messages must not count as a sign of life, so it stays offline until they are
+/// too old to count.
 pub(super) fn is_gone(said: Duration, silence: Option<Duration>) -> bool {
     let last_words = said.saturating_sub(ASLEEP_WITHIN);
     last_words < UP_WITHIN && silence.is_none_or(|silence| silence >= last_words)

@@ -91,7 +91,7 @@ impl Core {
     /// Records which members acknowledge, as this leader sees it.
     pub(super) fn record_sightings(&self) {
         let mut heard = self.heard_within(UP_WITHIN);
-        // A member that has said goodbye is offline immediately, until it restarts.
+        // A member that has announced its shutdown is offline immediately, until it restarts.
         lock(&self.goodbyes).retain(|node, (said, boot)| {
             let is_same = self.boot_of(*node) == *boot;
             let is_gone = is_same && is_gone(said.elapsed(), self.silence_of(*node));

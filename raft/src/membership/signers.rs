@@ -39,13 +39,13 @@ const NEXT_AUTHORITY_FOLDER: &str = "authority.next";
 /// Returns the authority whose key is in a folder, if any.
 ///
 /// # Errors
-/// When its files cannot be read.
+/// Fails if its files cannot be read.
 pub(crate) fn load_authority(data: &Path) -> Result<Option<Authority>, AuthorityError> {
     if !Authority::is_in(data) {
         return Ok(None);
     }
     match Authority::load(data) {
-        // The power went while key and certificate were being replaced.
+        // A crash interrupted the replacement of the key and the certificate.
         Err(_mixed) if Authority::is_in(&data.join(NEXT_AUTHORITY_FOLDER)) => {
             let next = Authority::load(&data.join(NEXT_AUTHORITY_FOLDER))?;
             next.save(data)?;
@@ -93,7 +93,7 @@ fn next_signer(view: &View, signers: &Signers) -> Option<NodeId> {
 }
 
 impl Core {
-    /// Takes the next step towards enough signers that have the present authority's key.
+    /// Takes the next step towards having enough signers with the current authority's key.
     async fn keep_signers(&self, data: &Path) -> Result<(), String> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
         if info.state_version < VERSION_SIGNERS {
@@ -137,7 +137,7 @@ impl Core {
         read.map_err(|fault| fault.to_string())
     }
 
-    /// Returns the authority whose key this node has, if it is the present one.
+    /// Returns this node's authority, if it is the cluster's current one.
     fn present_authority(&self, info: &ClusterInfo) -> Option<Arc<Authority>> {
         let own = lock(&self.authority).clone();
         own.filter(|own| own.certificate().as_ref() == info.authority)
@@ -146,7 +146,7 @@ impl Core {
     /// Returns the authority with which this node signs.
     ///
     /// # Errors
-    /// When it does not hold the present key.
+    /// Fails if this node does not hold the current key.
     pub(super) fn signing_authority(&self) -> Result<Arc<Authority>, String> {
         let own = match self.signers()? {
             Some((info, _signers)) => self.present_authority(&info),
@@ -163,7 +163,7 @@ impl Core {
         proposed.map(drop).map_err(|error| format!("{kind}: {error}"))
     }
 
-    /// Gets the present key from a signer that has it.
+    /// Fetches the current key from a signer.
     async fn ask_for_key(
         &self,
         info: &ClusterInfo,
@@ -210,7 +210,7 @@ impl Core {
         }
     }
 
-    /// Replaces the authority, so that the key that a removed machine knows is worth nothing.
+    /// Replaces the authority, which invalidates the key that a removed machine knows.
     async fn replace_authority(
         &self,
         info: &ClusterInfo,
@@ -236,7 +236,7 @@ impl Core {
         self.keep_authority(next, data).await
     }
 
-    /// Returns the authority that this node has prepared to follow the present one.
+    /// Returns the staged next authority, if there is one.
     async fn next_authority(&self, data: &Path) -> Result<Option<Authority>, String> {
         let folder = data.join(NEXT_AUTHORITY_FOLDER);
         let load = move || {
@@ -261,7 +261,7 @@ impl Core {
         saved.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))
     }
 
-    /// Signs with this authority from now on, also after the next start.
+    /// Saves an authority, and signs with it from now on.
     async fn keep_authority(&self, authority: Authority, data: &Path) -> Result<(), String> {
         let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;

@@ -2,7 +2,7 @@
 //!
 //! A leader that writes one entry after another would send each follower two requests per write:
 //! the entry, and then the notice that it is committed. The next entry can carry that notice, too.
-//! So a notice waits a moment for it, unless somebody on that follower is waiting for the notice.
+//! So a notice is delayed briefly, unless a caller on that follower is waiting for it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
     use crate::types::{LogEntry, Vote, log_id};
 
-    /// Longer than any test may take: what returns earlier did not wait.
+    /// Longer than any test may take, so a call that returns did not wait.
     const FOREVER: Duration = Duration::from_secs(600);
     const LIMIT: Duration = Duration::from_secs(30);
 
@@ -114,7 +114,7 @@ mod tests {
         }
     }
 
-    /// Returns what is sent of `requests`, if openraft has no more of them for a while.
+    /// Returns the requests that are sent, if openraft produces none after `requests`.
     async fn sent(requests: Vec<Request>, wait: Duration, urgent: bool) -> Vec<(u64, usize)> {
         let notices = Notices::default();
         let count = requests.len();

@@ -41,7 +41,7 @@ pub(crate) enum SendError {
 /// Sends a snapshot and has it installed; returns the receiver's vote.
 ///
 /// # Errors
-/// When the link breaks, the receiver refuses, or a file cannot be read. The receiver keeps a
+/// Fails if the link breaks, the receiver refuses, or a file cannot be read. The receiver keeps a
 /// partial transfer for a day, and the next attempt resumes it.
 #[expect(
     clippy::wildcard_enum_match_arm,

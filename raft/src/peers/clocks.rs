@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(agree(), [false, false]);
         own.set_wall_millis(right);
         assert_eq!(agree(), [true, false]);
-        // The other clock was set as well, and has been offsets.
+        // The other clock was corrected too, and has reported its new time.
         clocks.note(3, right);
         assert_eq!(agree(), [true, true]);
         clocks.forget(&[2]);

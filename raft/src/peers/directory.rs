@@ -31,7 +31,7 @@ const NOT_A_MEMBER: u32 = code::OWNER + 2;
 const WRONG_KEY: u32 = code::OWNER + 3;
 /// Addresses kept per node from discovery, other members and the user.
 const HINTS_MAX: usize = 8;
-/// The file in `local/` that records what peers have shown.
+/// The file in `local/` that holds the peer records.
 const PEERS_FILE: &str = "peers";
 
 /// This node's identity, which never changes while it runs.
@@ -175,7 +175,7 @@ impl PeerDirectory {
         before.into_keys().collect()
     }
 
-    /// Returns the certificate of the present authority.
+    /// Returns the certificate of the current authority.
     ///
     /// Until the state contains this node's own admission, it may not know of the authority that
     /// has admitted it.

@@ -29,17 +29,17 @@ use crate::progress::Progress;
 use crate::store::local::Local;
 use crate::types::{LeaderId, TypeConfig};
 
-/// Facts that wait for their index to be applied: with one per heartbeat, those of some seconds. If
-/// there are more, the newest replaces the one before it.
+/// The maximum number of facts that wait for their index to be applied: a few seconds of
+/// heartbeats. Beyond that, the newest fact replaces the previous one.
 const WAITING_MAX: usize = 64;
-/// Clock readings kept of each member: with one per heartbeat, those of a second or more. An
-/// acknowledgement by a quorum that is older than all of them is not reported, since an earlier
-/// report covered it.
+/// The maximum number of clock readings kept per member: at least a second of heartbeats. A
+/// quorum's acknowledgement that is older than all of them is not reported, since an earlier report
+/// covered it.
 const ECHOES_MAX: usize = 16;
 /// The shortest sleep that is noticed. On a busy machine, some time may pass between reading one
 /// clock and the other.
 const SLEEP_MIN: Duration = Duration::from_millis(500);
-/// The file that records what was known at the last clean stop.
+/// The file that holds the freshness at the last clean shutdown.
 const FRESHNESS_FILE: &str = "known";
 
 /// The known freshness of the local state, and this node's freshness reports as leader.
@@ -118,9 +118,9 @@ struct Fact {
 
 #[derive(Debug, Default)]
 struct Facts {
-    /// The latest time of those whose index has been applied.
+    /// The latest time among the facts whose index has been applied.
     known: Option<u64>,
-    /// The others, in order of both index and time.
+    /// The remaining facts, ordered by both index and time.
     waiting: VecDeque<Fact>,
 }
 
@@ -139,7 +139,7 @@ impl Facts {
         self.waiting.push_back(fact);
     }
 
-    /// Takes in the facts that count by now, and returns the latest time.
+    /// Consumes the facts whose index has been applied, and returns the latest time.
     fn known(&mut self, applied: u64) -> Option<u64> {
         while let Some(first) = self.waiting.front().filter(|first| first.index <= applied) {
             self.known = self.known.max(Some(first.millis));
@@ -161,7 +161,7 @@ impl SleepTracker {
     }
 }
 
-/// Returns up to when a node had everything when it was last stopped cleanly, by the wall clock.
+/// Returns the wall-clock time up to which a node's state was complete at its last clean shutdown.
 pub(crate) fn known_at_stop(local: &Local) -> Option<u64> {
     let saved: SavedFact = local.read(FRESHNESS_FILE);
     (saved != SavedFact::default()).then_some(saved.wall_millis)
@@ -210,7 +210,8 @@ impl Freshness {
         }
     }
 
-    /// Records that a round that began then (on the suspend-aware clock) returned this index.
+    /// Records the index returned by a round that began at `began_millis` on the suspend-aware
+    /// clock.
     pub(crate) fn round_confirmed(&self, index: u64, began_millis: u64) {
         self.learn(Fact { index, millis: began_millis });
         self.clear_failures();
@@ -218,7 +219,7 @@ impl Freshness {
 
     fn learn(&self, fact: Fact) {
         let mut facts = lock(&self.facts);
-        // Facts that count already make room first.
+        // Consume the applied facts first, to make room.
         facts.known(self.progress.applied.borrow().index());
         facts.learn(fact);
     }
@@ -278,7 +279,7 @@ impl Freshness {
         at.elapsed().saturating_add(asleep.map_or(Duration::ZERO, |(_, asleep)| asleep))
     }
 
-    /// Takes in a leader's report.
+    /// Records a leader's report.
     pub(crate) fn take_report(&self, report: WireQuorum) {
         if report.echo.boot != self.boot {
             return;
@@ -317,7 +318,7 @@ impl Freshness {
         lock(&self.echoes).retain(|member, _| !gone.contains(member));
     }
 
-    /// Returns this leader's report for a member, and takes it in as well.
+    /// Returns this leader's report for a member, and also updates this node's own freshness.
     pub(crate) fn report_for(&self, member: NodeId) -> Option<WireQuorum> {
         let quorum = self.quorum()?;
         // The leader is a member like any other; its own clock reading arrives at once.

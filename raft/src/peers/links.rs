@@ -9,8 +9,8 @@ use nexus_rt::lock;
 
 /// A heartbeat that takes longer than this is late: a quiet wired link is faster.
 const LATE_THRESHOLD: Duration = Duration::from_millis(100);
-/// Heartbeats that stay unanswered one after the other and still count as late; after more of them,
-/// the machine was away.
+/// The maximum number of consecutive unanswered heartbeats that count as late. More mean that the
+/// machine was offline.
 const UNANSWERED_MAX: u32 = 6;
 /// The minimum number of heartbeats for an evaluation.
 const HEARTBEATS_MIN: u32 = if cfg!(test) { 3 } else { 60 };

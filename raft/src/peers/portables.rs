@@ -22,7 +22,7 @@ impl Portables {
         }
     }
 
-    /// Returns whether a member's machine is carried about.
+    /// Returns whether a member's machine is portable.
     pub(crate) fn has(&self, node: NodeId) -> bool {
         lock(&self.0).contains(&node)
     }

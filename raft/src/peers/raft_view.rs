@@ -20,7 +20,7 @@ impl std::fmt::Debug for RaftView {
 }
 
 impl RaftView {
-    /// Sets where Raft reports; a second call is ignored.
+    /// Sets the metrics receiver. A second call is ignored.
     pub(crate) fn set(&self, metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>) {
         drop(self.0.set(metrics));
     }

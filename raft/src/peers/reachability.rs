@@ -30,7 +30,7 @@ struct Contacts {
     heard: BTreeMap<NodeId, Instant>,
     /// The leader that did not answer.
     lost_leader: Option<NodeId>,
-    /// Members that are being pinging.
+    /// The members with a ping in flight.
     pinging: BTreeSet<NodeId>,
     /// The result of the search for a leader that is under way.
     search: Option<watch::Receiver<Option<Option<Leader>>>>,

@@ -1,4 +1,5 @@
-//! Members that were away, and are heard again. `leader/catch_up.rs` sends them the log.
+//! Tracks members that reconnect after replication to them failed. `leader/catch_up.rs` sends them
+//! the log.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -7,7 +8,7 @@ use nexus_domain::NodeId;
 use nexus_rt::lock;
 use tokio::sync::Notify;
 
-/// The members that replication failed to reach, and those of them that have been heard since.
+/// The members that replication failed to reach, and those of them that have reconnected since.
 #[derive(Debug, Default)]
 pub(crate) struct Returns {
     away: Mutex<BTreeSet<NodeId>>,
@@ -16,12 +17,12 @@ pub(crate) struct Returns {
 }
 
 impl Returns {
-    /// Notes that the log could not be sent to a member.
+    /// Records that the log could not be sent to a member.
     pub(crate) fn note_away(&self, node: NodeId) {
         lock(&self.away).insert(node);
     }
 
-    /// Notes that a member has answered or called.
+    /// Records that a member has answered or called.
     pub(crate) fn note_heard(&self, node: NodeId) {
         if lock(&self.away).remove(&node) {
             lock(&self.back).insert(node);

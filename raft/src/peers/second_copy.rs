@@ -1,5 +1,5 @@
-//! The second copy (decision 105): where one disk alone makes the majority of the voters, a leader
-//! applies an entry only once another machine has it on its disk, too.
+//! The second copy (decision 105): a leader that is the only voter applies an entry only once
+//! another machine has it on disk too.
 //!
 //! Replies, repeated ids, reads and wake-ups all follow from the applied state, so one rule covers
 //! them. The leader waits only for members that keep up: a silent member is excluded after a
@@ -92,7 +92,7 @@ impl std::fmt::Debug for SecondCopy {
 }
 
 impl SecondCopy {
-    /// Creates it for a node; nothing is held before Raft reports.
+    /// Creates the tracker. No entry is held until Raft's metrics are available.
     pub(crate) fn new(node: NodeId, heartbeat: Duration, raft: RaftView) -> Self {
         let silence = heartbeat.saturating_mul(2).max(SILENCE_MIN);
         Self { node, silence, raft, members: Mutex::default() }
@@ -135,7 +135,7 @@ impl SecondCopy {
         counting.into_iter().map(|(node, _)| node).collect()
     }
 
-    /// Returns whether this node's disk alone makes the majority.
+    /// Returns whether this node leads as the only voter.
     fn is_sole_voter(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         metrics.current_leader == Some(self.node)
             && metrics.membership_config.voter_ids().eq([self.node])

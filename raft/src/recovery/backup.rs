@@ -45,7 +45,7 @@ pub enum BackupError {
     /// The state cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The disk made no snapshot in time.
+    /// No snapshot was built in time.
     #[error(
         "no snapshot was made within {} s: another backup is still being read, or the disk is \
          full; the node's log says which",
@@ -63,7 +63,7 @@ pub enum BackupError {
         /// The part that has a newer format.
         text: String,
     },
-    /// The end is missing.
+    /// The backup is truncated.
     #[error("{}: is cut short in {name}: copy it again, or take another one", path.display())]
     Truncated {
         /// The backup file.
@@ -99,10 +99,10 @@ impl Backup {
         blocks.fold(2, u64::saturating_add).saturating_mul(TAR_BLOCK_BYTES)
     }
 
-    /// Writes it; this takes as long as its disk and the writer need.
+    /// Writes the backup as a tar archive. Blocks on the disk and the writer.
     ///
     /// # Errors
-    /// Those of the disk and the writer.
+    /// Fails if a snapshot file cannot be read, or the writer fails.
     pub fn write(&self, to: impl Write) -> io::Result<()> {
         let manifest = self.snapshot.manifest();
         let mut archive = tar::Builder::new(to);
@@ -130,7 +130,7 @@ impl Core {
     /// state.
     ///
     /// # Errors
-    /// When the state cannot be read, or the snapshot cannot be written.
+    /// Fails if the state cannot be read, or the snapshot cannot be written.
     pub(crate) async fn backup(self: &Arc<Self>) -> Result<Fresh<Backup>, BackupError> {
         let Fresh { applied, stale, .. } = self.read(|_view| Ok(())).await?;
         let snapshot = self.snapshot_from(applied).await.ok_or(BackupError::NoSnapshot)?;

@@ -55,11 +55,11 @@ pub struct RebuildTarget {
 /// A new cluster that continues with the state of an old one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rebuilt {
-    /// Its id.
+    /// The new cluster's id.
     pub cluster: String,
-    /// The id of the one before.
+    /// The old cluster's id.
     pub before: String,
-    /// The names of the members that the one before had.
+    /// The names of the old cluster's members.
     pub members: Vec<String>,
     /// The last entry that was taken over.
     pub index: u64,
@@ -76,14 +76,14 @@ pub struct Recovered {
     pub is_complete: bool,
     /// The time up to which this machine is known to have every write, if it was stopped cleanly.
     pub complete_until: Option<u64>,
-    /// The entries of which this machine had not heard that they were agreed on.
+    /// The entries that this machine did not know to be committed.
     pub unconfirmed: Vec<Unconfirmed>,
 }
 
 /// An entry that may or may not have been acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unconfirmed {
-    /// Its place in the log.
+    /// The log index.
     pub index: u64,
     /// The time of the entry, in milliseconds since 1970.
     pub at_millis: u64,
@@ -109,7 +109,7 @@ pub struct FolderSummary {
 }
 
 impl FolderSummary {
-    /// Returns whether this member needs no other one.
+    /// Returns whether this member is the only voter.
     #[must_use]
     pub fn is_sole_voter(&self) -> bool {
         self.voters == [self.name.as_str()]
@@ -142,7 +142,7 @@ pub enum RebuildError {
 /// Inspects the folder of a member that is not running.
 ///
 /// # Errors
-/// When the folder is not a member's, or cannot be read.
+/// Fails if the folder is not a member's, or cannot be read.
 pub async fn summarize_folder(data: &Path) -> Result<FolderSummary, RebuildError> {
     let found = summarize(data);
     // The same process may open the folder next.
@@ -195,7 +195,7 @@ fn member_at(data: &Path) -> Result<MemberFile, RebuildError> {
 /// makes it a member's folder.
 ///
 /// # Errors
-/// When disk I/O fails.
+/// Fails if disk I/O fails.
 pub fn install_rebuilt(made: &Path, data: &Path) -> Result<(), RebuildError> {
     let unusable = |source| RebuildError::from(StoreError::io(made)(source));
     for entry in fs::read_dir(made).map_err(unusable)? {
@@ -212,7 +212,7 @@ pub fn install_rebuilt(made: &Path, data: &Path) -> Result<(), RebuildError> {
 /// Founds a cluster from a backup. `progress` receives the bytes read and the total.
 ///
 /// # Errors
-/// See [`RebuildError`]; the folder then holds whatever was made.
+/// See [`RebuildError`]. The folder may be left partly written.
 pub async fn restore(
     destination: &RebuildTarget,
     backup: &Path,
@@ -232,7 +232,7 @@ pub async fn restore(
 /// With `drop_unconfirmed`, entries that this member does not know to be committed are left out.
 ///
 /// # Errors
-/// See [`RebuildError`]; the new folder then holds whatever was made.
+/// See [`RebuildError`]. The new folder may be left partly written.
 pub async fn recover(
     destination: &RebuildTarget,
     old: &Path,
@@ -303,7 +303,7 @@ fn describe(entry: &LogEntry) -> Option<Unconfirmed> {
     Some(Unconfirmed { index, at_millis: entry.stamp.at, kind: entry.proposal.command.kind() })
 }
 
-/// Makes a state that of a new cluster, and the folder around it that of its only member.
+/// Converts a state to a new cluster with one member, and writes that member's data folder.
 async fn rebuild(
     destination: &RebuildTarget,
     state: StateStore,
@@ -320,7 +320,7 @@ async fn rebuild(
     let members = cluster::members(&*generation).map_err(fault)?;
     let at_millis = nexus_domain::clock::clock(&*generation).map_err(fault)?.at;
 
-    // Ids are places in the log, so that none is ever used again in the whole line of clusters.
+    // Node ids are log indexes, so no id is reused across rebuilds.
     let node = applied.index.saturating_add(1);
     let id = log_id(applied.leader_id.term.saturating_add(1), node, node);
     let founding = Founding::new(node, destination.wall_millis)?;
@@ -373,7 +373,7 @@ async fn begin_log(data: &Path, after: LogId) -> Result<(), RebuildError> {
     Ok(())
 }
 
-/// Makes the snapshot that the beginning of the log is covered by.
+/// Builds the snapshot that covers everything before the new log.
 async fn keep_snapshot(state: StateStore, id: LogId, jobs: &Jobs) -> io::Result<()> {
     let snapshots = Arc::new(Snapshots::open(&state, jobs.clone())?);
     let built = snapshots.checkpoint(state.current()).build_snapshot().await?;

@@ -122,7 +122,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 /// Copies a state into a new folder: by hard links, where the file system has them.
 ///
 /// # Errors
-/// When disk I/O fails.
+/// Fails if disk I/O fails.
 pub(crate) fn copy_state(generation: &Generation, path: &Path) -> io::Result<()> {
     fs::create_dir_all(path.parent().unwrap_or_else(|| Path::new(".")))?;
     let linked = Checkpoint::new(&**generation)

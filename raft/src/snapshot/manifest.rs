@@ -55,7 +55,7 @@ impl Manifest {
     /// Describes the files of a folder.
     ///
     /// # Errors
-    /// When a file cannot be read.
+    /// Fails if a file cannot be read.
     pub(crate) fn of(folder: &Path, meta: &SnapshotMeta) -> io::Result<Self> {
         let mut files = Vec::new();
         for entry in fs::read_dir(folder)? {
@@ -71,7 +71,7 @@ impl Manifest {
         Ok(Self { format: FORMAT, meta: meta.into(), files })
     }
 
-    /// Returns that of no snapshot.
+    /// Returns the placeholder manifest for no snapshot.
     pub(super) fn none() -> Self {
         Self { format: FORMAT, meta: (&SnapshotMeta::default()).into(), files: Vec::new() }
     }
@@ -79,7 +79,7 @@ impl Manifest {
     /// Decodes a manifest that was kept outside the node.
     ///
     /// # Errors
-    /// When the manifest is damaged, or has a newer format.
+    /// Fails if the manifest is damaged, or has a newer format.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, ManifestError> {
         let manifest: Self = unseal(bytes).map_err(ManifestError::Damaged)?;
         let checked = manifest.check();
@@ -92,7 +92,7 @@ impl Manifest {
     /// Reads a manifest from its file.
     ///
     /// # Errors
-    /// When it does not exist, is damaged, or names files that it may not.
+    /// Fails if it does not exist, is damaged, or names files that it may not.
     pub(crate) fn load(path: &Path) -> io::Result<Self> {
         let manifest: Self = unseal(&fs::read(path)?).map_err(io::Error::other)?;
         manifest.check().map_err(io::Error::other)?;
@@ -104,8 +104,7 @@ impl Manifest {
         seal(self)
     }
 
-    /// Checks everything for which a peer is not trusted: format, place in the log, names and
-    /// sizes.
+    /// Validates an untrusted manifest: format, log position, names and sizes.
     ///
     /// # Errors
     /// Returns a description of the first problem.
@@ -137,7 +136,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Returns the log index up to which it reaches.
+    /// Returns the last log index that the snapshot covers.
     pub(crate) fn index(&self) -> u64 {
         self.meta.last.map_or(0, |last| last.index)
     }
@@ -145,7 +144,7 @@ impl Manifest {
     /// Converts the metadata to openraft's.
     ///
     /// # Errors
-    /// When its membership is invalid.
+    /// Fails if its membership is invalid.
     pub(crate) fn meta(&self) -> io::Result<SnapshotMeta> {
         self.meta.to_meta().map_err(io::Error::other)
     }
@@ -175,7 +174,7 @@ fn is_plain(name: &str) -> bool {
 /// Returns a file's size and SHA-256.
 ///
 /// # Errors
-/// When it cannot be read.
+/// Fails if it cannot be read.
 pub(crate) fn checksum(path: &Path) -> io::Result<(u64, Vec<u8>)> {
     let mut file = File::open(path)?;
     let mut hash = Sha256::new();

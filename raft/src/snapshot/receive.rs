@@ -49,8 +49,8 @@ struct Partial {
     id: String,
     path: PathBuf,
     manifest: Manifest,
-    /// This node's newest snapshot when it began: it may be the very same one. It is not held,
-    /// since the transfer may have been abandoned.
+    /// This node's newest snapshot when the transfer began, which may be identical to it. The
+    /// reference is weak, since the transfer may be abandoned.
     own: Weak<Inner>,
 }
 
@@ -71,7 +71,7 @@ impl Receiver {
     /// kept; the complete files of others are taken over.
     ///
     /// # Errors
-    /// When the manifest is not acceptable, or disk I/O fails.
+    /// Fails if the manifest is not acceptable, or disk I/O fails.
     pub(crate) fn begin(
         &self,
         manifest: Manifest,
@@ -142,8 +142,8 @@ impl Receiver {
     /// Writes the next chunk of a file.
     ///
     /// # Errors
-    /// When no such snapshot is being received, the chunk is not the next one of its file, or disk
-    /// I/O fails.
+    /// Fails if no such snapshot is being received, the chunk is not the next one of its file, or
+    /// disk I/O fails.
     pub(crate) fn chunk(&self, id: &str, file: u32, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let partial = lock(&self.partial);
         let partial = expect_id(partial.as_ref(), id)?;
@@ -169,7 +169,7 @@ impl Receiver {
     /// The folder is deleted with its last holder, unless it is installed.
     ///
     /// # Errors
-    /// When something is missing or damaged; damaged files are deleted, so that they are sent
+    /// Fails if something is missing or damaged; damaged files are deleted, so that they are sent
     /// again.
     pub(crate) fn finish(&self, id: &str) -> io::Result<SnapshotFolder> {
         let mut partial = lock(&self.partial);
@@ -224,7 +224,7 @@ fn final_name(root: &Path, index: u64, id: &str) -> PathBuf {
 /// start, over a log that may hold other entries up to its index.
 ///
 /// # Errors
-/// When the folder cannot be read or renamed.
+/// Fails if the folder cannot be read or renamed.
 pub(super) fn demote(root: &Path, applied: u64) -> io::Result<()> {
     for entry in fs::read_dir(root)? {
         let path = entry?.path();
@@ -295,7 +295,7 @@ fn check_space(root: &Path, manifest: &Manifest, missing: &[Missing]) -> io::Res
 /// Deletes half-received snapshots that are older than a day.
 ///
 /// # Errors
-/// When the folder cannot be read or cleaned.
+/// Fails if the folder cannot be read or cleaned.
 pub(crate) fn sweep(root: &Path) -> io::Result<()> {
     for entry in fs::read_dir(root)? {
         let entry = entry?;

@@ -168,8 +168,7 @@ pub(crate) struct MemberFile {
 struct JoiningFile {
     #[n(0)]
     invite: String,
-    /// An earlier invite for which the same key was made, and which may have been used: its outcome
-    /// is open.
+    /// An earlier invite that used the same key, and whose outcome is unknown.
     #[n(1)]
     before: Option<String>,
     /// True if no member has been told of this join yet. The file is rewritten just before that
@@ -188,7 +187,7 @@ const KEY_FILE: &str = "node.key";
 /// Classifies a folder, and creates nothing.
 ///
 /// # Errors
-/// When it cannot be read, or is of a format that this program does not know.
+/// Fails if it cannot be read, or is of a format that this program does not know.
 pub fn inspect(data: &Path) -> Result<Folder, OpenError> {
     let formatted = check_format(data)?;
     if let Some(member) = read_file::<MemberFile>(&data.join(MEMBER))? {
@@ -268,7 +267,7 @@ pub(crate) struct Founding {
 }
 
 impl Founding {
-    /// Makes them for the node with this id.
+    /// Generates a cluster id, an authority, and the identity of `node`.
     pub(crate) fn new(node: NodeId, wall_millis: u64) -> Result<Self, OpenError> {
         let random = nexus_rt::unique_bytes::<10>();
         let cluster = data_encoding::BASE32_NOPAD.encode(&random).to_ascii_lowercase();
@@ -349,18 +348,18 @@ fn joining_file(earlier: Option<JoiningFile>, invite: &str) -> JoiningFile {
     let (before, unsent) = match earlier {
         None => (None, true),
         Some(file) if file.invite == invite => (file.before, file.unsent),
-        // No member was told of the other one, so it leaves nothing open.
+        // The earlier request was never sent, so it cannot have succeeded.
         Some(file) if file.unsent => (file.before, true),
         Some(file) => (Some(file.invite), true),
     };
     JoiningFile { invite: invite.to_owned(), before, unsent }
 }
 
-/// Gives up a join of which no member was told, and returns whether the folder is empty now. A join
-/// that may have succeeded stays open, and continues when it is repeated.
+/// Abandons a join whose request was never sent, and returns whether the folder is empty
+/// afterwards. A join that may have succeeded is kept, and resumes when it is repeated.
 ///
 /// # Errors
-/// When the folder cannot be read or written.
+/// Fails if the folder cannot be read or written.
 pub fn abandon_join(data: &Path) -> Result<bool, OpenError> {
     if let Some(file) = read_file::<JoiningFile>(&data.join(JOINING))?.filter(|it| it.unsent) {
         undo_join(data, file.before)?;

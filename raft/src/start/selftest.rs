@@ -72,7 +72,7 @@ impl Transport for Refusing {
 /// Asks a peer that refuses all votes for a pre-vote.
 ///
 /// # Errors
-/// When the network reports it as granted.
+/// Fails if the network reports it as granted.
 pub(crate) async fn pre_vote_can_be_refused(jobs: Jobs) -> Result<(), String> {
     let (clock, progress) = (Arc::new(SystemClock), Arc::new(Progress::new()));
     let freshness = Freshness::new(1, 1, clock, progress, RaftView::default());

@@ -55,7 +55,7 @@ mod disk {
     /// A simulated fault of the log's sync.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub(crate) enum DiskFault {
-        /// Nothing else: it works.
+        /// The sync works.
         #[default]
         None,
         /// The sync hangs.

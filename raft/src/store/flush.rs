@@ -104,7 +104,7 @@ impl Flusher {
     /// `guard` is the right to have the database open; the flush thread releases it last.
     ///
     /// # Errors
-    /// When a thread or the mark file cannot be made.
+    /// Fails if a thread or the mark file cannot be made.
     pub(super) fn start(
         db: Arc<DB>,
         guard: Arc<DatabaseGuard>,
@@ -153,7 +153,7 @@ impl Flusher {
     /// Writes are numbered in their order, because both happen under one lock.
     ///
     /// # Errors
-    /// Those of `write`.
+    /// Fails if `write` fails, or the flush thread has ended.
     pub(crate) fn append(
         &self,
         last: LogId,
@@ -175,7 +175,7 @@ impl Flusher {
     /// Makes another kind of write, and returns a handle that waits until it is on disk.
     ///
     /// # Errors
-    /// Those of `write`, or that the flush thread has ended.
+    /// Fails if `write` fails, or the flush thread has ended.
     pub(crate) fn write(
         &self,
         update: MarkUpdate,
@@ -193,7 +193,7 @@ impl Flusher {
     /// The append that follows waits for the same flush, or a later one.
     ///
     /// # Errors
-    /// Those of `write`, that the mark cannot be lowered, or that the flush thread has ended.
+    /// Fails if `write` fails, the mark cannot be lowered, or the flush thread has ended.
     pub(crate) fn truncate(
         &self,
         keep: u64,
@@ -215,7 +215,7 @@ impl Flusher {
     /// Waits until the append that wrote `index` is on disk.
     ///
     /// # Errors
-    /// When a flush failed.
+    /// Fails if a flush failed.
     pub(crate) async fn entry_on_disk(&self, index: u64) -> io::Result<()> {
         let number = lock(&self.order)
             .unflushed
@@ -228,7 +228,7 @@ impl Flusher {
     /// Waits until everything that has been written so far is on disk.
     ///
     /// # Errors
-    /// When a flush failed.
+    /// Fails if a flush failed.
     pub(crate) async fn all_on_disk(&self) -> io::Result<()> {
         let number = lock(&self.order).number;
         self.number_on_disk(number).await
@@ -305,7 +305,7 @@ fn run(
             let result = failed.clone().map_or(Ok(()), |text| Err(io::Error::other(text)));
             match job.waiter {
                 Waiter::Append(last, callback) => {
-                    // Before the leader hears of it, and remembers it.
+                    // Record this before the acknowledgement, which the leader remembers.
                     if result.is_ok() {
                         disk.note_on_disk(last);
                     }

@@ -13,7 +13,7 @@ pub(crate) const FORMAT: u32 = 1;
 /// Writes a file atomically: temporary name, fsync, rename, fsync of the folder.
 ///
 /// # Errors
-/// When disk I/O fails. The old file is then kept.
+/// Fails if disk I/O fails. The old file is then kept.
 pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let staged = nexus_rt::StagedFile::create(path, bytes, 0o666)?;
     failpoint("file.written");
@@ -25,7 +25,7 @@ pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// Makes the names in a folder durable.
 ///
 /// # Errors
-/// When disk I/O fails.
+/// Fails if disk I/O fails.
 pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -33,7 +33,7 @@ pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
 /// Makes every file of a folder, and their names, durable.
 ///
 /// # Errors
-/// When disk I/O fails.
+/// Fails if disk I/O fails.
 pub(crate) fn sync_files(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
@@ -47,7 +47,7 @@ pub(crate) fn sync_files(path: &Path) -> io::Result<()> {
 /// Returns whether a data folder has a format file.
 ///
 /// # Errors
-/// When the file cannot be read, or names a format that this program does not know.
+/// Fails if the file cannot be read, or names a format that this program does not know.
 pub(crate) fn check_format(data: &Path) -> Result<bool, StoreError> {
     let path = data.join("format");
     let text = match fs::read_to_string(&path) {
@@ -65,7 +65,7 @@ pub(crate) fn check_format(data: &Path) -> Result<bool, StoreError> {
 /// Writes the format file of a new data folder.
 ///
 /// # Errors
-/// When disk I/O fails.
+/// Fails if disk I/O fails.
 pub(crate) fn write_format(data: &Path) -> Result<(), StoreError> {
     let path = data.join("format");
     write_file(&path, format!("{FORMAT}\n").as_bytes()).map_err(StoreError::io(&path))

@@ -49,7 +49,7 @@ impl Local {
     /// Opens the folder, or creates it.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if it cannot be made.
     pub(crate) fn open(data: &Path) -> Result<Self, StoreError> {
         let root = data.join("local");
         fs::create_dir_all(&root).map_err(StoreError::io(&root))?;
@@ -76,7 +76,7 @@ impl Local {
     /// Writes a value atomically.
     ///
     /// # Errors
-    /// When disk I/O fails.
+    /// Fails if disk I/O fails.
     pub(crate) fn write<T: Encode<()>>(&self, name: &str, value: &T) -> io::Result<()> {
         write_file(&self.root.join(name), &seal(value))
     }

@@ -71,7 +71,7 @@ impl LogStore {
     /// Opens the log of a data folder, or creates it.
     ///
     /// # Errors
-    /// When the database cannot be opened, or acknowledged entries are damaged or missing.
+    /// Fails if the database cannot be opened, or acknowledged entries are damaged or missing.
     pub(crate) fn open(data: &Path, cache: &Cache) -> Result<Self, StoreError> {
         let (path, mark) = (data.join("log"), data.join("log.mark"));
         let guard = Arc::new(DatabaseGuard::acquire(&path)?);
@@ -122,7 +122,7 @@ impl LogStore {
     /// Returns an entry, if it is there.
     ///
     /// # Errors
-    /// When disk I/O fails, or the entry is damaged.
+    /// Fails if disk I/O fails, or the entry is damaged.
     pub(crate) fn entry(&self, index: u64) -> io::Result<Option<LogEntry>> {
         Ok(self.read(index, index.saturating_add(1), READ_BYTES_MAX)?.pop())
     }
@@ -132,7 +132,7 @@ impl LogStore {
     /// Returns boot numbers and nonces of the folder's latest starts, this one last.
     ///
     /// # Errors
-    /// When disk I/O fails.
+    /// Fails if disk I/O fails.
     pub(crate) async fn begin_start(&self, nonce: u64) -> io::Result<Vec<(u64, u64)>> {
         let boot = self.marker::<u64>("boot")?.unwrap_or(0).saturating_add(1);
         let mut starts: Vec<(u64, u64)> = self.marker("starts")?.unwrap_or_default();
@@ -176,7 +176,7 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// Checks that entries which were read from an index on follow one another.
+    /// Checks that the entries read from `start` on have no gaps.
     fn check_whole(&self, start: u64, entries: &[LogEntry]) -> io::Result<()> {
         let Some(first) = entries.first() else { return Ok(()) };
         // Entries may have been purged meanwhile, so the marker is read afterwards. A log of which

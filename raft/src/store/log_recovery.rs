@@ -57,7 +57,7 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
         .map_err(|error| database(path, error))
 }
 
-/// Copies the log, opens the copy as far as it can be read, and returns up to where that is.
+/// Copies the log, opens the copy as far as it can be read, and returns its last index.
 fn recover(path: &Path, copy: &Path, mark: Mark, cache: &Cache) -> Result<u64, StoreError> {
     copy_folder(path, copy).map_err(StoreError::io(copy))?;
     let db = open_with(copy, DBRecoveryMode::PointInTime, cache)
@@ -68,7 +68,7 @@ fn recover(path: &Path, copy: &Path, mark: Mark, cache: &Cache) -> Result<u64, S
     Ok(reaches)
 }
 
-/// Checks that nothing is missing that was on disk, and returns up to where the log reaches.
+/// Checks that the log reaches the durable mark, and returns its last index.
 fn check_mark(db: &DB, path: &Path, mark: Mark) -> Result<u64, StoreError> {
     let last = last_entry(db).map_err(|text| damaged(path, text))?.map(|id| id.index);
     let purged = purged_index(db).map_err(|text| damaged(path, text))?;

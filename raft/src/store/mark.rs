@@ -68,7 +68,7 @@ impl Mark {
     /// Reads the mark of a log. A missing file gives the empty mark.
     ///
     /// # Errors
-    /// When the file exists and cannot be read, or is not a mark.
+    /// Fails if the file exists and cannot be read, or is not a mark.
     pub(crate) fn read(path: &Path) -> Result<Self, StoreError> {
         let bytes = match std::fs::read(path) {
             Ok(bytes) => bytes,
@@ -108,7 +108,7 @@ impl MarkFile {
     /// Opens the file and starts the thread that writes it; it ends when the waker is dropped.
     ///
     /// # Errors
-    /// When the file or the thread cannot be made.
+    /// Fails if the file or the thread cannot be made.
     pub(super) fn start(path: &Path) -> Result<(Arc<Self>, MarkWaker, Worker), StoreError> {
         let mark = Mark::read(path)?;
         let file = File::options()
@@ -182,7 +182,7 @@ impl MarkFile {
     /// looks like damage.
     ///
     /// # Errors
-    /// When disk I/O fails.
+    /// Fails if disk I/O fails.
     pub(super) fn lower(&self, keep: u64, number: u64) -> io::Result<()> {
         {
             let mut newest = lock(&self.newest);

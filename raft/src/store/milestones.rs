@@ -16,8 +16,8 @@ use super::log::entry_key;
 use super::rocks::{bounded, mode};
 use crate::wire::{seal, unseal};
 
-/// Bytes of entries between two rows: a start counts no more than that again. A log of the greatest
-/// length has some 2,000 rows.
+/// The bytes of entries between two rows, and so the most that a start has to recount. A log of the
+/// maximum size has about 2,000 rows.
 const STEP_BYTES: u64 = 256 << 10;
 /// The first byte of each key.
 const PREFIX: u8 = b'k';
@@ -42,7 +42,7 @@ impl Milestones {
     /// completely.
     ///
     /// # Errors
-    /// When the database cannot be read, or a row is damaged.
+    /// Fails if the database cannot be read, or a row is damaged.
     pub(super) fn read(db: &DB) -> Result<Self, String> {
         let mut found = Self::default();
         let rows = db.iterator_opt(mode(Direction::Forward), bounded(&KeyRange::prefix(&[PREFIX])));
@@ -69,7 +69,7 @@ impl Milestones {
         Ok(())
     }
 
-    /// Adds the rows that become due with entries to the batch that writes these.
+    /// Adds the rows for new entries to the batch that writes those entries.
     pub(super) fn put(&self, batch: &mut WriteBatch, entries: &[(u64, Vec<u8>)]) -> NewMilestones {
         let mut added = NewMilestones { rows: Vec::new(), total: self.total };
         for (index, value) in entries {
@@ -99,14 +99,14 @@ impl Milestones {
     /// Forgets the rows that [`Self::truncate`] has deleted, and the bytes of their entries.
     ///
     /// # Errors
-    /// When the entries that remain after the last row cannot be read.
+    /// Fails if the entries that remain after the last row cannot be read.
     pub(super) fn truncated(&mut self, db: &DB, start: u64) -> Result<(), String> {
         drop(self.rows.split_off(&start));
         self.recount(db)
     }
 
-    /// Deletes the rows that are not needed once the entries up to `upto` are gone: all of these
-    /// but the newest. If `last` goes, too, nothing is left, and a row says so exactly.
+    /// Deletes all rows up to `upto` except the newest. If the purge includes `last`, writes a row
+    /// with the exact total.
     pub(super) fn purge(&self, batch: &mut WriteBatch, upto: u64, last: u64) {
         let newest = self.rows.range(..=upto).next_back().map(|(index, _)| *index);
         if let Some(newest) = newest {

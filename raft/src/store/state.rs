@@ -129,7 +129,7 @@ impl Generation {
     /// Reads how far the log has been applied to it.
     ///
     /// # Errors
-    /// When it cannot be read or decoded.
+    /// Fails if it cannot be read or decoded.
     pub(crate) fn position(&self) -> io::Result<(Option<LogId>, StoredMembership)> {
         position(self)
     }
@@ -137,7 +137,7 @@ impl Generation {
     /// Writes one batch: the changes, and the position after them.
     ///
     /// # Errors
-    /// When the database rejects the write. Nothing is written then.
+    /// Fails if the database rejects the write. Nothing is written then.
     pub(crate) fn write(
         &self,
         changes: &BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -163,7 +163,7 @@ impl Generation {
 /// Reads how far the log has been applied to a state database.
 ///
 /// # Errors
-/// When it cannot be read or decoded.
+/// Fails if it cannot be read or decoded.
 pub(crate) fn position(db: &DB) -> io::Result<(Option<LogId>, StoredMembership)> {
     let Some(bytes) = db.get(POSITION_KEY).map_err(io_error)? else {
         return Ok((None, StoredMembership::default()));
@@ -190,7 +190,7 @@ impl StateStore {
     /// Opens the current generation of a data folder, or creates the first one; deletes the others.
     ///
     /// # Errors
-    /// When the folder or the database cannot be used.
+    /// Fails if the folder or the database cannot be used.
     pub(crate) fn open(data: &Path, cache: &Cache) -> Result<Self, StoreError> {
         let root = data.join("state");
         fs::create_dir_all(&root).map_err(StoreError::io(&root))?;
@@ -225,7 +225,7 @@ impl StateStore {
     /// then it becomes the current one.
     ///
     /// # Errors
-    /// Those of `fill`, `check` and the disk; the current generation is then kept.
+    /// Fails if `fill`, `check` or disk I/O fails. The current generation is then kept.
     pub(crate) fn install(
         &self,
         fill: impl FnOnce(&Path) -> io::Result<()>,

@@ -22,7 +22,7 @@ impl Worker {
     /// Starts a thread.
     ///
     /// # Errors
-    /// When the operating system cannot spawn a thread.
+    /// Fails if the operating system cannot spawn a thread.
     pub(super) fn start(
         name: &'static str,
         work: impl FnOnce() + Send + 'static,

@@ -113,7 +113,7 @@ impl Acks {
     }
 }
 
-/// The life of a node in miniature: appends, votes, truncations, applies, snapshots, purges, an
+/// A node's storage workload: appends, votes, truncations, applies, snapshots, purges and an
 /// install.
 struct Life {
     stores: Stores,
@@ -407,7 +407,7 @@ impl World {
         assert_eq!(names(root, "g-").len(), 1, "{seen}: {:?}", names(root, "g-"));
     }
 
-    /// The node goes on from there to the end of the log, as a leader would have it do.
+    /// Continues to the end of the log, as replication would.
     async fn finish(&self, mut stores: Stores, seen: &str) {
         let applied = stores.applied();
         let next = applied.map_or(0, |id| id.index + 1);

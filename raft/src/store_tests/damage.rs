@@ -116,12 +116,12 @@ async fn torn_tail_is_dropped_but_synced_entries_are_kept() {
         let copy = tempfile::tempdir().unwrap();
         copy_all(whole.path(), copy.path());
         damage(copy.path(), how);
-        // The mark is up to date: more is missing than may be, and that is reported.
+        // With an up-to-date mark, the missing entries are reported as damage.
         let error = reopen(copy.path()).await.expect_err(name);
         assert!(matches!(error, StoreError::Damaged { .. }), "{name}: {error}");
         assert!(error.to_string().contains("this member must be replaced"), "{name}: {error}");
         assert_eq!(names(copy.path(), "log.recovered"), [""; 0], "{name}: a copy is left behind");
-        // It was refused, so it has not changed: the same again.
+        // The refusal changed nothing, so a second attempt fails too.
         reopen(copy.path()).await.expect_err(name);
 
         let copy = tempfile::tempdir().unwrap();
@@ -192,7 +192,7 @@ async fn interrupted_swap_is_finished_and_lost_log_is_detected() {
     copy_all(&whole.path().join("log"), &copy.path().join("log.recovered"));
     assert_eq!(reopen(copy.path()).await.unwrap(), ENTRIES - 1);
     assert_eq!(names(copy.path(), "log.recovered"), [""; 0]);
-    // Gone.
+    // The log folder is missing.
     fs::remove_dir_all(copy.path().join("log")).unwrap();
     let error = reopen(copy.path()).await.expect_err("nothing is there");
     assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
@@ -360,7 +360,7 @@ async fn missing_entry_is_never_skipped() {
     }
     let error = log.try_get_log_entries(40..60).await.unwrap_err().to_string();
     assert!(error.contains("log entry 40 is missing") && error.contains("join again"), "{error}");
-    // What was purged is not missing.
+    // Purged entries do not count as missing.
     log.purge(log_id(1, NODE, 60)).await.unwrap();
     assert_eq!(log.try_get_log_entries(0..70).await.unwrap().len(), 9);
 }

@@ -56,7 +56,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
     let index = stores.build().await;
     assert_eq!(stores.build().await, index);
     assert_eq!(names(&root, "s-").len(), 1);
-    // What kills may leave: half a checkpoint, one described but not renamed, one without its
+    // Leftovers of a crash: a partial checkpoint, one that was not renamed, and one without a
     // manifest.
     let newest = stores.snapshots.newest_folder().unwrap().path().to_owned();
     drop(stores);
@@ -77,7 +77,7 @@ async fn failed_snapshot_is_postponed() {
     for (range, earlier) in [(0..50, 0), (50..100, 49)] {
         let index = range.end - 1;
         write(&mut stores, &script, range).await;
-        // Nothing can be made where something else is.
+        // A file in the way makes the checkpoint fail.
         let place = root.join(format!("s-{index:020}.new"));
         fs::write(&place, "").unwrap();
         assert_eq!(stores.build().await, earlier);
@@ -100,7 +100,7 @@ async fn snapshot_is_copied_without_hard_links() {
     assert_eq!(stores.build().await, 799);
     let snapshot = stores.snapshots.newest_folder().unwrap();
     assert_eq!(snapshot.verify().unwrap(), None);
-    // Another member goes on from it.
+    // Another member can install it.
     let data = tempfile::tempdir().unwrap();
     let mut other = Stores::open(data.path()).unwrap();
     let receiver = Receiver::new(other.state.root());
@@ -199,8 +199,7 @@ async fn a_transfer_resumes_and_asks_only_for_what_is_missing() {
     let missing = receiver.begin(manifest.clone(), None).unwrap();
     assert_eq!(wanted(&manifest, &missing), manifest.total() - 7000);
 
-    // In the meantime the donor goes on, and offers a newer one: complete tables are not sent
-    // again.
+    // The donor advances and offers a newer snapshot. Complete tables are not sent again.
     write(&mut donor.stores, &donor.script, 400..500).await;
     send(&receiver, &snapshot, &missing, usize::MAX);
     donor.stores.build().await;

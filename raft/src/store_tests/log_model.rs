@@ -165,7 +165,7 @@ impl Trial {
         for wanted in [1, 100_000, 1_000_000] {
             let found = self.log.last_followed_by(wanted);
             assert!(found == 0 || self.log.bytes_after(found) >= wanted, "{found} {wanted}");
-            // What else could go is followed by too little, to within a step and an entry.
+            // No later index qualifies, to within a step and an entry.
             let last = beyond.iter().find(|(_, counted)| *counted >= wanted + 2 * COUNT_STEP);
             assert!(last.is_none_or(|(index, _)| *index <= found), "{found} {wanted}: {last:?}");
         }

@@ -7,7 +7,7 @@
 //! that node. It uses the same certificates, so the relay can neither read nor forge anything. The
 //! direct route is tried every second, and used again as soon as it answers.
 //!
-//! # The way around a broken link
+//! # The steps of a detour
 //!
 //! 1. Every call passes `raft/transport/src/detour.rs` `Detours::call`, which normally takes the
 //!    direct route: to `quic.rs`, or to the tests' network. If a node has not answered for as long
@@ -151,7 +151,7 @@ impl Default for Route {
     }
 }
 
-/// Returns whether an error leaves open whether the node is there at all.
+/// Returns whether an error means that the node did not respond.
 fn is_silence(error: &CallError) -> bool {
     match error {
         CallError::Unreachable { .. } | CallError::TimedOut { .. } | CallError::Broken { .. } => {
@@ -174,7 +174,7 @@ impl Detours {
     /// Creates the endpoint for detours; it uses no port.
     ///
     /// # Errors
-    /// When the identity cannot be used.
+    /// Fails if the identity cannot be used.
     pub fn new(config: DetourConfig, directory: Arc<dyn Directory>) -> Result<Self, StartError> {
         let DetourConfig { node, direct, identity, jobs, clock, silence } = config;
         let circuits = Arc::new(Circuits::new(node));
@@ -299,8 +299,8 @@ impl Shared {
         CallError::Unreachable { node, cause }
     }
 
-    /// Finds a circuit to a node: the present one, unless it is in doubt, or the first that a
-    /// member gives.
+    /// Finds a circuit to a node: the current one unless it is suspect, or else the first that a
+    /// member opens.
     async fn find(self: &Arc<Self>, node: NodeId) -> Result<(), String> {
         let newest = self.circuits.newest(node);
         let members = self.relays(node);
@@ -309,7 +309,7 @@ impl Shared {
         }
         let found = self.ask(node, members.unwrap_or_default()).await;
         let Some((old, _)) = newest else { return found };
-        // Another one has taken its place. Otherwise, the old one is better than nothing.
+        // Close the old circuit only if a new one has replaced it.
         if found.is_ok() {
             self.circuits.end(node, old);
         }
@@ -376,7 +376,7 @@ impl Shared {
         }
     }
 
-    /// Asks a node directly whether it is there.
+    /// Checks whether a node responds on the direct route.
     async fn probe(&self, node: NodeId) -> Result<(), String> {
         relay::open(self, node, KIND_RELAY, node, self.silence()).await.map(drop)
     }
@@ -462,7 +462,7 @@ impl Transport for Detours {
         let tunnel = self.shared.tunnel.close(code, reason);
         let (direct, reason) = (Arc::clone(&self.shared.direct), reason.to_owned());
         async move {
-            // The tunnel first, because its last words travel over the direct transport.
+            // Close the tunnel first, because its closing packets travel over the direct transport.
             tunnel.await;
             direct.close(code, &reason).await;
         }
@@ -509,7 +509,7 @@ impl Handler for CircuitHandler {
     }
 }
 
-/// The directory of the endpoint for detours: each node is at the address that stands for it.
+/// The directory of the tunnel endpoint, which maps each node to its synthetic address.
 struct TunnelDirectory {
     directory: Arc<dyn Directory>,
 }

@@ -14,8 +14,9 @@
 //! - lanes do not wait for one another, and the length of a frame is checked before memory is
 //!   allocated for it.
 //!
-//! [`quic`] is the real transport, `memory` an in-process network with faults for tests;
-//! [`detour`] leads either of them around broken links. [`identity`] says who a node is.
+//! [`quic`] is the real transport, and `memory` an in-process network with faults for tests.
+//! [`detour`] relays around broken links in either. [`identity`] has keys, certificates and invite
+//! codes.
 
 pub mod detour;
 pub mod frame;
@@ -265,7 +266,7 @@ fn sent_word(sent: bool) -> &'static str {
     if sent { "sent" } else { "not sent" }
 }
 
-/// A way to call other nodes.
+/// A client for calls and streams to other nodes.
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
     /// Sends one request and returns its answer, within `limit`.
     fn call(

@@ -229,8 +229,8 @@ impl QuicTransport {
         rebind::rebind(&self.shared, address).await
     }
 
-    /// Tells the members of the cluster in which this node had another identity that it has founded
-    /// a new one ([`crate::code::MOVED_ON`]). Called once.
+    /// Uses this node's identity from before a recovery to tell the old members about the new
+    /// cluster ([`crate::code::MOVED_ON`]). Called once.
     ///
     /// # Errors
     ///
@@ -415,7 +415,7 @@ fn truncated(text: &str) -> &[u8] {
     text.get(..text.floor_char_boundary(REASON_BYTES_MAX)).unwrap_or_default().as_bytes()
 }
 
-/// Returns in words why a connection ended.
+/// Describes why a connection ended.
 fn describe(error: &ConnectionError) -> String {
     if let ConnectionError::ApplicationClosed(closed) = error {
         let reason = String::from_utf8_lossy(&closed.reason);

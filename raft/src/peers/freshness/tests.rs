@@ -55,7 +55,7 @@ fn a_report_counts_from_when_its_index_is_applied() {
     assert_eq!(follower.freshness.as_of(), None);
     follower.apply(5);
     assert_eq!(follower.freshness.as_of(), Some(WALL + 40));
-    // Setting the wall clock changes what is shown, not what is known.
+    // Setting the wall clock shifts the reported time, but not the age.
     follower.clock.set_wall_millis(WALL + 1_000_000);
     assert_eq!(follower.freshness.as_of(), Some(WALL + 1_000_000 - 60));
 }
@@ -89,7 +89,7 @@ fn the_latest_round_or_report_counts() {
     follower.freshness.round_confirmed(9, moment.millis + 300);
     follower.take_report(9, moment, 200);
     assert_eq!(follower.freshness.as_of(), Some(WALL + 300));
-    // What is not applied yet does not take away what is.
+    // An unapplied report does not invalidate an applied one.
     follower.take_report(10, moment, 400);
     assert_eq!(follower.freshness.as_of(), Some(WALL + 300));
     follower.apply(10);
@@ -127,7 +127,7 @@ fn leader_reports_relative_to_last_acknowledgement_before_quorum() {
     // No clock reading is from before that time, or there is none at all: nothing can be reported.
     assert_eq!(told(at(9)), None);
     assert_eq!(leader.report(5, quorum(at(40))), None);
-    // What is too long ago has been reported before.
+    // Old readings are evicted; earlier reports covered them.
     for count in 0..u64::try_from(ECHOES_MAX).unwrap() {
         leader.note_clock_at(4, said(2000 + count), at(100 + count));
     }

@@ -29,7 +29,7 @@ const BATCH_MAX: usize = 64;
 /// Circuits to one node: one opened by each side, and old ones whose end has not been noticed yet.
 const CIRCUITS_OF_NODE_MAX: usize = 4;
 
-/// The addresses that stand for nodes have a prefix of their own for local use (RFC 4193).
+/// The prefix of synthetic node addresses, from the unique local range (RFC 4193).
 const PREFIX: [u16; 4] = [0xfd6e, 0x6578, 0x7573, 0];
 
 /// Returns the synthetic address of a node.
@@ -229,7 +229,7 @@ impl AsyncUdpSocket for Circuits {
                 Poll::Ready(None) | Poll::Pending => break,
             };
             let (peer, packet) = next;
-            // A packet that does not fit is none of ours, and QUIC discards what is left of it.
+            // An oversized packet is truncated, and QUIC discards it.
             let length = packet.len().min(buffer.len());
             if let (Some(to), Some(from)) = (buffer.get_mut(..length), packet.get(..length)) {
                 to.copy_from_slice(from);

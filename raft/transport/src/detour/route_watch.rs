@@ -65,7 +65,7 @@ impl Watch {
         self.pause();
     }
 
-    /// Begins the detour: calls that still wait on the direct route are broken off.
+    /// Begins the detour, and cancels the calls that still wait on the direct route.
     fn begin(&self) {
         let by = self.shared.circuits.newest(self.node).map(|(_, by)| by);
         tracing::info!(node = self.node, by, "does not answer directly: reached through a relay");
@@ -107,7 +107,7 @@ impl Watch {
         route.search_after = Some(Instant::now() + pause);
     }
 
-    /// Waits until it is time to try the direct route, or the circuit has ended or is doubted.
+    /// Waits until the next probe is due, or the circuit has ended or is suspect.
     async fn next_check(&self) {
         let mut changes = self.shared.circuits.changes();
         let lost = async {
@@ -121,7 +121,7 @@ impl Watch {
         let _lost = timeout(PROBE_INTERVAL, lost).await;
     }
 
-    /// Returns whether there is a circuit that is not in doubt.
+    /// Returns whether there is a circuit that is not suspect.
     fn has_circuit(&self) -> bool {
         let doubted = lock(&self.shared.routes).get(&self.node).is_some_and(|route| route.doubted);
         self.shared.circuits.newest(self.node).is_some() && !doubted

@@ -29,8 +29,8 @@ impl Detours {
         routes.entry(node).or_default().search_after = Some(later);
     }
 
-    /// Takes all the room for circuits of others, as soon as it is free: on a busy machine, members
-    /// may have looked for a way around each other for a moment.
+    /// Acquires all relay permits, waiting for them if necessary: on a busy machine, members may
+    /// briefly have used a detour.
     pub async fn exhaust_relay_capacity(&self) -> Option<OwnedSemaphorePermit> {
         let all = u32::try_from(RELAYED_MAX).ok()?;
         Arc::clone(&self.shared.relaying).acquire_many_owned(all).await.ok()

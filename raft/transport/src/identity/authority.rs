@@ -163,7 +163,7 @@ impl Authority {
         Ok(())
     }
 
-    /// Does the same in a folder that may not exist yet.
+    /// Like [`Self::save`], but creates the folder if necessary.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
 //! Invite codes, which an operator copies from a member to a new machine.
 //!
-//! `nexus1.<role>.<authority>.<id>.<secret>`: by the fingerprint of the cluster's authority, the
-//! new machine recognises the cluster before it says anything. The id is public and names the
-//! invite; the secret admits one machine. Only [`InviteCode::encode`] shows the secret.
+//! The format is `nexus1.<role>.<authority>.<id>.<secret>`. The new machine verifies the cluster by
+//! the authority's fingerprint before it sends anything. The id is public and names the invite; the
+//! secret admits one machine. Only [`InviteCode::encode`] shows the secret.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ const SECRET_LENGTH: usize = 32;
 /// A malformed invite code. The message never shows the secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InviteError {
-    /// The text does not begin as a code does.
+    /// The text does not have the prefix of an invite code.
     #[error("invite code does not begin with {VERSION}., so it is not an invite code of nexus")]
     Prefix,
     /// The code was made by another version.
@@ -41,7 +41,7 @@ pub enum InviteError {
         /// The part that is missing or too short.
         part: &'static str,
     },
-    /// The code is longer than codes are.
+    /// The code has too many parts, or one that is too long.
     #[error("invite code has too much at its {part}: copy it again, without what follows it")]
     TooLong {
         /// The part that is too long.

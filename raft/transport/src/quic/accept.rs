@@ -271,7 +271,7 @@ impl Acceptor {
         connection: &Connection,
         from: SocketAddr,
     ) -> Result<(Arc<Peer>, Lane, Vec<u8>), Refusal> {
-        // Before a byte is read: a peer without a certificate is not listened to.
+        // Reject a peer without a certificate before reading from it.
         let subject = peer_subject(connection)?;
         if self.shared.tls.is_former(&subject) {
             let text = "this machine has founded a new cluster: join that with a code from here";
@@ -468,7 +468,7 @@ fn protocol(connection: &Connection) -> Option<Vec<u8>> {
     connection.handshake_data()?.downcast::<HandshakeData>().ok()?.protocol
 }
 
-/// Ends an exchange when the other side has fallen silent.
+/// Runs an exchange with [`TRANSFER_TIMEOUT`].
 async fn in_time<T>(
     exchange: impl Future<Output = Result<T, StreamError>>,
 ) -> Result<T, StreamError> {

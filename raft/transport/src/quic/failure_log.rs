@@ -1,4 +1,4 @@
-//! Logging of failures that repeat: loud the first time, quiet after that.
+//! Deduplicated logging of connection failures: repeats are logged at debug level.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -52,7 +52,7 @@ impl FailureLog {
         }
     }
 
-    /// Records a successful dial, so that the next failure is news again.
+    /// Records a successful dial, so that the next failure is logged again.
     pub(super) fn dialled(&self, node: NodeId, lane: Lane) {
         lock(&self.dials).remove(&(node, lane));
     }

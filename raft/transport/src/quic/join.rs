@@ -193,7 +193,7 @@ async fn exchange(
     }
 }
 
-/// Returns the failure to report: a stranger, then a refusal, then silence.
+/// Returns the failure to report: a foreign cluster first, then a refusal, then no response.
 fn failure_to_report(
     failures: Vec<(SocketAddr, JoinError)>,
     addresses: &[SocketAddr],

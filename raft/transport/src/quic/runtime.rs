@@ -32,11 +32,11 @@ impl Runtime for QuicRuntime {
     }
 }
 
-/// A timer that forgets the moment from which it was moved.
+/// A timer that avoids spurious wake-ups.
 ///
-/// A timer that avoids spurious wake-ups. Tokio leaves a postponed timer at its old deadline, and
-/// wakes the process there for nothing. QUIC sets a retransmission timer for each packet and
-/// postpones it when the answer arrives, which caused one in four wake-ups of an idle leader.
+/// Tokio leaves a postponed timer at its old deadline, and wakes the process there for nothing.
+/// QUIC sets a retransmission timer for each packet and postpones it when the answer arrives, which
+/// would cause one in four wake-ups of an idle leader.
 #[derive(Debug)]
 struct Timer(Pin<Box<Sleep>>);
 

@@ -91,7 +91,7 @@ impl Tls {
         self.credentials.former.set(former).map_err(|_again| StartError::tls(once))
     }
 
-    /// Returns whether a certificate that was accepted is of the cluster before.
+    /// Returns whether an accepted certificate belongs to the cluster from before a recovery.
     pub(super) fn is_former(&self, subject: &Subject) -> bool {
         self.credentials.former_of(&subject.cluster).is_some()
     }
@@ -118,8 +118,8 @@ impl Tls {
         QuicServerConfig::try_from(config).map_err(StartError::tls)
     }
 
-    /// Returns the configuration to dial one node, whose certificate must bear that id, and the
-    /// place where the id of another node that answers is noted.
+    /// Returns the configuration for dialling one node, whose certificate must have that id, and a
+    /// cell that receives the id of any other node that answers.
     pub(super) fn client(
         &self,
         node: NodeId,
@@ -136,8 +136,8 @@ impl Tls {
 /// The authority of the cluster that answered, if it was another one.
 pub(super) type Foreign = RwLock<Option<Fingerprint>>;
 
-/// Returns the configuration to dial a cluster of which only the authority's fingerprint is known,
-/// and the place where a different authority is noted.
+/// Returns the configuration for dialling a cluster by its authority's fingerprint, and a cell that
+/// receives the fingerprint of any other authority.
 pub(super) fn joining_client(
     authority: Fingerprint,
     clock: Arc<dyn Clock>,
@@ -188,7 +188,7 @@ fn finish_client(
     QuicClientConfig::try_from(config).map_err(StartError::tls)
 }
 
-/// Returns the authorities that others may know, the present one first.
+/// Returns the authorities that peers may know, the current one first.
 fn authorities(directory: &dyn Directory) -> Vec<CertificateDer<'static>> {
     directory.roots().into_iter().chain(directory.former_roots()).collect()
 }
@@ -305,8 +305,8 @@ impl Trust {
         }
     }
 
-    /// Returns whether a node may connect although no present authority has certified it: one of
-    /// the two may not have heard yet that the authority was replaced.
+    /// Returns whether a node may connect although the current authority has not certified it:
+    /// either side may not know yet that the authority was replaced.
     ///
     /// This holds if the membership records the node's key. A non-member with a certificate from an
     /// earlier authority gets only as far as the refusal that says so.

@@ -360,8 +360,7 @@ impl World {
         handler: &Arc<Told>,
         jobs: &Jobs,
     ) -> (QuicTransport, Runtime) {
-        // A runtime of its own, so that a crash can take everything down at once, without a word to
-        // peers.
+        // A separate runtime, so that a crash can stop everything at once without notifying peers.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -407,7 +406,7 @@ impl Node {
         timeout(outer, call).await.expect("a call ends at its limit")
     }
 
-    /// Ends the node without telling anybody.
+    /// Stops the node without notifying its peers.
     pub(crate) fn crash(mut self) {
         if let Some(net) = &self.world.net {
             net.detach(self.id);

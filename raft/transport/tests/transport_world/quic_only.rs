@@ -164,7 +164,7 @@ async fn a_certificate_of_another_authority_is_refused() {
     let identity = NodeIdentity::new(key, vec![other]).unwrap();
     let error = dial_raw(address, b"nexus/1", Some(&identity)).await;
     let (code, _text) = closed_with(&error);
-    // What it sends is no greeting either; what counts is that it got nowhere.
+    // Its greeting is invalid too, so either refusal is fine.
     assert!(code == code::MALFORMED || code == 2002, "{error:?}");
     assert_eq!(one.handler.calls(), 0);
 }
@@ -464,7 +464,7 @@ async fn a_dead_peer_is_noticed_by_silence() {
     assert!((2..=4).contains(&sent), "{sent} calls were sent into silence");
     let error = one.call(2, Lane::Rpc, say(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
-    // The stream expects no answers that could be missed: the keep-alive tells.
+    // No call times out on an idle stream, so the keep-alive has to detect the failure.
     let ended = timeout(LIMIT, stream.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(StreamError::Broken(_)))), "{ended:?}");
 }
