@@ -270,7 +270,7 @@ mod tests {
         Interface { name: name.to_owned(), index: None, medium, address, prefix }
     }
 
-    fn desk() -> Vec<Interface> {
+    fn fixture() -> Vec<Interface> {
         vec![
             own("lo", "127.0.0.1", 8),
             own("docker0", "172.18.0.1", 16),
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn wired_comes_first_and_containers_and_loopback_not_at_all() {
-        let ranked: Vec<String> = rank(&desk()).iter().map(ToString::to_string).collect();
+        let ranked: Vec<String> = rank(&fixture()).iter().map(ToString::to_string).collect();
         let wanted = ["192.168.1.20", "2001:db8::5", "fd00::5", "192.168.7.20", "10.9.0.2"];
         assert_eq!(ranked, wanted);
     }
@@ -304,13 +304,13 @@ mod tests {
     #[test]
     fn mdns_uses_only_real_interfaces() {
         let wanted = BTreeSet::from(["enp2s0".to_owned(), "wlp3s0".to_owned()]);
-        assert_eq!(lan_names(&desk()), wanted);
+        assert_eq!(lan_names(&fixture()), wanted);
         assert!(lan_names(&[own("tun0", "10.9.0.2", 24)]).is_empty());
     }
 
     #[test]
     fn reach_puts_the_lan_first_and_this_machine_last() {
-        let desk = desk();
+        let fixture = fixture();
         for (address, wanted) in [
             ("192.168.1.77:5689", Reach::Near),
             ("[::ffff:192.168.7.9]:5689", Reach::Near),
@@ -324,7 +324,7 @@ mod tests {
             ("127.0.0.1:5689", Reach::Loopback),
             ("[::1]:5689", Reach::Loopback),
         ] {
-            assert_eq!(reach(&desk, &address.parse().unwrap()), wanted, "{address}");
+            assert_eq!(reach(&fixture, &address.parse().unwrap()), wanted, "{address}");
         }
     }
 

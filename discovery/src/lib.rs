@@ -123,14 +123,14 @@ impl Discovery {
         });
     }
 
-    /// Withdraws the announcement, and waits at most `limit` until the goodbye has been sent.
+    /// Withdraws the announcement, and waits at most `timeout` until the goodbye has been sent.
     ///
     /// Returns whether that was in time.
-    pub async fn withdraw(&self, limit: Duration) -> bool {
+    pub async fn withdraw(&self, timeout: Duration) -> bool {
         let mut status = self.sink.status.subscribe();
         self.intent.send_modify(|intent| intent.announce = None);
         let silent = status.wait_for(|status| status.announced.is_none());
-        tokio::time::timeout(limit, silent).await.is_ok()
+        tokio::time::timeout(timeout, silent).await.is_ok()
     }
 
     /// Starts again on the LAN, for a machine that slept or changed networks.
@@ -151,16 +151,17 @@ impl Discovery {
         });
         self.intent.send_modify(|intent| intent.searches = intent.searches.saturating_add(1));
         let changes = self.sink.directory.subscribe();
-        Search { discovery: self.clone(), hint, changes, given: BTreeMap::new() }
+        Search { discovery: self.clone(), hint, changes, returned: BTreeMap::new() }
     }
 
-    /// Searches for at most `limit`, and returns everything that matches as soon as anything does.
+    /// Searches for at most `timeout`, and returns everything that matches as soon as anything
+    /// does.
     ///
     /// A seed always matches. A caller that has seeds and also wants the LAN's answer uses
     /// [`Discovery::search`].
-    pub async fn find(&self, hint: Hint, limit: Duration) -> Vec<Found> {
+    pub async fn find(&self, hint: Hint, timeout: Duration) -> Vec<Found> {
         let mut search = self.search(hint);
-        match search.next(limit).await {
+        match search.next(timeout).await {
             Some(_) => search.candidates(),
             None => Vec::new(),
         }
@@ -204,19 +205,19 @@ pub struct Search {
     discovery: Discovery,
     hint: Hint,
     changes: watch::Receiver<Directory>,
-    given: BTreeMap<TargetId, Vec<SocketAddr>>,
+    returned: BTreeMap<TargetId, Vec<SocketAddr>>,
 }
 
 /// The identity of a target: the node, or the address of a seed.
 type TargetId = (Option<(ClusterHint, u64)>, Option<SocketAddr>);
 
 impl Search {
-    /// Waits at most `limit` for a target that has not been returned yet, or that has a new
+    /// Waits at most `timeout` for a target that has not been returned yet, or that has a new
     /// address.
     ///
     /// Returns `None` on timeout. Another call continues the search.
-    pub async fn next(&mut self, limit: Duration) -> Option<Found> {
-        let deadline = Instant::now() + limit;
+    pub async fn next(&mut self, timeout: Duration) -> Option<Found> {
+        let deadline = Instant::now() + timeout;
         loop {
             self.changes.mark_unchanged();
             if let Some(found) = self.first_new() {
@@ -232,7 +233,7 @@ impl Search {
 
     /// Forgets which targets were returned, for another round of dials.
     pub fn restart(&mut self) {
-        self.given.clear();
+        self.returned.clear();
     }
 
     /// Returns everything that matches now, whether it was returned before or not.
@@ -243,18 +244,19 @@ impl Search {
     }
 
     fn first_new(&mut self) -> Option<Found> {
-        let found =
-            self.candidates().into_iter().find(|found| match self.given.get(&place(found)) {
-                None => self.given.len() < TARGETS_MAX,
-                Some(given) => {
-                    given.len() < ADDRESSES_PER_TARGET_MAX
-                        && found.addresses.iter().any(|new| !given.contains(new))
+        let found = self.candidates().into_iter().find(|found| {
+            match self.returned.get(&target_id(found)) {
+                None => self.returned.len() < TARGETS_MAX,
+                Some(returned) => {
+                    returned.len() < ADDRESSES_PER_TARGET_MAX
+                        && found.addresses.iter().any(|new| !returned.contains(new))
                 }
-            })?;
-        let given = self.given.entry(place(&found)).or_default();
+            }
+        })?;
+        let returned = self.returned.entry(target_id(&found)).or_default();
         for address in &found.addresses {
-            if !given.contains(address) {
-                given.push(*address);
+            if !returned.contains(address) {
+                returned.push(*address);
             }
         }
         Some(found)
@@ -273,7 +275,7 @@ impl Drop for Search {
     }
 }
 
-fn place(found: &Found) -> TargetId {
+fn target_id(found: &Found) -> TargetId {
     match found.node {
         Some(node) => (Some(node), None),
         None => (None, found.addresses.first().copied()),

@@ -236,9 +236,9 @@ impl Driver {
     fn start(&self) -> Result<Live, MdnsError> {
         let port = self.options.port;
         let daemon = ServiceDaemon::new_with_port(port).map_err(MdnsError::Start)?;
-        let picker = Picker::new(self.options.scope, Arc::clone(&self.sink.clock));
-        let names: Vec<String> = picker.names().into_iter().collect();
-        let others = IfPredicate::new(move |own| !picker.names().contains(&own.name));
+        let filter = InterfaceFilter::new(self.options.scope, Arc::clone(&self.sink.clock));
+        let names: Vec<String> = filter.names().into_iter().collect();
+        let others = IfPredicate::new(move |own| !filter.names().contains(&own.name));
         let others = IfKind::Predicate(others);
         daemon.disable_interface(others).map_err(MdnsError::Start)?;
         let monitor = daemon.monitor().map_err(MdnsError::Start)?;
@@ -414,13 +414,13 @@ async fn next_event(live: Option<&Live>) -> Wake {
 }
 
 /// Chooses the interfaces; runs on the daemon's thread.
-struct Picker {
+struct InterfaceFilter {
     scope: Scope,
     clock: Arc<dyn Clock>,
     last: Mutex<Option<(u64, BTreeSet<String>)>>,
 }
 
-impl Picker {
+impl InterfaceFilter {
     fn new(scope: Scope, clock: Arc<dyn Clock>) -> Self {
         Self { scope, clock, last: Mutex::new(None) }
     }

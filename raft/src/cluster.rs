@@ -1,8 +1,8 @@
 //! The handle that the rest of nexus uses: open, propose, read, watch, status, shut down.
 //!
-//! `readiness` reports whether a leader has a quorum, and `pace` the slowest member's progress.
+//! `readiness` reports whether a leader has a quorum, and `lag` the slowest member's progress.
 
-pub(crate) mod pace;
+pub(crate) mod lag;
 mod readiness;
 
 use std::net::SocketAddr;
@@ -39,7 +39,7 @@ use crate::transport::quic::QuicTransport;
 /// The time that a stopping leader waits for another node to take over.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for announcing a shutdown to the other members.
-const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for a successor to confirm its leadership, and the poll interval meanwhile.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(250);
 const SUCCESSOR_PAUSE: Duration = Duration::from_millis(10);
@@ -245,8 +245,8 @@ impl Cluster {
     }
 
     /// Waits until a quorum has confirmed a read, and returns whether it did so in time.
-    pub async fn ready(&self, limit: Duration) -> bool {
-        tokio::time::timeout(limit, self.core.confirm()).await.unwrap_or(false)
+    pub async fn ready(&self, timeout: Duration) -> bool {
+        tokio::time::timeout(timeout, self.core.confirm()).await.unwrap_or(false)
     }
 
     /// Creates an invite and returns its code.
@@ -311,9 +311,9 @@ impl Cluster {
     }
 
     /// Sets the handler for other members' [`Self::ask`] calls. Called once.
-    pub fn set_ask_handler(&self, answers: Arc<dyn AskHandler>) {
+    pub fn set_ask_handler(&self, ask_handler: Arc<dyn AskHandler>) {
         // The first handler that was set stays in place.
-        self.core.answers.set(answers).ok();
+        self.core.ask_handler.set(ask_handler).ok();
     }
 
     /// Makes an application call to another member, bypassing the log.
@@ -324,9 +324,9 @@ impl Cluster {
         &self,
         node: NodeId,
         question: Vec<u8>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, AskError> {
-        self.core.put_question(node, question.into(), limit).await
+        self.core.send_question(node, question.into(), timeout).await
     }
 
     /// Listens on another address from now on; all connections are dialled again.
@@ -361,8 +361,8 @@ impl Cluster {
     }
 
     /// Waits until an index is applied here, and returns whether it was in time.
-    pub async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
-        self.core.wait_applied(index, limit).await
+    pub async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
+        self.core.wait_applied(index, timeout).await
     }
 
     /// Returns statistics of the log and snapshot on disk.
@@ -394,27 +394,27 @@ impl Cluster {
 
     /// Hands leadership to a voter, by default the most up-to-date one that answers. Returns
     /// whether this node no longer leads.
-    pub async fn transfer_leadership(&self, to: Option<NodeId>, limit: Duration) -> bool {
+    pub async fn transfer_leadership(&self, to: Option<NodeId>, timeout: Duration) -> bool {
         if !self.core.leads() {
             return true;
         }
         let Some(to) = to.or_else(|| self.core.successor()) else { return false };
-        self.core.hand_over(to, limit).await
+        self.core.hand_over(to, timeout).await
     }
 
     /// Prepares for a sleep: hands this node's duties to the other members, and flushes the log.
     /// The node accepts no writes until it wakes, since their answers might not get out.
-    pub async fn prepare_for_sleep(&self, limit: Duration) {
+    pub async fn prepare_for_sleep(&self, timeout: Duration) {
         let core = &self.core;
         let begun = tokio::time::Instant::now();
         let ready = async {
-            self.leave_to_others(limit, true).await;
-            if let Err(error) = self.say_goodbye(&Call::Sleep, limit).await {
+            self.hand_over_duties(timeout, true).await;
+            if let Err(error) = self.announce_leaving(&Call::Sleep, timeout).await {
                 tracing::debug!("the sleep is not announced: {error}");
             }
             core.log.flusher().all_on_disk().await
         };
-        match tokio::time::timeout(limit, ready).await {
+        match tokio::time::timeout(timeout, ready).await {
             Ok(Ok(())) => tracing::info!(took = ?begun.elapsed(), "the others can go on"),
             Ok(Err(error)) => tracing::error!("log: {error}"),
             Err(_elapsed) => tracing::warn!("there was no time to let the others go on"),
@@ -436,24 +436,24 @@ impl Cluster {
     }
 
     /// Hands over leadership and the sole vote, if this node has them.
-    async fn leave_to_others(&self, limit: Duration, sleeps: bool) {
+    async fn hand_over_duties(&self, timeout: Duration, sleeps: bool) {
         let core = &self.core;
         core.begin_leaving(sleeps);
         if core.leads() && core.successor().is_none() {
-            core.transfer_sole_vote(limit).await;
+            core.transfer_sole_vote(timeout).await;
         }
         if core.leads() && core.successor().is_some() {
-            let handed = self.transfer_leadership(None, limit).await;
+            let handed = self.transfer_leadership(None, timeout).await;
             tracing::info!(handed, "leadership: handed over");
         }
     }
 
     /// Tells the leader that this node is leaving. A node that has just taken over may not know yet
     /// that it leads, so the call is retried briefly.
-    async fn say_goodbye(&self, call: &Call, limit: Duration) -> Result<(), String> {
+    async fn announce_leaving(&self, call: &Call, timeout: Duration) -> Result<(), String> {
         let until = tokio::time::Instant::now() + SUCCESSOR_TIMEOUT;
         loop {
-            let told = self.core.ask_leader(call, limit).await.map(drop);
+            let told = self.core.ask_leader(call, timeout).await.map(drop);
             if told.is_ok() || self.core.leads() || tokio::time::Instant::now() >= until {
                 return told;
             }
@@ -465,10 +465,10 @@ impl Cluster {
     /// and closes the connections.
     pub async fn shutdown(&self) {
         let core = &self.core;
-        self.leave_to_others(HAND_OVER_TIMEOUT, false).await;
+        self.hand_over_duties(HAND_OVER_TIMEOUT, false).await;
         if core.leader().is_some_and(|leader| leader != core.node) {
-            let goodbye = self.say_goodbye(&Call::Stop, GOODBYE_TIMEOUT);
-            let _in_time = tokio::time::timeout(GOODBYE_TIMEOUT, goodbye).await;
+            let goodbye = self.announce_leaving(&Call::Stop, LEAVE_TIMEOUT);
+            let _in_time = tokio::time::timeout(LEAVE_TIMEOUT, goodbye).await;
         }
         core.stopping.send_replace(true);
         // Both wait for the disk, which may never answer.

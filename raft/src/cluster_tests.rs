@@ -1,25 +1,25 @@
 //! White-box tests of whole nodes: stalls, postponed snapshots, log retention, corruption and
 //! broken links.
 
-mod age;
-mod asleep;
+mod address_exchange;
 mod clock;
 mod compare;
-mod copied;
-mod delays;
+mod copied_folder;
 mod detours;
 mod disk;
-mod goodbye;
 mod joining;
-mod missing;
 mod outage;
 mod portable;
+mod quorum_loss;
 mod recovery;
 mod renewal;
 mod retention;
 mod second_copy;
-mod seek;
+mod shutdown;
 mod signers;
+mod sleep;
+mod slow_links;
+mod staleness;
 mod versions;
 mod world;
 
@@ -183,12 +183,12 @@ fn registration(id: &str) -> Request {
 /// Waits for a state, and fails with the last one seen if it does not come.
 async fn wait_for<T: Debug>(
     what: &str,
-    mut look: impl FnMut() -> T,
+    mut probe: impl FnMut() -> T,
     good: impl Fn(&T) -> bool,
 ) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let seen = look();
+        let seen = probe();
         if good(&seen) {
             return seen;
         }
@@ -210,7 +210,7 @@ fn voters(cluster: &Cluster) -> usize {
 /// would stop, and leadership would be lost. The queue is four times the bound on waiting writes,
 /// so it is never full (decision 121).
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stalled_state_machine_costs_no_leadership() {
+async fn stalled_state_machine_keeps_leadership() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let _two = Node::join(&folders[1], "two", &node, Role::Voter).await;

@@ -27,7 +27,7 @@ use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
 use crate::peers::portables::Portables;
 use crate::peers::reachability::Reachability;
-use crate::peers::returns::Returns;
+use crate::peers::reconnects::Reconnects;
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
@@ -62,7 +62,7 @@ pub(crate) struct Core {
     /// Heartbeat statistics of the other members.
     pub(crate) links: Arc<Links>,
     /// Members that have reconnected and need the log.
-    pub(crate) returns: Arc<Returns>,
+    pub(crate) reconnects: Arc<Reconnects>,
     /// True if sleeping machines keep their votes instead of leaving a single voter.
     pub(crate) keeps_votes: bool,
     /// The cluster's authority, on a signer only; it may have been replaced since.
@@ -74,7 +74,7 @@ pub(crate) struct Core {
     /// has answered since.
     pub(crate) refused: Mutex<Option<(Refusal, Instant)>>,
     /// The point from which this leader counts ticks.
-    pub(crate) anchor: Mutex<Anchor>,
+    pub(crate) anchor: Mutex<TickAnchor>,
     pub(crate) requests: Requests,
     pub(crate) rounds: Rounds,
     pub(crate) notices: Arc<Notices>,
@@ -85,9 +85,9 @@ pub(crate) struct Core {
     /// The node's public key (SPKI DER).
     pub(crate) public_key: Vec<u8>,
     /// Each member's current state and its start time, as observed by this node as leader.
-    pub(crate) sightings: Mutex<BTreeMap<NodeId, Sighting>>,
+    pub(crate) liveness: Mutex<BTreeMap<NodeId, Liveness>>,
     /// The time and boot number of each shutdown announcement that this node received as leader.
-    pub(crate) goodbyes: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
+    pub(crate) shutdown_notices: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
     /// The members whose state differs, as this node found as leader.
     pub(crate) difference: Mutex<Option<Difference>>,
     /// The state of this node's certificate.
@@ -103,7 +103,7 @@ pub(crate) struct Core {
     /// This node's latest shutdown or sleep announcement.
     pub(crate) leaving: Mutex<Option<Leave>>,
     /// The handler for application calls from other members, set once the node has started.
-    pub(crate) answers: OnceLock<Arc<dyn AskHandler>>,
+    pub(crate) ask_handler: OnceLock<Arc<dyn AskHandler>>,
 }
 
 /// Requests of this node's boot that have not been answered yet, and their limits.
@@ -112,7 +112,7 @@ pub(crate) struct Requests {
     pub(crate) next: AtomicU64,
     /// The counters of open requests; those with a time were left with an unknown outcome.
     pub(crate) open: Mutex<BTreeMap<u64, Option<Instant>>>,
-    pub(crate) places: Arc<Semaphore>,
+    pub(crate) slots: Arc<Semaphore>,
     pub(crate) bytes: Arc<Semaphore>,
 }
 
@@ -124,7 +124,7 @@ impl Requests {
         Self {
             next: AtomicU64::new(1),
             open: Mutex::default(),
-            places: Arc::new(Semaphore::new(waiting)),
+            slots: Arc::new(Semaphore::new(waiting)),
             bytes: Arc::new(Semaphore::new(bytes)),
         }
     }
@@ -134,7 +134,7 @@ impl Requests {
 ///
 /// Counting from each applied entry instead would lose a fraction of a millisecond every time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Anchor {
+pub(crate) struct TickAnchor {
     pub(crate) term: u64,
     pub(crate) tick: u64,
     pub(crate) boot_millis: u64,
@@ -159,7 +159,7 @@ pub struct CertificateStatus {
 
 /// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sighting {
+pub(crate) struct Liveness {
     pub(crate) up: bool,
     /// True if the member has been up at any time since this node became leader.
     pub(crate) heard: bool,
@@ -201,14 +201,14 @@ impl Core {
     }
 
     /// Waits until an index is applied here.
-    pub(crate) async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
+    pub(crate) async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
         let mut applied = self.progress.applied.subscribe();
         let reached = applied.wait_for(|applied| applied.index() >= index);
-        matches!(tokio::time::timeout(limit, reached).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout(timeout, reached).await, Ok(Ok(_)))
     }
 
     /// Waits until the known leader differs from `than`, or until the timeout.
-    pub(crate) async fn leader_change(&self, than: Option<NodeId>, limit: Duration) {
+    pub(crate) async fn leader_change(&self, than: Option<NodeId>, timeout: Duration) {
         let mut metrics = self.raft().server_metrics();
         let changed = async {
             loop {
@@ -221,11 +221,11 @@ impl Core {
                 }
             }
         };
-        let _in_time = tokio::time::timeout(limit, changed).await;
+        let _in_time = tokio::time::timeout(timeout, changed).await;
     }
 
-    /// Returns for each member whether it has acknowledged the leader within `limit`.
-    pub(crate) fn heard_within(&self, limit: Duration) -> BTreeMap<NodeId, bool> {
+    /// Returns for each member whether it has acknowledged the leader within `timeout`.
+    pub(crate) fn acknowledged_within(&self, timeout: Duration) -> BTreeMap<NodeId, bool> {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let mut heard = BTreeMap::new();
@@ -235,7 +235,7 @@ impl Core {
                 .as_ref()
                 .and_then(|heartbeat| heartbeat.get(id))
                 .and_then(|instant| instant.as_ref())
-                .is_some_and(|instant| instant.elapsed() < limit);
+                .is_some_and(|instant| instant.elapsed() < timeout);
             heard.insert(*id, *id == self.node || acknowledged);
         }
         heard
@@ -282,7 +282,7 @@ impl Core {
     }
 
     /// Returns whether this machine is about to sleep.
-    pub(crate) fn falls_asleep(&self) -> bool {
+    pub(crate) fn is_about_to_sleep(&self) -> bool {
         self.is_leaving() && lock(&self.leaving).is_some_and(|leave| leave.sleeps)
     }
 }

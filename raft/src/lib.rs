@@ -44,7 +44,7 @@ pub use calls::outage::rejoin_instructions;
 pub use calls::propose::{Committed, ProposeError, Request};
 pub use calls::read::{Fresh, ReadError, Stale};
 pub use calls::request_ids::request_id;
-pub use cluster::pace::Slowest;
+pub use cluster::lag::Slowest;
 pub use cluster::{Cluster, DigestAt, DigestReport, Invitation, Storage};
 pub use core::CertificateStatus;
 pub use core::ask_handler::{AskError, AskHandler};

@@ -70,7 +70,7 @@ impl Machine {
         check_log(applied.map(|id| id.index), &log, snapshot).map_err(damaged)?;
         if let Some(id) = applied {
             // An installed snapshot may be ahead of the log.
-            log.flusher().note_on_disk(id);
+            log.flusher().record_on_disk(id);
         }
         nexus_domain::system::known_version(&*generation)
             .map_err(|fault| StoreError::fault(path, &fault))?;
@@ -286,7 +286,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             return Err(error);
         }
         if let Some(id) = meta.last_log_id {
-            self.log.flusher().note_on_disk(id);
+            self.log.flusher().record_on_disk(id);
         }
         self.membership = meta.last_membership.clone();
         self.publish_applied(meta.last_log_id).map_err(|fault| self.fault_error(&fault))?;

@@ -145,7 +145,7 @@ pub(crate) enum Answer {
     Transfer(#[n(0)] Option<String>),
     /// The answer to a snapshot offer: the missing parts.
     #[n(3)]
-    Want {
+    OfferAccepted {
         #[n(0)]
         id: String,
         #[n(1)]
@@ -193,7 +193,7 @@ pub(crate) enum Answer {
         text: String,
         /// True if the same request may be retried.
         #[n(1)]
-        again: bool,
+        retryable: bool,
         /// True if the node does not know an application call. Older nodes send `None`: see
         /// [`legacy`].
         #[n(2)]
@@ -226,7 +226,7 @@ pub(crate) enum Answer {
     Key(#[n(0)] AuthorityKey),
     /// The answer to an application call.
     #[n(22)]
-    Told(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
+    AskReply(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
 }
 
 /// The key of the cluster's authority, and its certificate. Nothing prints it.
@@ -270,7 +270,7 @@ pub(crate) struct WireQuorum {
     pub(crate) after_millis: u64,
     /// The index up to which every member has the log.
     #[n(3)]
-    pub(crate) everywhere: Option<u64>,
+    pub(crate) min_replicated: Option<u64>,
 }
 
 /// The digests of a state.
@@ -563,10 +563,10 @@ impl From<TransferLeaderRequest<TypeConfig>> for Call {
 
 /// Returns the answer to a call that failed and may be sent again.
 pub(crate) fn failed(text: impl ToString) -> Answer {
-    Answer::Failed { text: text.to_string(), again: true, is_unsupported: Some(false) }
+    Answer::Failed { text: text.to_string(), retryable: true, is_unsupported: Some(false) }
 }
 
 /// Returns the answer to a call that would fail again.
 pub(crate) fn failed_permanently(text: String) -> Answer {
-    Answer::Failed { text, again: false, is_unsupported: Some(false) }
+    Answer::Failed { text, retryable: false, is_unsupported: Some(false) }
 }

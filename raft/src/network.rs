@@ -35,7 +35,7 @@ use crate::peers::clocks::Clocks;
 use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
 use crate::peers::portables::Portables;
-use crate::peers::returns::Returns;
+use crate::peers::reconnects::Reconnects;
 use crate::snapshot::{Snapshot, SnapshotFolder};
 use crate::transport::{CallError, Duplex, FrameReceiver, FrameSender, Lane, Transport};
 use crate::types::{TypeConfig, Vote};
@@ -57,7 +57,7 @@ pub(crate) struct Factory {
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) portables: Arc<Portables>,
     pub(crate) links: Arc<Links>,
-    pub(crate) returns: Arc<Returns>,
+    pub(crate) reconnects: Arc<Reconnects>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
@@ -87,10 +87,10 @@ pub(crate) struct Network {
 type Rpc = RPCError<TypeConfig>;
 
 impl Network {
-    async fn call(&self, call: &Call, kind: RPCTypes, limit: Duration) -> Result<Answer, Rpc> {
+    async fn call(&self, call: &Call, kind: RPCTypes, timeout: Duration) -> Result<Answer, Rpc> {
         let request = encode(call);
-        let answer = self.factory.transport.call(self.target, self.lane, request, limit).await;
-        let bytes = answer.map_err(|error| self.rpc_error(&error, kind, limit))?;
+        let answer = self.factory.transport.call(self.target, self.lane, request, timeout).await;
+        let bytes = answer.map_err(|error| self.rpc_error(&error, kind, timeout))?;
         let answer = decode(&bytes).map_err(|text| network_error(format!("answer: {text}")))?;
         if let Answer::Failed { text, .. } = answer {
             return Err(network_error(text));
@@ -118,9 +118,9 @@ impl Network {
     async fn vote_call(
         &self,
         call: Call,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
-        let answer = self.call(&call, RPCTypes::Vote, limit).await?;
+        let answer = self.call(&call, RPCTypes::Vote, timeout).await?;
         let Answer::Vote { vote, granted, last } = answer else { return Err(unexpected(&answer)) };
         Ok(VoteResponse::new(Vote::from(vote), last.map(Into::into), granted))
     }
@@ -160,23 +160,23 @@ impl Network {
         let begun = Instant::now();
         let answer = self.call(&call, RPCTypes::AppendEntries, option.soft_ttl()).await;
         match &answer {
-            Ok(_) => self.factory.links.note(self.target, Some(begun.elapsed())),
-            Err(RPCError::Timeout(_)) => self.factory.links.note(self.target, None),
+            Ok(_) => self.factory.links.record(self.target, Some(begun.elapsed())),
+            Err(RPCError::Timeout(_)) => self.factory.links.record(self.target, None),
             Err(_) => {}
         }
         let answer = answer?;
-        self.factory.returns.note_heard(self.target);
+        self.factory.reconnects.record_contact(self.target);
         let Answer::Append(result, moment, wall_millis, portable) = answer else {
             return Err(unexpected(&answer));
         };
         if let Some(moment) = moment {
-            self.factory.freshness.note_clock(self.target, moment);
+            self.factory.freshness.record_clock(self.target, moment);
         }
         if let Some(wall_millis) = wall_millis {
-            self.factory.clocks.note(self.target, wall_millis);
+            self.factory.clocks.record(self.target, wall_millis);
         }
         if let Some(portable) = portable {
-            self.factory.portables.note(self.target, portable);
+            self.factory.portables.record(self.target, portable);
         }
         Ok(result.into())
     }
@@ -200,7 +200,7 @@ impl Network {
         let opened =
             self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_TIMEOUT).await;
         let Duplex { sender, receiver } = opened.map_err(|error| {
-            self.factory.returns.note_away(self.target);
+            self.factory.reconnects.record_unreachable(self.target);
             self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
         let counts = Arc::new(StreamCounts::default());

@@ -2,8 +2,8 @@
 //!
 //! `directory` is the address book, and decides which peers may connect. `reachability` tracks the
 //! answering members and the leader. `links` tracks heartbeat quality, `clocks` wall clocks,
-//! `portables` laptops, and `returns` reconnected members. `freshness` tracks how current the local
-//! state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
+//! `portables` laptops, and `reconnects` reconnected members. `freshness` tracks how current the
+//! local state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
 
 pub(crate) mod clocks;
 pub(crate) mod directory;
@@ -12,5 +12,5 @@ pub(crate) mod links;
 pub(crate) mod portables;
 pub(crate) mod raft_view;
 pub(crate) mod reachability;
-pub(crate) mod returns;
+pub(crate) mod reconnects;
 pub(crate) mod second_copy;

@@ -94,9 +94,9 @@ impl Progress {
     pub(crate) fn publish(&self, hint: Hint) {
         let (members, duties) = match &hint {
             Hint::Applied { events, .. } => {
-                let is_seldom =
+                let affects_members =
                     |event: &Event| matches!(event, Event::Members { .. } | Event::Timing);
-                let members = events.iter().any(is_seldom);
+                let members = events.iter().any(affects_members);
                 let due = |event: &Event| matches!(event, Event::Due | Event::Version);
                 (members, members || events.iter().any(due))
             }

@@ -124,7 +124,7 @@ impl Core {
         let raft = self.raft();
         match call {
             Call::Append(append) => {
-                self.reach.heard(from);
+                self.reach.record_append(from);
                 if let Some(report) = append.quorum {
                     self.freshness.take_report(report);
                 }
@@ -186,7 +186,7 @@ impl Core {
                 let id = manifest.id();
                 let begin = move || core.receiver.begin(manifest, own.as_ref());
                 match self.blocking("snapshot-begin", begin).await {
-                    Ok(missing) => Answer::Want { id, missing },
+                    Ok(missing) => Answer::OfferAccepted { id, missing },
                     Err(error) => failed(error),
                 }
             }
@@ -272,7 +272,7 @@ impl Core {
         reason = "each lane has its own calls; any other is a protocol error"
     )]
     pub(crate) async fn member_call(self: &Arc<Self>, from: NodeId, call: Call) -> Answer {
-        self.returns.note_heard(from);
+        self.reconnects.record_contact(from);
         match call {
             Call::Propose(bytes) => self.propose_forwarded(from, &bytes).await,
             Call::ReadIndex if !self.leads() => failed("this node does not lead"),
@@ -297,10 +297,10 @@ impl Core {
                 self.certify(node).map_or_else(failed, Answer::Certificate)
             }
             Call::Digest { index, majority } => self.answer_digest(from, index, majority).await,
-            Call::Sleep => self.note_leave(from, NodeState::Asleep).await,
-            Call::Stop => self.note_leave(from, NodeState::Down).await,
+            Call::Sleep => self.record_leave(from, NodeState::Asleep).await,
+            Call::Stop => self.record_leave(from, NodeState::Down).await,
             Call::Ping => self.answer_ping(),
-            Call::Key => self.hand_key_to(from),
+            Call::Key => self.answer_key_request(from),
             Call::Ask(question) => self.answer_question(from, question).await,
             other => unexpected(&other),
         }
@@ -343,7 +343,7 @@ async fn serve_append(core: &Arc<Core>, from: NodeId, duplex: Duplex) {
         async move {
             let next = next_append(from, receiver).await;
             if next.is_some() {
-                core.reach.heard(from);
+                core.reach.record_append(from);
             }
             next
         }

@@ -142,7 +142,7 @@ fn build_network(
 ) -> Factory {
     let node = peers.this_node().node;
     let portables = Portables::default();
-    portables.note(node, config.portable);
+    portables.record(node, config.portable);
     Factory {
         node,
         transport,
@@ -152,7 +152,7 @@ fn build_network(
         clocks: peers.clocks().clone(),
         portables: Arc::new(portables),
         links: Arc::default(),
-        returns: Arc::default(),
+        reconnects: Arc::default(),
     }
 }
 
@@ -198,7 +198,7 @@ pub(crate) async fn build_core(
         timing,
         keeps_votes: config.keeps_votes,
         links: network.links,
-        returns: network.returns,
+        reconnects: network.reconnects,
         authority: Mutex::new(authority.map(Arc::new)),
         certified_by: Mutex::new(certified_by),
         raft,
@@ -212,8 +212,8 @@ pub(crate) async fn build_core(
         portables: network.portables,
         reach: Reachability::new(),
         public_key: identity.key().public_key(),
-        sightings: Mutex::default(),
-        goodbyes: Mutex::default(),
+        liveness: Mutex::default(),
+        shutdown_notices: Mutex::default(),
         difference: Mutex::default(),
         certificate: Mutex::default(),
         disk_hangs: watch::Sender::new(false),
@@ -221,7 +221,7 @@ pub(crate) async fn build_core(
         wrong_secrets: Mutex::default(),
         stopping: watch::Sender::new(false),
         leaving: Mutex::default(),
-        answers: OnceLock::new(),
+        ask_handler: OnceLock::new(),
     }))
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Profile {
     /// The leader's silence after which a node searches for another route to it.
     ///
     /// It is shorter than a failover by the time needed to find a relay.
-    pub(crate) silence_limit: Duration,
+    pub(crate) silence_timeout: Duration,
     /// The worst-case duration of a failover.
     pub(crate) failover: Duration,
 }
@@ -38,12 +38,12 @@ pub(crate) const fn profile(timing: Timing) -> Profile {
             election_min_millis: 300,
             election_max_millis: 500,
             quiet_millis: 0..0,
-            silence_limit: Duration::from_millis(500),
+            silence_timeout: Duration::from_millis(500),
             failover: Duration::from_millis(1500),
         },
         Timing::Wifi => Profile {
             quiet_millis: 2000..2500,
-            silence_limit: Duration::from_millis(1500),
+            silence_timeout: Duration::from_millis(1500),
             failover: Duration::from_millis(3000),
             ..profile(Timing::Wired)
         },
@@ -52,7 +52,7 @@ pub(crate) const fn profile(timing: Timing) -> Profile {
             election_min_millis: 1500,
             election_max_millis: 2500,
             quiet_millis: 0..0,
-            silence_limit: Duration::from_millis(2500),
+            silence_timeout: Duration::from_millis(2500),
             failover: Duration::from_millis(5000),
         },
     }
@@ -68,14 +68,14 @@ impl Profile {
 
     /// Returns how long reads wait for a quorum, and writes for a leader, before they report that
     /// there is none.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn quorum_timeout(&self) -> Duration {
         self.failover.saturating_add(Duration::from_secs(1))
     }
 
     /// Returns the timeout of one call to the leader: enough to detect silence, find a relay and
     /// retry.
-    pub(crate) fn round_limit(&self) -> Duration {
-        self.silence_limit.saturating_add(Duration::from_millis(1500))
+    pub(crate) fn round_timeout(&self) -> Duration {
+        self.silence_timeout.saturating_add(Duration::from_millis(1500))
     }
 
     /// Returns openraft's configuration; `waiting_max` is how many proposals may wait in one node.
@@ -117,7 +117,7 @@ impl Profile {
 pub(crate) struct CurrentTiming {
     is_own: bool,
     now: watch::Sender<Timing>,
-    /// The profile's [`Profile::silence_limit`], for the transport.
+    /// The profile's [`Profile::silence_timeout`], for the transport.
     silence: watch::Sender<Duration>,
 }
 
@@ -128,7 +128,7 @@ impl CurrentTiming {
         Self {
             is_own: own.is_some(),
             now: watch::Sender::new(now),
-            silence: watch::Sender::new(profile(now).silence_limit),
+            silence: watch::Sender::new(profile(now).silence_timeout),
         }
     }
 
@@ -147,7 +147,7 @@ impl CurrentTiming {
         self.now.subscribe()
     }
 
-    /// Returns a channel that holds the current [`Profile::silence_limit`].
+    /// Returns a channel that holds the current [`Profile::silence_timeout`].
     pub(crate) fn silence(&self) -> watch::Receiver<Duration> {
         self.silence.subscribe()
     }
@@ -158,7 +158,7 @@ impl CurrentTiming {
             return;
         }
         tracing::info!(timing = ?cluster, "timing changed");
-        self.silence.send_replace(profile(cluster).silence_limit);
+        self.silence.send_replace(profile(cluster).silence_timeout);
         self.now.send_replace(cluster);
     }
 }

@@ -20,7 +20,7 @@ fn record(node: u64, invites: &[&str]) -> Record {
     Record { cluster: cluster(), node, role: Role::Voter, boot: 1, invites }
 }
 
-fn desk() -> Directory {
+fn fixture() -> Directory {
     let mut directory = Directory::default();
     let own = |name: &str, medium, address: &str, prefix| Interface {
         name: name.to_owned(),
@@ -39,7 +39,7 @@ fn desk() -> Directory {
 
 #[test]
 fn the_lan_comes_first_and_loopback_and_containers_last() {
-    let mut directory = desk();
+    let mut directory = fixture();
     let listed = ["127.0.0.1:1", "172.18.0.2:1", "[fe80::2%2]:1", "10.0.0.2:1", "192.168.1.2:1"];
     directory.add_announcement("a", record(2, &[]), &listed.map(at), NOW);
     let wanted = ["192.168.1.2:1", "10.0.0.2:1", "[fe80::2%2]:1", "172.18.0.2:1", "127.0.0.1:1"];
@@ -50,7 +50,7 @@ fn the_lan_comes_first_and_loopback_and_containers_last() {
 
 #[test]
 fn announcement_ends_on_goodbye_expiry_or_network_change() {
-    let mut directory = desk();
+    let mut directory = fixture();
     let found = |directory: &Directory, now| directory.addresses(cluster(), 2, now).len();
     directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW);
     assert!(directory.remove_announcement("a") && !directory.remove_announcement("a"));
@@ -70,8 +70,8 @@ fn announcement_ends_on_goodbye_expiry_or_network_change() {
 }
 
 #[test]
-fn a_joiner_finds_its_inviter_and_no_stranger() {
-    let mut directory = desk();
+fn invite_search_finds_only_the_inviter() {
+    let mut directory = fixture();
     directory.add_announcement("a", record(2, &["aaaa11"]), &[at("192.168.1.2:1")], NOW);
     directory.add_announcement("b", record(3, &["bbbb22"]), &[at("192.168.1.3:1")], NOW);
     let hint = Hint::Invite("BBBB22".parse().unwrap());
@@ -88,7 +88,7 @@ fn a_joiner_finds_its_inviter_and_no_stranger() {
 
 #[test]
 fn a_cluster_is_found_by_every_node_that_is_announced() {
-    let mut directory = desk();
+    let mut directory = fixture();
     for (instance, node) in [("a", 4), ("b", 2), ("c", 4)] {
         let address = at(&format!("192.168.1.{node}:1"));
         directory.add_announcement(instance, record(node, &[]), &[address], NOW);
@@ -104,7 +104,7 @@ fn a_cluster_is_found_by_every_node_that_is_announced() {
 
 #[test]
 fn announcement_flood_does_not_evict_search_targets() {
-    let mut directory = desk();
+    let mut directory = fixture();
     let hint = Hint::Invite("aaaa11".parse().unwrap());
     directory.pin(hint.clone());
     directory.add_announcement("inviter", record(2, &["aaaa11"]), &[at("192.168.1.2:1")], NOW);
@@ -130,7 +130,7 @@ proptest! {
             0..300,
         ),
     ) {
-        let mut directory = desk();
+        let mut directory = fixture();
         for (step, (node, instance, raw)) in steps.into_iter().enumerate() {
             let addresses: Vec<SocketAddr> = raw
                 .iter()
@@ -139,8 +139,8 @@ proptest! {
             let now = NOW + u64::try_from(step).unwrap();
             let announced = record(node.max(1), &[]);
             directory.add_announcement(&instance.to_string(), announced, &addresses, now);
-            let given = directory.addresses(cluster(), node, now);
-            prop_assert!(given.len() <= ADDRESSES_MAX);
+            let returned = directory.addresses(cluster(), node, now);
+            prop_assert!(returned.len() <= ADDRESSES_MAX);
         }
         prop_assert!(directory.announced.len() <= INSTANCES_MAX);
         let found = directory.candidates(&Hint::Cluster(cluster()), NOW + 300);

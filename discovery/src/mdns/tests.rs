@@ -5,7 +5,7 @@ use nexus_rt::{Jobs, SystemClock};
 use super::*;
 use crate::{ClusterHint, Config, Discovery, Hint, Lan, Role};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A UDP port that was free a moment ago; several daemons share it.
 fn free_port() -> u16 {
@@ -42,7 +42,7 @@ async fn wait_until(discovery: &Discovery, what: &str, hint: &Hint, there: bool)
     let mut changes = discovery.changes();
     let now = discovery.sink.now();
     let fits = changes.wait_for(|known| known.candidates(hint, now).is_empty() != there);
-    let waited = tokio::time::timeout(LIMIT, fits).await.is_ok();
+    let waited = tokio::time::timeout(TIMEOUT, fits).await.is_ok();
     let (known, status) = (discovery.directory(), discovery.status());
     assert!(waited, "{what}; last seen: {known:#?} {status:?}");
 }
@@ -69,11 +69,11 @@ async fn two_daemons_find_each_other_follow_changes_and_say_goodbye() {
     wait_until(&joiner, "the new start is seen", &invite("cccc33"), true).await;
     wait_until(&joiner, "the old start said goodbye", &invite("bbbb22"), false).await;
 
-    assert!(node.withdraw(LIMIT).await, "{:?}", node.status());
+    assert!(node.withdraw(TIMEOUT).await, "{:?}", node.status());
     let cluster = Hint::Cluster(ClusterHint::of("ours"));
     wait_until(&joiner, "the node is gone", &cluster, false).await;
     drop(search);
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
 }
 
 #[tokio::test]
@@ -83,10 +83,10 @@ async fn shutdown_says_goodbye() {
     node.announce(announcement(1, 0xa1, "aaaa11"));
     let search = watcher.search(invite("aaaa11"));
     wait_until(&watcher, "the node is found", &invite("aaaa11"), true).await;
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
     wait_until(&watcher, "the node is gone", &invite("aaaa11"), false).await;
     drop(search);
-    assert_eq!(others.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(others.shutdown(TIMEOUT).await, Vec::<&str>::new());
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_daemon_that_dies_is_replaced() {
     };
     tokio::select! {
         () = follow => panic!("the driver ended"),
-        done = tokio::time::timeout(LIMIT, revived) => done.expect("a new daemon"),
+        done = tokio::time::timeout(TIMEOUT, revived) => done.expect("a new daemon"),
     }
 }
 
@@ -118,7 +118,7 @@ async fn no_daemon_starts_until_requested() {
     let discovery = start(port, &jobs);
     let mut status = discovery.status_changes();
     let silent = status.wait_for(|status| status.activity == Activity::Silent);
-    tokio::time::timeout(LIMIT, silent).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, silent).await.unwrap().unwrap();
     // A daemon would have opened this port, and an exclusive bind would then fail.
     let bound = std::net::UdpSocket::bind(("0.0.0.0", port));
     assert!(bound.is_ok(), "{bound:?}");

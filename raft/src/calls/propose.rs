@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::calls::reach::NoAnswer;
 use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
-use crate::core::{Anchor, Core};
+use crate::core::{Core, TickAnchor};
 use crate::messages::{Answer, Call, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
 use crate::progress::is_disk_full;
@@ -226,12 +226,12 @@ impl Core {
         last_tick: u64,
     ) -> Result<Committed, ProposeError> {
         let is_own = request.actor == Actor::Node;
-        if *self.stopping.borrow() || (!is_own && self.falls_asleep()) {
+        if *self.stopping.borrow() || (!is_own && self.is_about_to_sleep()) {
             return Err(ProposeError::Stopping);
         }
         self.wait_for_version(request.command.needs()).await?;
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
-        let _place = self.requests.places.try_acquire().map_err(busy)?;
+        let _slot = self.requests.slots.try_acquire().map_err(busy)?;
         let mut open = OpenRequest::new(self);
         let this_node = self.peers.this_node();
         let id = match request.id {
@@ -284,14 +284,14 @@ impl Core {
         let begun = Instant::now();
         loop {
             applied.mark_unchanged();
-            let look = |view: &View<'_>| {
+            let probe = |view: &View<'_>| {
                 let has = system::state_version(view)?;
                 let own = cluster::member(view, self.node)?.map_or(0, |member| member.supports);
                 let all = system::supported_by_all(view, clock::clock(view)?.tick)?;
                 Ok((has, own < needs || all >= needs))
             };
             let (has, is_coming) =
-                self.state.view(look).map_err(|fault| ProposeError::Fatal(fault.to_string()))?;
+                self.state.view(probe).map_err(|fault| ProposeError::Fatal(fault.to_string()))?;
             if has >= needs {
                 return Ok(());
             }
@@ -331,8 +331,9 @@ impl Core {
         let mut moment = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
         let mut suggested: Option<NodeId> = None;
         loop {
-            let limit = if maybe_written { WRITE_TIMEOUT } else { self.profile().patience() };
-            let left = limit.saturating_sub(begun.elapsed());
+            let timeout =
+                if maybe_written { WRITE_TIMEOUT } else { self.profile().quorum_timeout() };
+            let left = timeout.saturating_sub(begun.elapsed());
             if left.is_zero() {
                 return Err(self.give_up(maybe_written, proposal));
             }
@@ -378,7 +379,7 @@ impl Core {
     fn give_up(&self, maybe_written: bool, proposal: &Proposal) -> ProposeError {
         if maybe_written {
             let hangs = *self.disk_hangs.borrow();
-            let blocked = hangs || !self.cluster_works() || self.refused().is_some();
+            let blocked = hangs || !self.has_live_quorum() || self.refused().is_some();
             let missing = blocked.then(|| self.outage_reason());
             return ProposeError::Unknown {
                 request: format_request_id(&proposal.request),
@@ -393,7 +394,7 @@ impl Core {
         leader: Leader,
         bytes: &Bytes,
         proposal: &Proposal,
-        limit: Duration,
+        timeout: Duration,
     ) -> Attempt {
         let answered = match leader {
             Leader::ThisNode => {
@@ -402,14 +403,14 @@ impl Core {
                 // If the wait is dropped, the entry stays in the log and may still be applied.
                 return tokio::select! {
                     biased;
-                    written = tokio::time::timeout(limit, written) => {
+                    written = tokio::time::timeout(timeout, written) => {
                         written.unwrap_or(Attempt::MaybeWritten)
                     }
                     _ = hangs.wait_for(|hangs| *hangs) => Attempt::MaybeWritten,
                 };
             }
             Leader::Other(leader) => {
-                self.ask_leader_at(leader, &Call::Propose(bytes.clone()), limit).await
+                self.ask_leader_at(leader, &Call::Propose(bytes.clone()), timeout).await
             }
         };
         match answered {
@@ -440,8 +441,8 @@ impl Core {
 
     /// Writes the removal of a member, if the others keep a quorum without it.
     async fn write_removal(&self, node: NodeId, data: LogData) -> Attempt {
-        let alone = match self.permit_removal(node).await {
-            Ok(alone) => alone,
+        let guard = match self.permit_removal(node).await {
+            Ok(guard) => guard,
             // The new leader decides that for itself.
             Err(_) if !self.leads() => return Attempt::NotLeader(self.leader()),
             Err(rejection) => return Attempt::Declined(rejection),
@@ -451,7 +452,7 @@ impl Core {
         // A job, because the caller may give up, and the next removal must still wait for this one.
         self.jobs.spawn("removal", async move {
             let tried = attempt_from_write(raft.client_write(data).await);
-            drop(alone);
+            drop(guard);
             let _gone = done.send(tried);
         });
         tried.await.unwrap_or(Attempt::MaybeWritten)
@@ -468,7 +469,7 @@ impl Core {
             // In a new term, or when others have moved the clock further: count from the state.
             if anchor.term != term || counted < applied.clock.tick {
                 let (tick, boot_millis) = (applied.clock.tick, applied.boot_millis);
-                *anchor = Anchor { term, tick, boot_millis };
+                *anchor = TickAnchor { term, tick, boot_millis };
             }
             anchor.tick.saturating_add(now.saturating_sub(anchor.boot_millis))
         };
@@ -542,7 +543,7 @@ fn attempt_from_answer(answer: Answer) -> Attempt {
         Answer::Proposed { index, outcome } => Attempt::Applied { index, outcome: outcome.into() },
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
         Answer::NotLeader { leader, .. } => Attempt::NotLeader((leader > 0).then_some(leader)),
-        Answer::Failed { text, again: false, .. } => Attempt::Refused(text),
+        Answer::Failed { text, retryable: false, .. } => Attempt::Refused(text),
         Answer::Failed { text, .. } => {
             tracing::warn!("proposal: the leader could not do it: {text}");
             Attempt::MaybeWritten

@@ -15,24 +15,24 @@ use crate::transport::{CallError, code};
 impl Core {
     /// Passes another member's application call to the handler.
     pub(crate) async fn answer_question(&self, from: NodeId, question: Bytes) -> Answer {
-        let Some(answers) = self.answers.get().map(Arc::clone) else {
+        let Some(ask_handler) = self.ask_handler.get().map(Arc::clone) else {
             return failed("this node has not started yet");
         };
-        answers.answer(from, question).await.map_or_else(to_answer, Answer::Told)
+        ask_handler.answer(from, question).await.map_or_else(to_answer, Answer::AskReply)
     }
 
     /// Makes an application call to a member.
     ///
     /// # Errors
     /// Fails if the member is unreachable, returns an error, or does not support the call.
-    pub(crate) async fn put_question(
+    pub(crate) async fn send_question(
         &self,
         node: NodeId,
         question: Bytes,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, AskError> {
-        match self.ask(node, &Call::Ask(question), limit).await {
-            Ok(Answer::Told(answer)) => Ok(answer),
+        match self.ask(node, &Call::Ask(question), timeout).await {
+            Ok(Answer::AskReply(answer)) => Ok(answer),
             Ok(other) => Err(to_error(other)),
             Err(CallError::Refused { code: code::MALFORMED, .. }) => {
                 let text = "it runs an older nexus, which does not know this question";
@@ -46,7 +46,7 @@ impl Core {
 fn to_answer(error: AskError) -> Answer {
     match error {
         AskError::Unsupported(text) => {
-            Answer::Failed { text, again: true, is_unsupported: Some(true) }
+            Answer::Failed { text, retryable: true, is_unsupported: Some(true) }
         }
         AskError::Failed(text) => failed(text),
     }

@@ -52,14 +52,14 @@ impl Core {
         &self,
         node: NodeId,
         call: &Call,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Answer, CallError> {
         if node == self.node {
             // This node would refuse itself, which would look like a refusal by another member.
             let cause = "it is this node itself".to_owned();
             return Err(CallError::Unreachable { node, cause });
         }
-        let answered = self.transport.call(node, Lane::Rpc, encode(call), limit).await;
+        let answered = self.transport.call(node, Lane::Rpc, encode(call), timeout).await;
         match &answered {
             Ok(_) => {
                 self.reach.answered(node);
@@ -86,7 +86,11 @@ impl Core {
     ///
     /// # Errors
     /// Returns the reason if no leader answered, or if this node is the leader.
-    pub(crate) async fn ask_leader(&self, call: &Call, limit: Duration) -> Result<Answer, String> {
+    pub(crate) async fn ask_leader(
+        &self,
+        call: &Call,
+        timeout: Duration,
+    ) -> Result<Answer, String> {
         let mut suggested = None;
         let mut last = "no leader is known".to_owned();
         for _ in 0..ATTEMPTS_MAX {
@@ -95,7 +99,7 @@ impl Core {
                 Some(Leader::ThisNode) => return Err("this node leads itself".to_owned()),
                 Some(Leader::Other(leader)) => leader,
             };
-            match self.ask_leader_at(leader, call, limit).await {
+            match self.ask_leader_at(leader, call, timeout).await {
                 Ok(Answer::NotLeader { leader, maybe_written }) => {
                     suggested = (leader > 0 && leader != self.node).then_some(leader);
                     last = "the leader has just changed".to_owned();
@@ -124,9 +128,9 @@ impl Core {
         &self,
         leader: NodeId,
         call: &Call,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Answer, NoAnswer> {
-        let silence = self.profile().silence_limit;
+        let silence = self.profile().silence_timeout;
         // A node without a recent sign of life is pinged first: a call that cannot arrive is then
         // certainly not sent.
         let sign = if is_repeatable(call) {
@@ -139,37 +143,37 @@ impl Core {
         if !sign {
             let answered = tokio::select! {
                 biased;
-                answered = self.ping(leader, (silence / 2).min(limit)) => answered,
+                answered = self.ping(leader, (silence / 2).min(timeout)) => answered,
                 () = self.leader_replaced(leader) => {
                     return Err(NoAnswer { sent: false, text: REPLACED.to_owned() });
                 }
             };
             if let Err(error) = answered {
-                self.note_failed_call(leader, &error);
+                self.record_failed_call(leader, &error);
                 return Err(NoAnswer { sent: false, text: error.to_string() });
             }
         }
         let answered = tokio::select! {
             biased;
-            answered = self.ask(leader, call, limit) => answered,
+            answered = self.ask(leader, call, timeout) => answered,
             () = self.leader_replaced(leader) => {
                 return Err(NoAnswer { sent: true, text: REPLACED.to_owned() });
             }
-            () = self.falls_silent(leader) => {
+            () = self.wait_for_silence(leader) => {
                 Err(CallError::TimedOut { node: leader, sent: true })
             }
         };
         answered.map_err(|error| {
-            self.note_failed_call(leader, &error);
+            self.record_failed_call(leader, &error);
             NoAnswer { sent: !error.certainly_not_sent(), text: error.to_string() }
         })
     }
 
     /// Pings a member. Concurrent callers share one ping.
-    async fn ping(&self, node: NodeId, limit: Duration) -> Result<(), CallError> {
+    async fn ping(&self, node: NodeId, timeout: Duration) -> Result<(), CallError> {
         let begun = Instant::now();
         loop {
-            let left = limit.saturating_sub(begun.elapsed());
+            let left = timeout.saturating_sub(begun.elapsed());
             if self.reach.last_answer(node).is_some_and(|at| at >= begun) {
                 return Ok(());
             }
@@ -179,23 +183,23 @@ impl Core {
             if let Some(_pinging) = self.reach.begin_ping(node) {
                 return self.ask(node, &Call::Ping, left).await.map(drop);
             }
-            tokio::time::sleep(left.min(limit / 16)).await;
+            tokio::time::sleep(left.min(timeout / 16)).await;
         }
     }
 
     /// Returns whether a member responds and is not about to stop or sleep.
-    pub(crate) async fn stays(&self, node: NodeId) -> bool {
+    pub(crate) async fn stays_online(&self, node: NodeId) -> bool {
         matches!(self.ask(node, &Call::Ping, LEAVING_CHECK_TIMEOUT).await, Ok(Answer::Pong { .. }))
     }
 
     /// Marks the leader as lost if a failed call shows that it is unreachable.
-    fn note_failed_call(&self, leader: NodeId, error: &CallError) {
+    fn record_failed_call(&self, leader: NodeId, error: &CallError) {
         tracing::debug!(leader, "{error}");
         let unreached = match error {
             CallError::Unreachable { .. } => true,
             // A node that is merely slow still answers pings.
             CallError::TimedOut { .. } => {
-                !self.reach.has_answered(leader, self.profile().silence_limit)
+                !self.reach.has_answered(leader, self.profile().silence_timeout)
             }
             // A refusal is an answer, and a broken connection is dialled again by the next call.
             CallError::Refused { .. } | CallError::TooLarge { .. } | CallError::Broken { .. } => {
@@ -209,22 +213,22 @@ impl Core {
 
     /// Waits until a member has answered nothing, not even pings, for as long as a follower waits
     /// for a heartbeat.
-    async fn falls_silent(&self, node: NodeId) {
+    async fn wait_for_silence(&self, node: NodeId) {
         let begun = Instant::now();
-        let limit = self.profile().silence_limit;
+        let timeout = self.profile().silence_timeout;
         loop {
             let since = self.reach.last_answer(node).map_or(begun, |at| at.max(begun));
-            let left = limit.saturating_sub(since.elapsed());
+            let left = timeout.saturating_sub(since.elapsed());
             if left.is_zero() {
                 return;
             }
-            if left <= limit / 2
+            if left <= timeout / 2
                 && let Some(_pinging) = self.reach.begin_ping(node)
                 && self.ask(node, &Call::Ping, left).await.is_ok()
             {
                 continue;
             }
-            tokio::time::sleep(left.min(limit / 8)).await;
+            tokio::time::sleep(left.min(timeout / 8)).await;
         }
     }
 
@@ -262,7 +266,7 @@ impl Core {
         let found = tokio::select! {
             biased;
             found = self.shared_search() => found,
-            () = self.leader_change(self.leader(), self.profile().silence_limit) => None,
+            () = self.leader_change(self.leader(), self.profile().silence_timeout) => None,
         };
         // Without better information, try the lost leader again. This node may also lead by now.
         let leader =
@@ -274,12 +278,12 @@ impl Core {
         if leader == self.node { Leader::ThisNode } else { Leader::Other(leader) }
     }
 
-    /// Runs [`Core::ask_who_leads`] once for all concurrent callers.
+    /// Runs [`Core::search_for_leader`] once for all concurrent callers.
     async fn shared_search(&self) -> Option<Leader> {
         loop {
             match self.reach.begin_search() {
                 Search::Run(done) => {
-                    let found = self.ask_who_leads().await;
+                    let found = self.search_for_leader().await;
                     done.send_replace(Some(found));
                     return found;
                 }
@@ -295,18 +299,18 @@ impl Core {
     }
 
     /// Asks other members for the leader, and returns the first usable answer.
-    async fn ask_who_leads(&self) -> Option<Leader> {
-        let limit = self.profile().silence_limit / 2;
+    async fn search_for_leader(&self) -> Option<Leader> {
+        let timeout = self.profile().silence_timeout / 2;
         let asking = self
             .members_to_ask()
             .into_iter()
-            .map(|node| async move { self.ask(node, &Call::Ping, limit).await });
+            .map(|node| async move { self.ask(node, &Call::Ping, timeout).await });
         let mut asking: FuturesUnordered<_> = asking.collect();
         while let Some(answer) = asking.next().await {
             let Ok(Answer::Pong { leader }) = answer else { continue };
-            let is_news =
+            let is_new =
                 leader > 0 && leader != self.node && self.reach.lost_leader() != Some(leader);
-            if is_news {
+            if is_new {
                 return Some(Leader::Other(leader));
             }
         }
@@ -335,16 +339,16 @@ impl Core {
     }
 
     /// Returns whether this node leads, or has received an append within the failover time.
-    pub(crate) fn hears_leader(&self) -> bool {
-        self.leads() || self.reach.leader_heard_within(self.profile().failover)
+    pub(crate) fn has_leader_contact(&self) -> bool {
+        self.leads() || self.reach.leader_seen_within(self.profile().failover)
     }
 
     /// Returns whether a leader with a quorum was active a moment ago, as far as this node knows.
-    pub(crate) fn cluster_works(&self) -> bool {
+    pub(crate) fn has_live_quorum(&self) -> bool {
         if self.leads() {
             return self.leads_quorum();
         }
-        self.reach.leader_heard_within(self.profile().failover)
+        self.reach.leader_seen_within(self.profile().failover)
     }
 
     /// Returns why another member refuses this node, while one does.

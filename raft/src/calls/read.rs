@@ -90,7 +90,7 @@ impl Core {
     /// Waits until the local state contains every write acknowledged before this call. Returns
     /// false if no quorum confirms that in time.
     pub(crate) async fn confirm(self: &std::sync::Arc<Self>) -> bool {
-        let patience = self.profile().patience();
+        let quorum_timeout = self.profile().quorum_timeout();
         let begun = Instant::now();
         if self.quorum_lost() {
             // The quorum has been lost for longer than the bound: answer now, and probe in the
@@ -99,12 +99,12 @@ impl Core {
             return false;
         }
         let mut pause = Backoff::new(ROUND_RETRY_DELAYS.0, ROUND_RETRY_DELAYS.1);
-        while begun.elapsed() < patience {
+        while begun.elapsed() < quorum_timeout {
             let leader = self.leader();
-            let left = patience.saturating_sub(begun.elapsed());
+            let left = quorum_timeout.saturating_sub(begun.elapsed());
             match tokio::time::timeout(left, self.join_round()).await {
                 Ok(Ok(round)) => {
-                    let left = patience.saturating_sub(begun.elapsed());
+                    let left = quorum_timeout.saturating_sub(begun.elapsed());
                     return self.wait_applied(round.index, left).await;
                 }
                 Ok(Err(())) => self.leader_change(leader, pause.next()).await,
@@ -116,8 +116,8 @@ impl Core {
 
     /// Returns whether no leader has answered for longer than a failover takes.
     pub(crate) fn quorum_lost(&self) -> bool {
-        let patience = self.profile().patience();
-        self.freshness.failing_for(patience).is_some_and(|failing| failing >= patience)
+        let quorum_timeout = self.profile().quorum_timeout();
+        self.freshness.failing_for(quorum_timeout).is_some_and(|failing| failing >= quorum_timeout)
     }
 
     /// Checks in the background whether a leader answers again.
@@ -168,7 +168,8 @@ impl Core {
         while let Some(waiting) = self.rounds.begin() {
             let began = self.clock.boot_millis();
             let asked =
-                tokio::time::timeout(self.profile().round_limit(), self.request_read_index()).await;
+                tokio::time::timeout(self.profile().round_timeout(), self.request_read_index())
+                    .await;
             let round = match asked.unwrap_or_else(|_elapsed| Err("no answer in time".to_owned())) {
                 Ok(index) => {
                     self.freshness.round_confirmed(index, began);
@@ -176,7 +177,7 @@ impl Core {
                 }
                 Err(text) => {
                     tracing::debug!("read index: {text}");
-                    self.freshness.round_failed(self.profile().patience());
+                    self.freshness.round_failed(self.profile().quorum_timeout());
                     Err(())
                 }
             };
@@ -191,7 +192,7 @@ impl Core {
         if self.leads() {
             return self.leader_read_index().await;
         }
-        let answer = self.ask_leader(&Call::ReadIndex, self.profile().round_limit()).await?;
+        let answer = self.ask_leader(&Call::ReadIndex, self.profile().round_timeout()).await?;
         let Answer::ReadIndex { index } = answer else {
             return Err("the leader sent an unexpected answer".to_owned());
         };

@@ -87,17 +87,17 @@ impl Core {
             tracing::debug!("removal: {error}");
         }
         loop {
-            let alone = tokio::time::timeout_at(deadline, self.membership.clone().lock_owned());
-            let Ok(alone) = alone.await else { return Err(unsettled(node)) };
+            let guard = tokio::time::timeout_at(deadline, self.membership.clone().lock_owned());
+            let Ok(guard) = guard.await else { return Err(unsettled(node)) };
             match self.obstacle(node, begun) {
-                None => return Ok(alone),
+                None => return Ok(guard),
                 Some(rejection) if !self.leads() || Instant::now() >= deadline => {
                     return Err(rejection);
                 }
                 Some(_) => {}
             }
             // The planner needs the lock to finish the earlier change.
-            drop(alone);
+            drop(guard);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

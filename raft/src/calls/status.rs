@@ -29,8 +29,8 @@ impl Core {
         if self.quorum_lost() {
             self.probe_leader();
         } else {
-            let limit = self.profile().round_limit();
-            let asked = tokio::time::timeout(limit, self.ask_leader(&Call::Status, limit));
+            let timeout = self.profile().round_timeout();
+            let asked = tokio::time::timeout(timeout, self.ask_leader(&Call::Status, timeout));
             if let Ok(Ok(Answer::Status(status))) = asked.await {
                 return Status { node: self.node, ..self.mark_self_up(status) };
             }
@@ -66,12 +66,12 @@ impl Core {
         }
         let metrics = self.raft().metrics();
         let acknowledged = metrics.borrow_watched().last_quorum_acked;
-        let patience = self.profile().patience();
+        let quorum_timeout = self.profile().quorum_timeout();
         // A sole voter needs no acknowledgement.
         let alone = metrics.borrow_watched().membership_config.voter_ids().eq([self.node]);
         // After a sleep, the runtime's clock would take an acknowledgement from hours ago for a new
         // one.
-        alone || acknowledged.is_none_or(|at| self.freshness.age(at.into_inner()) < patience)
+        alone || acknowledged.is_none_or(|at| self.freshness.age(at.into_inner()) < quorum_timeout)
     }
 
     /// Returns the status as this node alone sees it.
@@ -80,9 +80,12 @@ impl Core {
             let members = nexus_domain::cluster::members(view)?;
             Ok((members, nexus_domain::conversations::nodes(view)?))
         });
-        let (rows, noted) = known.unwrap_or_default();
-        let sleeps =
-            |id| noted.iter().any(|noted| noted.node == id && noted.state == NodeState::Asleep);
+        let (rows, recorded) = known.unwrap_or_default();
+        let sleeps = |id| {
+            recorded
+                .iter()
+                .any(|recorded| recorded.node == id && recorded.state == NodeState::Asleep)
+        };
         let metrics = self.raft().metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
@@ -143,15 +146,15 @@ impl Core {
         if node == self.node {
             return (MemberState::Up, 0);
         }
-        let sighting = lock(&self.sightings).get(&node).copied();
-        match sighting {
+        let observed = lock(&self.liveness).get(&node).copied();
+        match observed {
             _ if boot == 0 => (MemberState::Joining, 0),
-            Some(sighting) if leads => {
-                let state = if sighting.up { MemberState::Up } else { MemberState::Down };
-                (state, sighting.since_wall_millis)
+            Some(observed) if leads => {
+                let state = if observed.up { MemberState::Up } else { MemberState::Down };
+                (state, observed.since_wall_millis)
             }
             // A new leader has not heard from everybody yet, and a follower can ask the leader.
-            Some(_) | None if self.hears_leader() => (MemberState::Up, 0),
+            Some(_) | None if self.has_leader_contact() => (MemberState::Up, 0),
             // Raft may still name a dead leader, so rely on the answers to `seek`.
             Some(_) | None if self.reach.seen_within(node, LIVENESS_TTL) => (MemberState::Up, 0),
             Some(_) | None => (MemberState::Down, 0),

@@ -10,7 +10,7 @@ impl Cluster {
     pub fn unavailable_reason(&self) -> Option<String> {
         let core = &self.core;
         // A leader that we hear may have lost its quorum: then reads have been failing for long.
-        if core.cluster_works() && !core.quorum_lost() && core.refused().is_none() {
+        if core.has_live_quorum() && !core.quorum_lost() && core.refused().is_none() {
             return None;
         }
         Some(core.outage_reason())

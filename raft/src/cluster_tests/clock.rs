@@ -9,7 +9,7 @@ use nexus_rt::{Clock as _, SystemClock};
 
 use super::{Node, ShiftedClock, TIMEOUT, config, wait_for};
 use crate::Start;
-use crate::jobs::duties::Duty;
+use crate::jobs::duties::LeaderAction;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const HALF_AN_HOUR_MILLIS: u64 = 1_800_000;
@@ -34,7 +34,7 @@ async fn wrong_leader_clock_does_not_step_cluster_time() {
 
     own.set_ahead(HOUR);
     let due = one.cluster.core.next_duty().unwrap();
-    let is_step = matches!(due, Duty::Propose(SystemCommand::ClockStep { .. }));
+    let is_step = matches!(due, LeaderAction::Propose(SystemCommand::ClockStep { .. }));
     assert!(!is_step, "{due:?}");
     let ahead = || {
         let clock = one.cluster.read_local(|view| nexus_domain::clock::clock(view)).unwrap();

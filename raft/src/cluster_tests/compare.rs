@@ -86,7 +86,7 @@ async fn diverged_leader_stops_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_both_are_named_and_nobody_stops() {
+async fn divergence_without_majority_stops_no_node() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

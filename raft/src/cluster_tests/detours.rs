@@ -15,7 +15,7 @@ use crate::messages::{Call, JoinAnswer};
 use crate::server::Server;
 
 /// Waits until a node calls another one through a relay.
-async fn on_detour(from: &Node, to: &Node, by: &Node) {
+async fn wait_for_detour(from: &Node, to: &Node, by: &Node) {
     let relay = || from.detours.relay_to(to.id());
     wait_for("a detour", relay, |relay| *relay == Some(by.id())).await;
 }
@@ -26,8 +26,8 @@ async fn direct(from: &Node, to: &Node) {
 }
 
 /// Waits until a node has not seen another one for so long that it pings before any call.
-async fn misses(node: &Node, other: &Node) {
-    let silence = node.core.profile().silence_limit;
+async fn wait_for_silence_of(node: &Node, other: &Node) {
+    let silence = node.core.profile().silence_timeout;
     let hears = || node.core.reach.seen_within(other.id(), silence);
     wait_for("silence", hears, |hears| !hears).await;
 }
@@ -42,7 +42,7 @@ async fn works(node: &Node, who: &str, expected: u64) {
 
 /// Checks that the entries of the messages came from `origin`, each with one request id, however
 /// often it was sent.
-async fn are_of(origin: &Node, at: &Node, messages: std::ops::RangeInclusive<u64>) {
+async fn assert_proposed_by(origin: &Node, at: &Node, messages: std::ops::RangeInclusive<u64>) {
     for count in messages {
         let entries = at.posts(&format!("message {count}")).await;
         let first = entries.first().map(|entry| entry.proposal.request.clone());
@@ -61,11 +61,11 @@ async fn a_voter_cut_off_from_the_leader_misses_nothing() {
     three.register("mcp-three").await.unwrap();
     let before = world.one.core.local_status();
     assert_eq!(before.leader, Some(world.one.id()));
-    world.settles(&three).await;
+    world.wait_until_applied(&three).await;
     world.cut(&world.one, &three);
 
     works(&three, "mcp-three", 1).await;
-    on_detour(&three, &world.one, &two).await;
+    wait_for_detour(&three, &world.one, &two).await;
     let status = three.core.status().await;
     assert_eq!((status.stale, status.leader), (false, Some(world.one.id())), "{status:?}");
     // Writes of other nodes arrive too, through the leader's own detour.
@@ -77,8 +77,8 @@ async fn a_voter_cut_off_from_the_leader_misses_nothing() {
             .view(|view| nexus_domain::chat::last_id(view, &nexus_domain::command::Room::Global))
     };
     wait_for("the message of the leader", || state().unwrap(), |last| *last == 2).await;
-    on_detour(&world.one, &three, &two).await;
-    are_of(&three, &world.one, 1..=1).await;
+    wait_for_detour(&world.one, &three, &two).await;
+    assert_proposed_by(&three, &world.one, 1..=1).await;
 
     // A voter that does not hear the leader asks for votes, and gets none from those that do.
     let after = world.one.core.local_status();
@@ -103,9 +103,9 @@ async fn a_learner_behind_a_firewall_misses_nothing() {
     for count in 1..=3 {
         works(&three, "mcp-three", count).await;
     }
-    on_detour(&three, &world.one, &two).await;
+    wait_for_detour(&three, &world.one, &two).await;
     assert_eq!(world.one.detours.relay_to(three.id()), None);
-    are_of(&three, &world.one, 1..=3).await;
+    assert_proposed_by(&three, &world.one, 1..=3).await;
 
     // The other way round: the leader does not reach the learner, which reaches the leader.
     world.net.heal();
@@ -114,9 +114,9 @@ async fn a_learner_behind_a_firewall_misses_nothing() {
     for count in 4..=6 {
         works(&three, "mcp-three", count).await;
     }
-    on_detour(&world.one, &three, &two).await;
+    wait_for_detour(&world.one, &three, &two).await;
     assert_eq!(three.detours.relay_to(world.one.id()), None);
-    are_of(&three, &world.one, 4..=6).await;
+    assert_proposed_by(&three, &world.one, 4..=6).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,19 +139,19 @@ async fn a_node_that_never_reached_the_leader_gets_its_snapshot_through_a_relay(
     let four = world.start(admitted).await;
     four.register("mcp-four").await.unwrap();
     works(&four, "mcp-four", 2).await;
-    on_detour(&world.one, &four, &two).await;
+    wait_for_detour(&world.one, &four, &two).await;
     let installed = four.core.snapshots.newest_folder().map(|it| it.manifest().index());
     assert!(installed >= Some(upto), "{installed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_that_a_relay_lost_is_asked_for_again_with_the_same_id() {
+async fn write_lost_by_a_relay_is_retried_with_the_same_id() {
     let (world, two, three) = World::of_three().await;
     three.register("mcp-three").await.unwrap();
-    world.settles(&three).await;
+    world.wait_until_applied(&three).await;
     world.cut(&world.one, &three);
     works(&three, "mcp-three", 1).await;
-    on_detour(&three, &world.one, &two).await;
+    wait_for_detour(&three, &world.one, &two).await;
 
     world.one.core.progress.stalled.send_replace(true);
     let writing = three.post("mcp-three", "once");
@@ -183,22 +183,22 @@ async fn another_relay_takes_over_and_without_any_nothing_is_written() {
     let (world, two, three) = World::of_three().await;
     let four = world.join("four", Role::Learner).await;
     three.register("mcp-three").await.unwrap();
-    world.settles(&four).await;
-    world.settles(&three).await;
+    world.wait_until_applied(&four).await;
+    world.wait_until_applied(&three).await;
     world.cut(&world.one, &three);
     world.cut(&four, &three);
     works(&three, "mcp-three", 1).await;
-    on_detour(&three, &world.one, &two).await;
+    wait_for_detour(&three, &world.one, &two).await;
 
     world.net.heal();
     world.cut(&world.one, &three);
     world.cut(&two, &three);
-    on_detour(&three, &world.one, &four).await;
+    wait_for_detour(&three, &world.one, &four).await;
     works(&three, "mcp-three", 2).await;
 
     world.cut(&four, &three);
     direct(&three, &world.one).await;
-    misses(&three, &world.one).await;
+    wait_for_silence_of(&three, &world.one).await;
     let refused = three.post("mcp-three", "lost").await.unwrap_err();
     assert!(matches!(refused, ProposeError::NoQuorum { .. }), "{refused:?}");
     assert!(three.last_message().await.stale.is_some());
@@ -211,10 +211,10 @@ async fn another_relay_takes_over_and_without_any_nothing_is_written() {
 async fn a_relay_that_comes_back_is_asked_at_once() {
     let (world, two, three) = World::of_three().await;
     three.register("mcp-three").await.unwrap();
-    world.settles(&three).await;
+    world.wait_until_applied(&three).await;
     world.cut(&world.one, &three);
     world.cut(&two, &three);
-    misses(&three, &world.one).await;
+    wait_for_silence_of(&three, &world.one).await;
     let refused = three.post("mcp-three", "lost").await.unwrap_err();
     assert!(matches!(refused, ProposeError::NoQuorum { .. }), "{refused:?}");
     // However long a search was postponed: a node that comes back may be a relay.
@@ -222,26 +222,26 @@ async fn a_relay_that_comes_back_is_asked_at_once() {
     world.one.detours.postpone_search(three.id());
     world.net.heal();
     world.cut(&world.one, &three);
-    on_detour(&three, &world.one, &two).await;
+    wait_for_detour(&three, &world.one, &two).await;
     works(&three, "mcp-three", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_relay_that_the_far_end_does_not_know_yet_serves() {
+async fn relay_unknown_to_the_target_can_be_used() {
     let (world, two, three) = World::of_three().await;
     three.register("mcp-three").await.unwrap();
-    world.settles(&three).await;
+    world.wait_until_applied(&three).await;
     let before = [&world.one, &two].map(|node| node.id());
     world.net.partition(&before, &[three.id()]);
     // The new node joins while node three is isolated.
     let admitted = world.admit("four", Role::Learner).await;
     world.net.partition(&[admitted.member.node], &[three.id()]);
     let four = world.start(admitted).await;
-    world.settles(&four).await;
+    world.wait_until_applied(&four).await;
     assert!(!three.core.peers.others().contains(&four.id()));
     world.net.heal();
     world.net.partition(&before, &[three.id()]);
-    on_detour(&world.one, &three, &four).await;
+    wait_for_detour(&world.one, &three, &four).await;
     works(&three, "mcp-three", 1).await;
 }
 
@@ -250,13 +250,13 @@ async fn a_relay_cannot_pose_as_another_node() {
     let (world, two, three) = World::of_three().await;
     let four = world.join("four", Role::Learner).await;
     three.register("mcp-three").await.unwrap();
-    world.settles(&four).await;
-    world.settles(&three).await;
+    world.wait_until_applied(&four).await;
+    world.wait_until_applied(&three).await;
     world.cut(&four, &three);
     let honest = Arc::new(Server { core: two.core.clone() });
     two.transport.serve(two.detours.impersonate(honest.clone()));
     world.cut(&world.one, &three);
-    misses(&three, &world.one).await;
+    wait_for_silence_of(&three, &world.one).await;
     // The node that it reached through the relay was not the leader.
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -275,7 +275,7 @@ async fn a_relay_cannot_pose_as_another_node() {
     // Another relay is used, although this one keeps offering itself.
     world.net.heal();
     world.cut(&world.one, &three);
-    on_detour(&three, &world.one, &four).await;
+    wait_for_detour(&three, &world.one, &four).await;
     works(&three, "mcp-three", 1).await;
 }
 
@@ -288,7 +288,7 @@ async fn relayed_circuits_are_limited() {
     three.register("mcp-three").await.unwrap();
     let full = two.detours.exhaust_relay_capacity().await.unwrap();
     world.cut(&world.one, &three);
-    misses(&three, &world.one).await;
+    wait_for_silence_of(&three, &world.one).await;
     let refused = three.post("mcp-three", "too much").await.unwrap_err();
     assert!(matches!(refused, ProposeError::NoQuorum { .. }), "{refused:?}");
     assert_eq!(three.detours.relay_to(world.one.id()), None);

@@ -12,7 +12,7 @@ use crate::Role;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_read_after_an_outage_is_fresh() {
     let (world, two, three) = World::of_three().await;
-    world.settles(&three).await;
+    world.wait_until_applied(&three).await;
     world.cut(&world.one, &three);
     world.cut(&two, &three);
     let deadline = Instant::now() + TIMEOUT;
@@ -27,7 +27,7 @@ async fn the_first_read_after_an_outage_is_fresh() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_stopped_still_knows_how_old_its_state_is() {
+async fn staleness_survives_a_restart() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

@@ -58,7 +58,7 @@ async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
     let applied = node.cluster.local_status().applied;
     assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     assert_eq!(messages(&two), count + 3);
-    let look = |node: &Node| {
+    let probe = |node: &Node| {
         let read = node.cluster.read_local(|view| {
             assert_eq!(digest::recompute(view)?, digest::read(view)?);
             assert_eq!(invariants::check(view)?, Vec::<String>::new());
@@ -67,8 +67,8 @@ async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
         });
         read.unwrap()
     };
-    assert_eq!(look(&node), ["new", "two"]);
-    assert_eq!(look(&two), ["new", "two"]);
+    assert_eq!(probe(&node), ["new", "two"]);
+    assert_eq!(probe(&two), ["new", "two"]);
     two.stop().await;
     node.stop().await;
 }

@@ -21,8 +21,8 @@ async fn postponed_snapshot_is_taken_later() {
     node.post("mcp-a", enough(), 8 << 10).await;
     let second = wait_for("another snapshot", newest, |index| *index > first).await;
     node.post("mcp-a", enough(), 8 << 10).await;
-    let put_off = || *node.cluster.core.progress.postponed.borrow();
-    wait_for("two snapshots put off", put_off, |count| *count >= 2).await;
+    let postponed = || *node.cluster.core.progress.postponed.borrow();
+    wait_for("two snapshots put off", postponed, |count| *count >= 2).await;
     assert_eq!(newest(), second);
     // No further write is needed: the log after the second snapshot triggers the third.
     drop(reader);

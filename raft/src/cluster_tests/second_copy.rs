@@ -18,7 +18,7 @@ async fn acknowledged_write_is_on_two_disks_while_two_machines_are_up() {
     one.register("mcp-one").await.unwrap();
     assert!(!one.core.copies.is_missing(), "it is alone, and lacks nobody");
     let two = world.join("two", Role::Learner).await;
-    world.settles(&two).await;
+    world.wait_until_applied(&two).await;
     wait_for("a copy", || one.core.copies.is_missing(), |missing| !missing).await;
     let stored = |index| two.core.log.last().is_some_and(|last| last.index >= index);
     for number in 0..200 {
@@ -47,7 +47,7 @@ async fn hanging_member_disk_delays_writes_only_briefly() {
     let one = &world.one;
     one.register("mcp-one").await.unwrap();
     let two = world.join("two", Role::Learner).await;
-    world.settles(&two).await;
+    world.wait_until_applied(&two).await;
     wait_for("a copy", || one.core.copies.is_missing(), |missing| !missing).await;
     two.core.log.flusher().set_fault(DiskFault::Hangs);
     // Its heartbeats are answered all the time.
@@ -85,7 +85,7 @@ async fn remaining_machine_of_two_gets_the_vote() {
         assert!(there.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
         // The member restarted on another port, which the leader may not know yet.
         let deadline = Instant::now() + TIMEOUT;
-        while !here.cluster.core.stays(there.cluster.node()).await {
+        while !here.cluster.core.stays_online(there.cluster.node()).await {
             assert!(Instant::now() < deadline, "round {round}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

@@ -19,7 +19,7 @@ fn certified_by(node: &Node) -> CertificateDer<'static> {
 }
 
 /// Starts a node that was never admitted, with a certificate from a stolen authority key.
-async fn intruder(folder: &TempDir, stolen: &Authority, member: &Node) -> Node {
+async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) -> Node {
     let (node, cluster) = (1_000_000, member.cluster.cluster_id());
     let key = NodeKey::generate().unwrap();
     let now = SystemClock.wall_millis();
@@ -101,8 +101,8 @@ async fn removing_the_first_machine_invalidates_its_authority_key() {
     let asked = one.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();
     assert!(refused.contains("removed"), "{refused}");
-    let intruder = intruder(&folders[5], &stolen, &two).await;
-    let asked = intruder.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
+    let unadmitted_node = unadmitted_node(&folders[5], &stolen, &two).await;
+    let asked = unadmitted_node.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();
     assert!(refused.contains("is not signed by an authority"), "{refused}");
 }

@@ -57,7 +57,7 @@ async fn state_of_a_newer_binary_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_heard_is_not_recorded_as_away() {
+async fn responsive_member_is_recorded_as_up() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

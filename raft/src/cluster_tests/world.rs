@@ -87,8 +87,8 @@ impl World {
         let two = world.join("two", Role::Voter).await;
         let three = world.join("three", Role::Voter).await;
         for node in [&world.one, &two, &three] {
-            node.sees_voters(3).await;
-            node.writes_itself_down().await;
+            node.wait_for_voters(3).await;
+            node.wait_until_described().await;
             let voters =
                 || node.core.state.view(|view| nexus_domain::cluster::voters(view)).unwrap();
             wait_for("noted voters", voters, |voters| voters.len() == 3).await;
@@ -144,7 +144,7 @@ impl World {
     }
 
     /// Waits until a node has applied all that the leader has in its log.
-    pub(super) async fn settles(&self, node: &Node) {
+    pub(super) async fn wait_until_applied(&self, node: &Node) {
         let both = || (self.one.core.log.last().map_or(0, |id| id.index), node.core.applied());
         wait_for("an equal log", both, |(last, applied)| last == applied).await;
     }
@@ -166,7 +166,7 @@ impl Node {
         self.core.node
     }
 
-    async fn sees_voters(&self, count: usize) {
+    async fn wait_for_voters(&self, count: usize) {
         let voters = || {
             let members = self.core.local_status().members;
             members.iter().filter(|member| member.role == MemberRole::Voter).count()
@@ -175,7 +175,7 @@ impl Node {
     }
 
     /// Waits until the description that a node publishes at its start is in its own state.
-    async fn writes_itself_down(&self) {
+    async fn wait_until_described(&self) {
         let addresses = || {
             let row = self.core.state.view(|view| nexus_domain::cluster::member(view, self.id()));
             row.unwrap().map(|row| row.addresses).unwrap_or_default()

@@ -11,7 +11,7 @@ use nexus_domain::{Actor, Command, NodeId, SUPPORTED, SystemCommand};
 use nexus_rt::{lock, next_aligned_tick};
 
 use crate::calls::propose::Request;
-use crate::core::{Core, Sighting};
+use crate::core::{Core, Liveness};
 use crate::messages::{Answer, Call};
 
 /// The leader's longest sleep between checks for due timers.
@@ -38,7 +38,7 @@ const CLOCK_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leader's next action.
 #[derive(Debug)]
-pub(crate) enum Duty {
+pub(crate) enum LeaderAction {
     /// Propose a command that is due now.
     Propose(SystemCommand),
     /// Check again after this time.
@@ -84,8 +84,9 @@ pub(crate) async fn seek(core: Arc<Core>) {
             core.ask_all(core.silent_members(), SILENT_POLL_TIMEOUT).await;
         }
         let leader = core.leader();
-        let lost = leader.is_none() || core.reach.lost_leader() == leader || !core.hears_leader();
-        if !lost && core.freshness.failing_for(core.profile().patience()).is_none() {
+        let lost =
+            leader.is_none() || core.reach.lost_leader() == leader || !core.has_leader_contact();
+        if !lost && core.freshness.failing_for(core.profile().quorum_timeout()).is_none() {
             continue;
         }
         let mut members = core.peers.others();
@@ -133,8 +134,8 @@ pub(crate) async fn announce(
 
 impl Core {
     /// Asks a member for the addresses of the others, and notes them.
-    async fn ask_addresses(&self, member: NodeId, limit: Duration) {
-        let answer = self.ask(member, &Call::Addresses, limit).await;
+    async fn ask_addresses(&self, member: NodeId, timeout: Duration) {
+        let answer = self.ask(member, &Call::Addresses, timeout).await;
         let Ok(Answer::Addresses(all)) = answer else { return };
         for place in all {
             let addresses: Vec<SocketAddr> =
@@ -146,17 +147,17 @@ impl Core {
     }
 
     /// Asks members for addresses, some at a time.
-    async fn ask_all(&self, members: Vec<NodeId>, limit: Duration) {
+    async fn ask_all(&self, members: Vec<NodeId>, timeout: Duration) {
         let asking = futures::stream::iter(members);
         asking
-            .for_each_concurrent(SEEK_CONCURRENCY, |member| self.ask_addresses(member, limit))
+            .for_each_concurrent(SEEK_CONCURRENCY, |member| self.ask_addresses(member, timeout))
             .await;
     }
 
     /// Returns the members that do not respond to this leader.
     fn silent_members(&self) -> Vec<NodeId> {
-        let sightings = lock(&self.sightings);
-        sightings.iter().filter(|(_, it)| !it.up).map(|(node, _)| *node).collect()
+        let liveness = lock(&self.liveness);
+        liveness.iter().filter(|(_, it)| !it.up).map(|(node, _)| *node).collect()
     }
 
     fn refresh_peers(&self) {
@@ -187,7 +188,7 @@ impl Core {
             return Some(Duration::from_millis(20));
         }
         match self.next_duty() {
-            Ok(Duty::Propose(command)) => {
+            Ok(LeaderAction::Propose(command)) => {
                 let command = Command::System(command);
                 let kind = command.kind();
                 let request = Request { actor: Actor::Node, id: None, command };
@@ -199,7 +200,7 @@ impl Core {
                     }
                 }
             }
-            Ok(Duty::Wait(wait)) => Some(wait),
+            Ok(LeaderAction::Wait(wait)) => Some(wait),
             Err(fault) => {
                 tracing::error!("timers: {fault}");
                 Some(CHECK_INTERVAL_MAX)
@@ -208,7 +209,7 @@ impl Core {
     }
 
     /// Returns the leader's next action.
-    pub(crate) fn next_duty(&self) -> Result<Duty, nexus_domain::Fault> {
+    pub(crate) fn next_duty(&self) -> Result<LeaderAction, nexus_domain::Fault> {
         let wall = self.clock.wall_millis();
         let (tick, at) = self.stamp();
         let now = nexus_domain::clock::Clock { tick, at };
@@ -223,20 +224,20 @@ impl Core {
         if let Some(at) = step
             && self.clocks_agree()
         {
-            return Ok(Duty::Propose(SystemCommand::ClockStep { at }));
+            return Ok(LeaderAction::Propose(SystemCommand::ClockStep { at }));
         }
         let idle = if step.is_some() { CLOCK_CHECK_INTERVAL } else { CHECK_INTERVAL_MAX };
         // Never beyond this binary's version, whatever an earlier boot announced.
         if supported.min(SUPPORTED) > version {
             let to = version.saturating_add(1);
-            return Ok(Duty::Propose(SystemCommand::Upgrade { to }));
+            return Ok(LeaderAction::Propose(SystemCommand::Upgrade { to }));
         }
-        let Some(due) = first else { return Ok(Duty::Wait(idle)) };
+        let Some(due) = first else { return Ok(LeaderAction::Wait(idle)) };
         if due.due > tick {
             let wait = Duration::from_millis(due.due.saturating_sub(tick));
-            return Ok(Duty::Wait(wait.min(idle)));
+            return Ok(LeaderAction::Wait(wait.min(idle)));
         }
-        Ok(Duty::Propose(SystemCommand::Fire {
+        Ok(LeaderAction::Propose(SystemCommand::Fire {
             due: due.due,
             kind: due.kind,
             id: due.id,
@@ -251,11 +252,11 @@ impl Core {
     fn clocks_agree(&self) -> bool {
         let mut up = self.peers.others();
         {
-            let sightings = lock(&self.sightings);
-            let is_away = |sighting: &Sighting| {
-                !sighting.up && (sighting.heard || sighting.since.elapsed() >= CLOCK_REPORT_TIMEOUT)
+            let liveness = lock(&self.liveness);
+            let is_away = |observed: &Liveness| {
+                !observed.up && (observed.heard || observed.since.elapsed() >= CLOCK_REPORT_TIMEOUT)
             };
-            up.retain(|node| !sightings.get(node).is_some_and(is_away));
+            up.retain(|node| !liveness.get(node).is_some_and(is_away));
         }
         let clocks = self.peers.clocks();
         let agree = up.iter().filter(|node| clocks.agrees(**node, CLOCKS_AGREE_MILLIS)).count();

@@ -41,7 +41,7 @@ pub(crate) async fn run(
     loop {
         let mut renewal_error = None;
         let is_due = identity.subject().due_for_renewal(core.clock.wall_millis());
-        if is_due || !is_of(&identity, &core.peers.authority()) {
+        if is_due || !is_issued_by(&identity, &core.peers.authority()) {
             match core.renew_certificate(&identity, &quic, &data).await {
                 Ok(renewed) => identity = renewed,
                 Err(text) => renewal_error = Some(text),
@@ -57,10 +57,10 @@ pub(crate) async fn run(
             }
         }
         *lock(&core.certificate) = CertificateStatus { days_left, renewal_error };
-        let is_present = is_of(&identity, &core.peers.authority());
+        let is_present = is_issued_by(&identity, &core.peers.authority());
         let pause = if is_present { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
         let replaced = async {
-            while !is_present || is_of(&identity, &core.peers.authority()) {
+            while !is_present || is_issued_by(&identity, &core.peers.authority()) {
                 tokio::time::sleep(AUTHORITY_POLL_INTERVAL).await;
             }
         };
@@ -98,7 +98,7 @@ impl Core {
 }
 
 /// Returns whether an identity is certified by this authority.
-fn is_of(identity: &NodeIdentity, authority: &CertificateDer<'_>) -> bool {
+fn is_issued_by(identity: &NodeIdentity, authority: &CertificateDer<'_>) -> bool {
     identity.chain().get(1) == Some(authority)
 }
 
@@ -110,7 +110,7 @@ fn renewed_identity(
     authority: CertificateDer<'static>,
 ) -> Result<NodeIdentity, String> {
     let key = old.key().duplicate().map_err(|error| error.to_string())?;
-    let is_same = is_of(old, &authority);
+    let is_same = is_issued_by(old, &authority);
     let renewed = NodeIdentity::new(key, vec![certificate, authority]);
     let renewed = renewed.map_err(|error| error_chain(&error))?;
     let (before, after) = (old.subject(), renewed.subject());
@@ -156,6 +156,8 @@ mod tests {
         let next = Authority::generate("c1", NOW).unwrap();
         let certificate = next.issue(3, "c1", &key.public_key(), NOW).unwrap();
         let renewed = renewed_identity(&old, certificate, next.certificate().clone()).unwrap();
-        assert!(is_of(&renewed, next.certificate()) && !is_of(&old, next.certificate()));
+        assert!(
+            is_issued_by(&renewed, next.certificate()) && !is_issued_by(&old, next.certificate())
+        );
     }
 }

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_age_of_log_is_found_by_its_ticks() {
+    fn log_age_is_found_by_bisecting_ticks() {
         // One entry every ten ticks; each fourth has no tick of its own, and reports that of the
         // next.
         let tick_at = |index: u64| -> Result<Option<u64>, Infallible> {

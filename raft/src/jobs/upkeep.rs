@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::core::Core;
 use crate::jobs::retention::{self, KEEP_BYTES_MAX, KEEP_TICKS, PurgeInput};
 use crate::machine::gauge;
-use crate::peers::freshness::has_everywhere;
+use crate::peers::freshness::min_replicated_index;
 use crate::store::log::LogStore;
 
 /// The interval between upkeep runs.
@@ -41,8 +41,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut state = UpkeepState { newest, quiet_since: None, aged: 0, aged_at: None };
     loop {
         tokio::time::sleep_until(next_aligned_tick(CHECK_INTERVAL)).await;
-        core.peers.note_applied(core.applied());
-        core.note_acknowledgements();
+        core.peers.record_applied(core.applied());
+        core.record_acknowledgements();
         core.record_gauges();
         let saver = core.clone();
         if let Err(error) = core.jobs.blocking("save peers", move || saver.peers.save()).await {
@@ -95,8 +95,8 @@ impl Core {
     /// more.
     async fn purge(&self, state: &mut UpkeepState) {
         let purged = self.log.purged().map_or(0, |id| id.index);
-        let looked = state.aged_at.is_some_and(|at| at.elapsed() < AGE_CHECK_INTERVAL);
-        if purged < state.newest && !looked {
+        let checked_recently = state.aged_at.is_some_and(|at| at.elapsed() < AGE_CHECK_INTERVAL);
+        if purged < state.newest && !checked_recently {
             state.aged_at = Some(Instant::now());
             match self.aged_log(purged.max(state.aged), state.newest).await {
                 Ok(aged) => state.aged = aged,
@@ -125,26 +125,26 @@ impl Core {
         let now = self.progress.applied.borrow().tick_now(self.clock.boot_millis());
         let Some(limit) = now.checked_sub(KEEP_TICKS) else { return Ok(after) };
         let log = self.log.clone();
-        let look = move || retention::last_older(after, upto, limit, |index| tick_at(&log, index));
-        self.jobs.blocking("log age", look).await.map_err(io::Error::other)?
+        let probe = move || retention::last_older(after, upto, limit, |index| tick_at(&log, index));
+        self.jobs.blocking("log age", probe).await.map_err(io::Error::other)?
     }
 
     /// Returns the last index that the slowest member has, as seen by this leader or reported by
     /// the last one.
     fn slowest_matched(&self) -> Option<u64> {
-        has_everywhere(&self.raft().metrics().borrow_watched())
-            .or_else(|| self.freshness.everywhere())
+        min_replicated_index(&self.raft().metrics().borrow_watched())
+            .or_else(|| self.freshness.min_replicated())
     }
 
     /// Records what members have acknowledged to this node as leader (decision 60).
-    fn note_acknowledgements(&self) {
+    fn record_acknowledgements(&self) {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         for (node, matched) in metrics.replication.iter().flatten() {
             if let Some(id) = matched
                 && *node != self.node
             {
-                self.peers.note_acknowledged(*node, id.leader_id.term, id.index);
+                self.peers.record_acknowledged(*node, id.leader_id.term, id.index);
             }
         }
     }

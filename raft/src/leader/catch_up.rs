@@ -10,7 +10,7 @@ use crate::core::Core;
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     loop {
-        let back = core.returns.next().await;
+        let back = core.reconnects.next().await;
         if let Err(error) = core.raft().trigger().reset_backoff(back).await {
             tracing::debug!("members are back, and raft is not told: {error}");
             return;

@@ -46,9 +46,9 @@ enum Verdict {
 }
 
 /// Judges the digests of members at one index; a majority is more than half of them.
-fn judge(shown: &BTreeMap<NodeId, Digests>) -> Verdict {
+fn judge(reported: &BTreeMap<NodeId, Digests>) -> Verdict {
     let mut groups: Vec<(Digests, BTreeSet<NodeId>)> = Vec::new();
-    for (node, digests) in shown {
+    for (node, digests) in reported {
         match groups.iter_mut().find(|(other, _)| other == digests) {
             Some((_, nodes)) => {
                 nodes.insert(*node);
@@ -59,9 +59,9 @@ fn judge(shown: &BTreeMap<NodeId, Digests>) -> Verdict {
     if groups.len() <= 1 {
         return Verdict::Same;
     }
-    let majority = groups.iter().find(|(_, nodes)| nodes.len().saturating_mul(2) > shown.len());
+    let majority = groups.iter().find(|(_, nodes)| nodes.len().saturating_mul(2) > reported.len());
     let Some((majority, agreeing)) = majority else { return Verdict::Split };
-    let outliers = shown.keys().filter(|node| !agreeing.contains(node)).copied().collect();
+    let outliers = reported.keys().filter(|node| !agreeing.contains(node)).copied().collect();
     Verdict::Outliers { majority: *majority, outliers }
 }
 
@@ -79,7 +79,7 @@ struct ComparisonState {
     /// The index at which digests are compared.
     index: u64,
     /// The digests that each member reported there, and in which of its boots.
-    shown: BTreeMap<NodeId, (u64, Digests)>,
+    reported: BTreeMap<NodeId, (u64, Digests)>,
     /// The members that differed from the majority when last compared, and at which index. They
     /// stay here after they have stopped, until they are removed, or compared as equal.
     outliers: BTreeMap<NodeId, u64>,
@@ -92,7 +92,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         if !core.leads() {
             compared = ComparisonState::default();
-            core.show_difference(None);
+            core.publish_difference(None);
             continue;
         }
         if let Err(fault) = core.compare(&mut compared).await {
@@ -107,24 +107,25 @@ impl Core {
         let (own, rows) =
             self.state.view(|view| Ok((view.applied()?, nexus_domain::cluster::members(view)?)))?;
         let boots: BTreeMap<NodeId, u64> = rows.iter().map(|row| (row.id, row.boot)).collect();
-        let reach = self.members_in_reach();
+        let reach = self.reachable_members();
         compared.renew(common_index(own, reach.values().copied()), &boots);
         if compared.index == 0 {
             return Ok(());
         }
         self.ask_for_digests(compared, &boots, &reach).await?;
-        let shown = compared.shown.iter().map(|(node, (_, digests))| (*node, *digests)).collect();
-        let verdict = judge(&shown);
+        let reported =
+            compared.reported.iter().map(|(node, (_, digests))| (*node, *digests)).collect();
+        let verdict = judge(&reported);
         let split = self.apply_verdict(compared, &verdict, &reach).await;
-        self.show_difference(split.or_else(|| compared.difference()));
+        self.publish_difference(split.or_else(|| compared.difference()));
         Ok(())
     }
 
     /// Returns the matched log index of each other live member.
-    fn members_in_reach(&self) -> BTreeMap<NodeId, u64> {
-        let up: Vec<NodeId> = lock(&self.sightings)
+    fn reachable_members(&self) -> BTreeMap<NodeId, u64> {
+        let up: Vec<NodeId> = lock(&self.liveness)
             .iter()
-            .filter(|(node, sighting)| **node != self.node && sighting.up)
+            .filter(|(node, observed)| **node != self.node && observed.up)
             .map(|(node, _)| *node)
             .collect();
         up.into_iter().filter_map(|node| Some((node, self.matched(node)?))).collect()
@@ -142,7 +143,7 @@ impl Core {
         if let Some(digests) = self.state.view(|view| digest::kept(view, index))?
             && let Some(boot) = boot_of(self.node)
         {
-            compared.shown.insert(self.node, (boot, digests));
+            compared.reported.insert(self.node, (boot, digests));
         }
         let asked = compared.to_ask(reach).into_iter().filter_map(|node| {
             let boot = boot_of(node)?;
@@ -150,7 +151,7 @@ impl Core {
         });
         for (node, boot, answer) in futures::future::join_all(asked).await {
             if let Some(digests) = answer {
-                compared.shown.insert(node, (boot, digests));
+                compared.reported.insert(node, (boot, digests));
             }
         }
         Ok(())
@@ -187,21 +188,21 @@ impl Core {
         let index = compared.index;
         let (majority, outliers) = match verdict {
             Verdict::Same => {
-                compared.note(&BTreeSet::new());
+                compared.record(&BTreeSet::new());
                 return None;
             }
             Verdict::Split => {
-                let members: Vec<NodeId> = compared.shown.keys().copied().collect();
+                let members: Vec<NodeId> = compared.reported.keys().copied().collect();
                 tracing::error!(?members, index, "states differ, and no majority has one of them");
                 return Some(Difference { index, majority: false, members });
             }
             Verdict::Outliers { majority, outliers } => (*majority, outliers),
         };
-        compared.note(outliers);
+        compared.record(outliers);
         tracing::error!(members = ?outliers, index, "states differ from that of most members");
         for node in outliers.iter().filter(|node| reach.contains_key(node)) {
             // The outlier stops, and may not have time to answer.
-            let _shown = self.ask_digest(*node, index, Some(majority)).await;
+            let _reported = self.ask_digest(*node, index, Some(majority)).await;
         }
         if outliers.contains(&self.node) {
             self.stop_if_different(index, majority);
@@ -244,7 +245,7 @@ impl Core {
     }
 
     /// Publishes a difference in the status and as a metric, or that there is none.
-    fn show_difference(&self, difference: Option<Difference>) {
+    fn publish_difference(&self, difference: Option<Difference>) {
         let count = difference.as_ref().map_or(0, |difference| difference.members.len());
         metrics::gauge!("nexus_members_differing").set(gauge(u64::try_from(count).unwrap_or(0)));
         *lock(&self.difference) = difference;
@@ -257,21 +258,21 @@ impl ComparisonState {
     fn renew(&mut self, index: u64, boots: &BTreeMap<NodeId, u64>) {
         if index > self.index {
             self.index = index;
-            self.shown.clear();
+            self.reported.clear();
         }
-        self.shown.retain(|node, (boot, _)| boots.get(node) == Some(boot));
+        self.reported.retain(|node, (boot, _)| boots.get(node) == Some(boot));
         self.outliers.retain(|node, _| boots.contains_key(node));
     }
 
     /// Returns the members that have the index, and have not reported their digests there.
     fn to_ask(&self, reach: &BTreeMap<NodeId, u64>) -> Vec<NodeId> {
         let has_it = reach.iter().filter(|(_, matched)| **matched >= self.index);
-        has_it.map(|(node, _)| *node).filter(|node| !self.shown.contains_key(node)).collect()
+        has_it.map(|(node, _)| *node).filter(|node| !self.reported.contains_key(node)).collect()
     }
 
     /// Records the outliers, and clears the members that were found equal.
-    fn note(&mut self, outliers: &BTreeSet<NodeId>) {
-        self.outliers.retain(|node, _| !self.shown.contains_key(node));
+    fn record(&mut self, outliers: &BTreeSet<NodeId>) {
+        self.outliers.retain(|node, _| !self.reported.contains_key(node));
         self.outliers.extend(outliers.iter().map(|node| (*node, self.index)));
     }
 
@@ -306,7 +307,7 @@ mod tests {
         Digests { content: [content; 32], bookkeeping: [bookkeeping; 32] }
     }
 
-    fn shown(all: &[(NodeId, u8)]) -> BTreeMap<NodeId, Digests> {
+    fn reported(all: &[(NodeId, u8)]) -> BTreeMap<NodeId, Digests> {
         all.iter().map(|(node, content)| (*node, digests(*content, 0))).collect()
     }
 
@@ -317,18 +318,18 @@ mod tests {
             outliers: odd.iter().copied().collect(),
         };
         for (what, all, expected) in [
-            ("nobody", shown(&[]), Verdict::Same),
-            ("one alone", shown(&[(1, 7)]), Verdict::Same),
-            ("two alike", shown(&[(1, 7), (2, 7)]), Verdict::Same),
-            ("two that differ", shown(&[(1, 7), (2, 8)]), Verdict::Split),
-            ("one of three", shown(&[(1, 7), (2, 8), (3, 7)]), odd(7, &[2])),
-            ("the first of three", shown(&[(1, 8), (2, 7), (3, 7)]), odd(7, &[1])),
-            ("three ways", shown(&[(1, 7), (2, 8), (3, 9)]), Verdict::Split),
-            ("half and half", shown(&[(1, 7), (2, 7), (3, 8), (4, 8)]), Verdict::Split),
-            ("half is not a majority", shown(&[(1, 7), (2, 7), (3, 8), (4, 9)]), Verdict::Split),
+            ("nobody", reported(&[]), Verdict::Same),
+            ("one alone", reported(&[(1, 7)]), Verdict::Same),
+            ("two alike", reported(&[(1, 7), (2, 7)]), Verdict::Same),
+            ("two that differ", reported(&[(1, 7), (2, 8)]), Verdict::Split),
+            ("one of three", reported(&[(1, 7), (2, 8), (3, 7)]), odd(7, &[2])),
+            ("the first of three", reported(&[(1, 8), (2, 7), (3, 7)]), odd(7, &[1])),
+            ("three ways", reported(&[(1, 7), (2, 8), (3, 9)]), Verdict::Split),
+            ("half and half", reported(&[(1, 7), (2, 7), (3, 8), (4, 8)]), Verdict::Split),
+            ("half is not a majority", reported(&[(1, 7), (2, 7), (3, 8), (4, 9)]), Verdict::Split),
             (
                 "two odd ones of five, each in its way",
-                shown(&[(1, 7), (2, 8), (3, 7), (4, 9), (5, 7)]),
+                reported(&[(1, 7), (2, 8), (3, 7), (4, 9), (5, 7)]),
                 odd(7, &[2, 4]),
             ),
         ] {
@@ -365,12 +366,12 @@ mod tests {
         let mut compared = ComparisonState::default();
         compared.renew(128, &boots);
         assert_eq!(compared.to_ask(&reach), [2], "3 does not have that entry yet");
-        compared.shown = BTreeMap::from([(1, (4, digests(7, 0))), (2, (9, digests(7, 0)))]);
+        compared.reported = BTreeMap::from([(1, (4, digests(7, 0))), (2, (9, digests(7, 0)))]);
         let reach = BTreeMap::from([(2, 130), (3, 130)]);
         compared.renew(128, &boots);
         assert_eq!(compared.to_ask(&reach), [3]);
-        compared.shown.insert(3, (5, digests(8, 0)));
-        compared.note(&BTreeSet::from([3]));
+        compared.reported.insert(3, (5, digests(8, 0)));
+        compared.record(&BTreeSet::from([3]));
         assert_eq!(compared.to_ask(&reach), [0_u64; 0], "nothing is new");
         let odd = |members: &[NodeId], index| {
             Some(Difference { index, majority: true, members: members.to_vec() })
@@ -383,8 +384,8 @@ mod tests {
         compared.renew(192, &boots);
         let reach = BTreeMap::from([(2, 200)]);
         assert_eq!(compared.to_ask(&reach), [2]);
-        compared.shown = BTreeMap::from([(1, (4, digests(1, 0))), (2, (9, digests(1, 0)))]);
-        compared.note(&BTreeSet::new());
+        compared.reported = BTreeMap::from([(1, (4, digests(1, 0))), (2, (9, digests(1, 0)))]);
+        compared.record(&BTreeSet::new());
         assert_eq!(compared.difference(), odd(&[3], 128));
         // It was compared as equal, or removed.
         let mut removed = BTreeMap::clone(&boots);
@@ -394,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_difference_that_is_seen_here_stops_a_node() {
+    fn only_a_locally_confirmed_divergence_stops_a_node() {
         let most = digests(7, 1);
         assert_eq!(difference_text(128, None, most), None, "nothing is kept of that index");
         assert_eq!(difference_text(128, Some(most), most), None);

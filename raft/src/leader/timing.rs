@@ -24,7 +24,7 @@ const STEADY_PERCENT: u32 = 1;
 const STEADY_MIN: u32 = if cfg!(test) { 2 } else { 10 };
 
 /// Chooses the timing. `steady` counts the consecutive stable evaluations.
-fn fitting(now: Timing, late_percent: u32, steady: &mut u32) -> Timing {
+fn choose_timing(now: Timing, late_percent: u32, steady: &mut u32) -> Timing {
     *steady = if late_percent <= STEADY_PERCENT { steady.saturating_add(1) } else { 0 };
     match now {
         Timing::Wired if late_percent >= UNSTABLE_PERCENT => Timing::Wifi,
@@ -48,7 +48,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             continue;
         };
         let now = core.timing.get();
-        let timing = fitting(now, late_percent, &mut steady);
+        let timing = choose_timing(now, late_percent, &mut steady);
         if timing == now {
             continue;
         }
@@ -68,14 +68,14 @@ mod tests {
     #[test]
     fn timing_switches_to_wifi_quickly_and_back_slowly() {
         let mut steady = 0;
-        assert_eq!(fitting(Timing::Wired, 4, &mut steady), Timing::Wired);
-        assert_eq!(fitting(Timing::Wired, 5, &mut steady), Timing::Wifi);
-        assert_eq!(fitting(Timing::Wifi, 0, &mut steady), Timing::Wifi);
-        assert_eq!(fitting(Timing::Wifi, 2, &mut steady), Timing::Wifi);
+        assert_eq!(choose_timing(Timing::Wired, 4, &mut steady), Timing::Wired);
+        assert_eq!(choose_timing(Timing::Wired, 5, &mut steady), Timing::Wifi);
+        assert_eq!(choose_timing(Timing::Wifi, 0, &mut steady), Timing::Wifi);
+        assert_eq!(choose_timing(Timing::Wifi, 2, &mut steady), Timing::Wifi);
         for _ in 1..STEADY_MIN {
-            assert_eq!(fitting(Timing::Wifi, 1, &mut steady), Timing::Wifi);
+            assert_eq!(choose_timing(Timing::Wifi, 1, &mut steady), Timing::Wifi);
         }
-        assert_eq!(fitting(Timing::Wifi, 1, &mut steady), Timing::Wired);
-        assert_eq!(fitting(Timing::Relaxed, 50, &mut steady), Timing::Relaxed);
+        assert_eq!(choose_timing(Timing::Wifi, 1, &mut steady), Timing::Wired);
+        assert_eq!(choose_timing(Timing::Relaxed, 50, &mut steady), Timing::Relaxed);
     }
 }

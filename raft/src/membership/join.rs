@@ -30,7 +30,7 @@
 //! 7. Newcomer: saves its identity and, last of all, the file `member`; opens its stores; announces
 //!    itself (`duties.rs` `announce`: `Started`, `Describe`). Leader: `membership/runner.rs` `run`
 //!    asks `plan.rs` `plan` twice a second. The newcomer becomes a learner first and later, in odd
-//!    steps, a voter; each change is noted in the state (`note_voters`), where people can see it.
+//!    steps, a voter; each change is noted in the state (`record_voters`), where people can see it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

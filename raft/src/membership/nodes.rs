@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::runner::UP_WITHIN;
 use crate::calls::propose::Request;
-use crate::core::{Core, Sighting};
+use crate::core::{Core, Liveness};
 use crate::messages::Answer;
 
 /// The time that a member must be silent, and recorded as up, before it is recorded as down.
@@ -44,20 +44,25 @@ struct Observation {
 }
 
 impl Observation {
-    fn new(sighting: Sighting, silence: Option<Duration>) -> Self {
-        let Sighting { up, heard, since, .. } = sighting;
+    fn new(observed: Liveness, silence: Option<Duration>) -> Self {
+        let Liveness { up, heard, since, .. } = observed;
         Self { up, heard, since: since.elapsed(), silence: silence.unwrap_or(Duration::MAX) }
     }
 }
 
 /// Returns the state to record for a member, if it differs from the recorded one.
-fn state_to_record(seen: Observation, noted: Option<NodeRecord>, tick: u64) -> Option<NodeState> {
-    let state = noted.map_or(NodeState::Up, |noted| noted.state);
+fn state_to_record(
+    seen: Observation,
+    recorded: Option<NodeRecord>,
+    tick: u64,
+) -> Option<NodeState> {
+    let state = recorded.map_or(NodeState::Up, |recorded| recorded.state);
     let silent = !seen.up && (seen.heard || seen.since >= DOWN_AFTER);
-    let noted_for = noted.map(|noted| Duration::from_millis(tick.saturating_sub(noted.since)));
-    let stands = noted_for.is_none_or(|noted_for| noted_for >= DOWN_AFTER);
-    let woke =
-        noted_for.is_none_or(|noted_for| noted_for > seen.silence.saturating_add(ASLEEP_WITHIN));
+    let recorded_for =
+        recorded.map(|recorded| Duration::from_millis(tick.saturating_sub(recorded.since)));
+    let stands = recorded_for.is_none_or(|recorded_for| recorded_for >= DOWN_AFTER);
+    let woke = recorded_for
+        .is_none_or(|recorded_for| recorded_for > seen.silence.saturating_add(ASLEEP_WITHIN));
     match state {
         NodeState::Up => (silent && stands).then_some(NodeState::Down),
         NodeState::Asleep => (seen.up && woke).then_some(NodeState::Up),
@@ -65,23 +70,23 @@ fn state_to_record(seen: Observation, noted: Option<NodeRecord>, tick: u64) -> O
     }
 }
 
-/// Returns whether a member that announced its shutdown `said` ago counts as offline, given its
-/// silence. Its last messages must not count as a sign of life, so it stays offline until they are
-/// too old to count.
-pub(super) fn is_gone(said: Duration, silence: Option<Duration>) -> bool {
-    let last_words = said.saturating_sub(ASLEEP_WITHIN);
-    last_words < UP_WITHIN && silence.is_none_or(|silence| silence >= last_words)
+/// Returns whether a member that announced its shutdown `announced` ago counts as offline, given
+/// its silence. Its last messages must not count as a sign of life, so it stays offline until they
+/// are too old to count.
+pub(super) fn is_gone(announced: Duration, silence: Option<Duration>) -> bool {
+    let last_message_age = announced.saturating_sub(ASLEEP_WITHIN);
+    last_message_age < UP_WITHIN && silence.is_none_or(|silence| silence >= last_message_age)
 }
 
 /// Returns all states to record. Nothing is known about a member that has not been seen yet.
 fn changes(
     members: impl IntoIterator<Item = NodeId>,
     seen: &BTreeMap<NodeId, Observation>,
-    noted: &BTreeMap<NodeId, NodeRecord>,
+    recorded: &BTreeMap<NodeId, NodeRecord>,
     tick: u64,
 ) -> Vec<NodeChange> {
     let change = |node: NodeId| {
-        let state = state_to_record(*seen.get(&node)?, noted.get(&node).copied(), tick)?;
+        let state = state_to_record(*seen.get(&node)?, recorded.get(&node).copied(), tick)?;
         Some(NodeChange { node, state })
     };
     members.into_iter().filter_map(change).collect()
@@ -89,34 +94,34 @@ fn changes(
 
 impl Core {
     /// Records in the state which members are up, where that has changed.
-    pub(super) async fn note_nodes(&self) {
+    pub(super) async fn record_member_states(&self) {
         let (tick, _) = self.stamp();
         let known = self.state.view(|view| {
             let members = nexus_domain::cluster::members(view)?;
             Ok((members, nexus_domain::conversations::nodes(view)?))
         });
         // The planner reads the same state right after this, and reports the fault.
-        let Ok((members, noted)) = known else { return };
-        let noted = noted.into_iter().map(|noted| (noted.node, noted)).collect();
-        let seen = lock(&self.sightings).clone().into_iter();
+        let Ok((members, recorded)) = known else { return };
+        let recorded = recorded.into_iter().map(|recorded| (recorded.node, recorded)).collect();
+        let seen = lock(&self.liveness).clone().into_iter();
         let seen =
             seen.map(|(node, it)| (node, Observation::new(it, self.silence_of(node)))).collect();
         // A member that has never started is joining, and neither up nor down.
         let started = members.into_iter().filter(|member| member.boot > 0).map(|member| member.id);
-        let changes = changes(started, &seen, &noted, tick);
+        let changes = changes(started, &seen, &recorded, tick);
         if !changes.is_empty() {
             self.propose_states(changes).await;
         }
     }
 
     /// Records that a member goes to sleep or stops, if this node leads.
-    pub(crate) async fn note_leave(&self, node: NodeId, state: NodeState) -> Answer {
+    pub(crate) async fn record_leave(&self, node: NodeId, state: NodeState) -> Answer {
         if !self.leads() {
             return Answer::NotLeader { leader: self.leader().unwrap_or(0), maybe_written: false };
         }
         if state == NodeState::Down {
-            lock(&self.goodbyes).insert(node, (Instant::now(), self.boot_of(node)));
-            self.record_sightings();
+            lock(&self.shutdown_notices).insert(node, (Instant::now(), self.boot_of(node)));
+            self.update_liveness();
         }
         self.propose_states(vec![NodeChange { node, state }]).await;
         Answer::Written
@@ -154,34 +159,39 @@ mod tests {
 
     #[test]
     fn silence_is_recorded_after_ten_seconds_and_a_return_at_once() {
-        let noted = |state, since| Some(NodeRecord { node: 2, state, since });
-        for (what, seen, noted, expected) in [
+        let recorded = |state, since| Some(NodeRecord { node: 2, state, since });
+        for (what, seen, recorded, expected) in [
             ("there", seen(true, true, 0), None, None),
-            ("noted as there", seen(true, true, 99_999), noted(UP, 0), None),
+            ("noted as there", seen(true, true, 99_999), recorded(UP, 0), None),
             // One that was heard has been silent for ten seconds by the time that is noticed.
             ("fell silent", seen(false, true, 0), None, Some(DOWN)),
-            ("fell silent before", seen(false, true, 60_000), noted(DOWN, 0), None),
+            ("fell silent before", seen(false, true, 60_000), recorded(DOWN, 0), None),
             ("not heard by a new leader", seen(false, false, 9_999), None, None),
             ("not heard for long by a new leader", seen(false, false, 10_000), None, Some(DOWN)),
-            ("noted before by another leader", seen(false, false, 0), noted(DOWN, 0), None),
-            ("heard again", seen(true, true, 0), noted(DOWN, 19_999), Some(UP)),
-            ("has just started", seen(false, true, 60_000), noted(UP, 10_001), None),
-            ("started and fell silent", seen(false, true, 60_000), noted(UP, 10_000), Some(DOWN)),
-            ("sleeps", seen(false, true, 60_000), noted(ASLEEP, 0), None),
-            ("falls asleep", seen(true, true, 60_000), noted(ASLEEP, 18_000), None),
-            ("woke", seen(true, true, 0), noted(ASLEEP, 0), Some(UP)),
-            ("did not fall asleep", seen(true, true, 60_000), noted(ASLEEP, 16_000), Some(UP)),
+            ("noted before by another leader", seen(false, false, 0), recorded(DOWN, 0), None),
+            ("heard again", seen(true, true, 0), recorded(DOWN, 19_999), Some(UP)),
+            ("has just started", seen(false, true, 60_000), recorded(UP, 10_001), None),
+            (
+                "started and fell silent",
+                seen(false, true, 60_000),
+                recorded(UP, 10_000),
+                Some(DOWN),
+            ),
+            ("sleeps", seen(false, true, 60_000), recorded(ASLEEP, 0), None),
+            ("falls asleep", seen(true, true, 60_000), recorded(ASLEEP, 18_000), None),
+            ("woke", seen(true, true, 0), recorded(ASLEEP, 0), Some(UP)),
+            ("did not fall asleep", seen(true, true, 60_000), recorded(ASLEEP, 16_000), Some(UP)),
         ] {
-            assert_eq!(state_to_record(seen, noted, 20_000), expected, "{what}");
+            assert_eq!(state_to_record(seen, recorded, 20_000), expected, "{what}");
         }
     }
 
     #[test]
     fn stopped_member_never_flaps_to_up() {
-        for said in (0..200).map(|tenths| Duration::from_millis(tenths * 100)) {
+        for announced in (0..200).map(|tenths| Duration::from_millis(tenths * 100)) {
             for last_word in [0, 10, 900, 3_000].map(Duration::from_millis) {
-                let silence = said.saturating_sub(last_word);
-                assert!(is_gone(said, Some(silence)) || silence >= UP_WITHIN, "{said:?}");
+                let silence = announced.saturating_sub(last_word);
+                assert!(is_gone(announced, Some(silence)) || silence >= UP_WITHIN, "{announced:?}");
             }
         }
         assert!(!is_gone(Duration::from_secs(5), Some(Duration::ZERO)), "it is back");
@@ -189,11 +199,11 @@ mod tests {
 
     #[test]
     fn only_members_that_were_seen_are_recorded() {
-        let sightings = [(1, seen(true, true, 0)), (2, seen(false, true, 0))];
-        let sightings = sightings.into_iter().chain([(9, seen(false, true, 0))]).collect();
-        let noted = BTreeMap::from([(1, NodeRecord { node: 1, state: DOWN, since: 0 })]);
+        let liveness = [(1, seen(true, true, 0)), (2, seen(false, true, 0))];
+        let liveness = liveness.into_iter().chain([(9, seen(false, true, 0))]).collect();
+        let recorded = BTreeMap::from([(1, NodeRecord { node: 1, state: DOWN, since: 0 })]);
         let expected =
             [NodeChange { node: 1, state: UP }, NodeChange { node: 2, state: DOWN }].to_vec();
-        assert_eq!(changes([1, 2, 3], &sightings, &noted, 20_000), expected);
+        assert_eq!(changes([1, 2, 3], &liveness, &recorded, 20_000), expected);
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::nodes::is_gone;
 use super::plan::{Member, Step, View, plan};
 use crate::calls::propose::Request;
-use crate::core::{Core, Sighting};
+use crate::core::{Core, Liveness};
 
 /// The interval between planner runs while no member changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,14 +42,14 @@ pub(crate) async fn run(core: Arc<Core>) {
         if now_leads != leads {
             leads = now_leads;
             metrics::gauge!("nexus_leads").set(if leads { 1.0 } else { 0.0 });
-            lock(&core.sightings).clear();
+            lock(&core.liveness).clear();
         }
         if !leads {
             continue;
         }
-        core.record_sightings();
-        core.note_voters().await;
-        core.note_nodes().await;
+        core.update_liveness();
+        core.record_voters().await;
+        core.record_member_states().await;
         if core.take_next_step().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -63,8 +63,8 @@ impl Core {
     /// Plans the next step and takes it, if there is one.
     async fn take_next_step(&self) -> Result<(), Failed> {
         // The plan must take into account a removal that is being written.
-        let alone = tokio::time::timeout(CHANGE_TIMEOUT, self.membership.lock()).await;
-        let Ok(_alone) = alone else {
+        let guard = tokio::time::timeout(CHANGE_TIMEOUT, self.membership.lock()).await;
+        let Ok(_guard) = guard else {
             tracing::warn!("membership: a removal is still under way, looking again");
             return Ok(());
         };
@@ -89,12 +89,12 @@ impl Core {
     }
 
     /// Records which members acknowledge, as this leader sees it.
-    pub(super) fn record_sightings(&self) {
-        let mut heard = self.heard_within(UP_WITHIN);
+    pub(super) fn update_liveness(&self) {
+        let mut heard = self.acknowledged_within(UP_WITHIN);
         // A member that has announced its shutdown is offline immediately, until it restarts.
-        lock(&self.goodbyes).retain(|node, (said, boot)| {
+        lock(&self.shutdown_notices).retain(|node, (announced, boot)| {
             let is_same = self.boot_of(*node) == *boot;
-            let is_gone = is_same && is_gone(said.elapsed(), self.silence_of(*node));
+            let is_gone = is_same && is_gone(announced.elapsed(), self.silence_of(*node));
             if is_gone && let Some(up) = heard.get_mut(node) {
                 *up = false;
             }
@@ -102,19 +102,19 @@ impl Core {
         });
         let now = Instant::now();
         let wall = self.clock.wall_millis();
-        let mut sightings = lock(&self.sightings);
+        let mut liveness = lock(&self.liveness);
         for (node, up) in heard {
-            let first = Sighting { up, heard: up, since_wall_millis: wall, since: now };
-            let entry = sightings.entry(node).or_insert(first);
+            let first = Liveness { up, heard: up, since_wall_millis: wall, since: now };
+            let entry = liveness.entry(node).or_insert(first);
             if entry.up != up {
-                *entry = Sighting { heard: true, ..first };
+                *entry = Liveness { heard: true, ..first };
             }
         }
     }
 
     /// Records the voters in the state when Raft's settled membership differs. This turns
     /// promotions into events that people can see.
-    async fn note_voters(&self) {
+    async fn record_voters(&self) {
         let voters: Vec<NodeId> = {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
@@ -128,14 +128,14 @@ impl Core {
             let rows = nexus_domain::cluster::members(view)?;
             Ok((nexus_domain::cluster::voters(view)?, rows))
         };
-        let Ok((noted, rows)) = self.state.view(members) else { return };
+        let Ok((recorded, rows)) = self.state.view(members) else { return };
         let all_known = voters.iter().all(|id| rows.iter().any(|row| row.id == *id));
-        if noted == voters || !all_known {
+        if recorded == voters || !all_known {
             return;
         }
         let command = Command::Cluster(ClusterCommand::Voters { voters });
-        let noted = self.propose(Request { actor: Actor::Node, id: None, command }).await;
-        if let Err(error) = noted {
+        let recorded = self.propose(Request { actor: Actor::Node, id: None, command }).await;
+        if let Err(error) = recorded {
             tracing::warn!("membership: voters cannot be recorded: {error}");
         }
     }
@@ -152,27 +152,30 @@ impl Core {
     }
 
     pub(super) fn planner_view(&self) -> Result<View, Fault> {
-        let (rows, noted) = self.state.view(|view| {
+        let (rows, recorded) = self.state.view(|view| {
             let members = nexus_domain::cluster::members(view)?;
             Ok((members, nexus_domain::conversations::nodes(view)?))
         })?;
-        let sleeps =
-            |id| noted.iter().any(|noted| noted.node == id && noted.state == NodeState::Asleep);
+        let sleeps = |id| {
+            recorded
+                .iter()
+                .any(|recorded| recorded.node == id && recorded.state == NodeState::Asleep)
+        };
         let metrics = self.raft().server_metrics();
         let membership = metrics.borrow_watched().membership_config.clone();
-        let sightings = lock(&self.sightings).clone();
+        let liveness = lock(&self.liveness).clone();
         let members = rows
             .into_iter()
             .map(|row| {
-                let sighting = sightings.get(&row.id).filter(|sighting| sighting.up);
+                let observed = liveness.get(&row.id).filter(|observed| observed.up);
                 let near = self.lag(row.id).is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES);
                 Member {
                     id: row.id,
                     role: row.role,
                     host: row.host,
-                    caught_up: near && sighting.is_some(),
+                    caught_up: near && observed.is_some(),
                     steady: near
-                        && sighting.is_some_and(|it| it.since.elapsed() >= PROMOTION_DELAY),
+                        && observed.is_some_and(|it| it.since.elapsed() >= PROMOTION_DELAY),
                     asleep: sleeps(row.id),
                     portable: self.portables.has(row.id),
                 }
@@ -190,7 +193,7 @@ impl Core {
     /// Checks that at least one of the new voters stays online to continue without this node.
     async fn check_a_voter_stays(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
         for voter in voters {
-            if self.stays(*voter).await {
+            if self.stays_online(*voter).await {
                 return Ok(());
             }
         }

@@ -60,7 +60,7 @@ pub(crate) async fn run(core: Arc<Core>, data: PathBuf) {
     let mut members = core.progress.members.subscribe();
     loop {
         members.mark_unchanged();
-        let pause = match core.keep_signers(&data).await {
+        let pause = match core.reconcile_signers(&data).await {
             Ok(()) => POLL_INTERVAL,
             Err(text) => {
                 tracing::debug!("signers: {text}");
@@ -94,7 +94,7 @@ fn next_signer(view: &View, signers: &Signers) -> Option<NodeId> {
 
 impl Core {
     /// Takes the next step towards having enough signers with the current authority's key.
-    async fn keep_signers(&self, data: &Path) -> Result<(), String> {
+    async fn reconcile_signers(&self, data: &Path) -> Result<(), String> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
         if info.state_version < VERSION_SIGNERS {
             return Ok(());
@@ -105,14 +105,14 @@ impl Core {
                 return self.propose_for_signers(ClusterCommand::Appoint { node }).await;
             }
         }
-        if self.present_authority(&info).is_none() {
+        if self.current_authority(&info).is_none() {
             let is_next = |next: &Authority| next.certificate().as_ref() == info.authority;
             let next = self.next_authority(data).await?;
             if let Some(next) = next.filter(is_next) {
-                self.keep_authority(next, data).await?;
+                self.adopt_authority(next, data).await?;
             } else if signers.appointed.contains(&self.node) {
                 let key = self.ask_for_key(&info, &signers).await?;
-                self.keep_authority(key, data).await?;
+                self.adopt_authority(key, data).await?;
             } else {
                 return Ok(());
             }
@@ -138,7 +138,7 @@ impl Core {
     }
 
     /// Returns this node's authority, if it is the cluster's current one.
-    fn present_authority(&self, info: &ClusterInfo) -> Option<Arc<Authority>> {
+    fn current_authority(&self, info: &ClusterInfo) -> Option<Arc<Authority>> {
         let own = lock(&self.authority).clone();
         own.filter(|own| own.certificate().as_ref() == info.authority)
     }
@@ -149,7 +149,7 @@ impl Core {
     /// Fails if this node does not hold the current key.
     pub(super) fn signing_authority(&self) -> Result<Arc<Authority>, String> {
         let own = match self.signers()? {
-            Some((info, _signers)) => self.present_authority(&info),
+            Some((info, _signers)) => self.current_authority(&info),
             // A cluster that is being founded.
             None => lock(&self.authority).clone(),
         };
@@ -169,7 +169,7 @@ impl Core {
         info: &ClusterInfo,
         signers: &Signers,
     ) -> Result<Authority, String> {
-        let mut trouble = "nobody who has the key is known".to_owned();
+        let mut last_error = "nobody who has the key is known".to_owned();
         for node in signers.holders.iter().copied().filter(|node| *node != self.node) {
             match self.ask(node, &Call::Key, KEY_FETCH_TIMEOUT).await {
                 Ok(Answer::Key(key)) => {
@@ -179,18 +179,18 @@ impl Core {
                     if authority.certificate().as_ref() == info.authority {
                         return Ok(authority);
                     }
-                    trouble = format!("node {node} has the key of another authority");
+                    last_error = format!("node {node} has the key of another authority");
                 }
-                Ok(Answer::Failed { text, .. }) => trouble = format!("node {node}: {text}"),
-                Ok(_) => trouble = format!("node {node} gave an unexpected answer"),
-                Err(error) => trouble = error.to_string(),
+                Ok(Answer::Failed { text, .. }) => last_error = format!("node {node}: {text}"),
+                Ok(_) => last_error = format!("node {node} gave an unexpected answer"),
+                Err(error) => last_error = error.to_string(),
             }
         }
-        Err(trouble)
+        Err(last_error)
     }
 
     /// Gives the key to a member that the cluster has appointed.
-    pub(crate) fn hand_key_to(&self, node: NodeId) -> Answer {
+    pub(crate) fn answer_key_request(&self, node: NodeId) -> Answer {
         let known = self.signers();
         let appointed =
             known.is_ok_and(|known| known.is_some_and(|(_, it)| it.appointed.contains(&node)));
@@ -233,7 +233,7 @@ impl Core {
         let replace = ClusterCommand::ReplaceAuthority { generation, authority, link };
         self.propose_for_signers(replace).await?;
         tracing::info!("signers: a signer was removed, so the cluster's key is a new one");
-        self.keep_authority(next, data).await
+        self.adopt_authority(next, data).await
     }
 
     /// Returns the staged next authority, if there is one.
@@ -262,7 +262,7 @@ impl Core {
     }
 
     /// Saves an authority, and signs with it from now on.
-    async fn keep_authority(&self, authority: Authority, data: &Path) -> Result<(), String> {
+    async fn adopt_authority(&self, authority: Authority, data: &Path) -> Result<(), String> {
         let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;
         let authority = self.save_authority(authority, data.to_owned()).await?;

@@ -100,7 +100,7 @@ mod tests {
 
     /// Longer than any test may take, so a call that returns did not wait.
     const FOREVER: Duration = Duration::from_secs(600);
-    const LIMIT: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     /// A request of the leader of `term`, after the first entry.
     fn request(term: u64, commit: u64, entries: std::ops::Range<u64>) -> Request {
@@ -128,7 +128,7 @@ mod tests {
             let next = match joined.next().now_or_never() {
                 Some(next) => next,
                 None if wait == FOREVER => break,
-                None => timeout(LIMIT, joined.next()).await.expect("no request in time"),
+                None => timeout(TIMEOUT, joined.next()).await.expect("no request in time"),
             };
             let request = next.expect("the stream is open");
             sent.push((request.leader_commit.unwrap().index, request.entries.len()));

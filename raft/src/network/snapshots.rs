@@ -56,7 +56,7 @@ pub(crate) async fn send(
     let manifest = snapshot.manifest();
     let offer = Call::Offer { vote: vote.into(), manifest: manifest.clone() };
     let (id, missing) = match call(transport, to, &offer, CHUNK_TIMEOUT).await? {
-        Answer::Want { id, missing } => (id, missing),
+        Answer::OfferAccepted { id, missing } => (id, missing),
         Answer::Installed { vote } => return Ok(vote.into()),
         other => return Err(unexpected(&other)),
     };
@@ -111,9 +111,9 @@ async fn call(
     transport: &dyn Transport,
     to: NodeId,
     call: &Call,
-    limit: Duration,
+    timeout: Duration,
 ) -> Result<Answer, SendError> {
-    let answer = transport.call(to, Lane::Snapshot, encode(call), limit).await;
+    let answer = transport.call(to, Lane::Snapshot, encode(call), timeout).await;
     let bytes = answer.map_err(SendError::Call)?;
     let answer = decode(&bytes).map_err(SendError::Receiver)?;
     if let Answer::Failed { text, .. } = answer {
@@ -134,20 +134,20 @@ struct Progress {
     total: u64,
     sent: u64,
     begun: Instant,
-    told: Instant,
+    logged_at: Instant,
 }
 
 impl Progress {
     fn new(to: NodeId, total: u64) -> Self {
         tracing::info!(to, bytes = total, "snapshot: sending");
         let now = Instant::now();
-        Self { to, total, sent: 0, begun: now, told: now }
+        Self { to, total, sent: 0, begun: now, logged_at: now }
     }
 
     async fn advance(&mut self, bytes: u64) {
         self.sent = self.sent.saturating_add(bytes);
-        if self.told.elapsed() >= PROGRESS_INTERVAL {
-            self.told = Instant::now();
+        if self.logged_at.elapsed() >= PROGRESS_INTERVAL {
+            self.logged_at = Instant::now();
             tracing::info!(to = self.to, sent = self.sent, of = self.total, "snapshot: sending");
         }
         let due = Duration::from_millis(self.sent.saturating_mul(1000) / BYTES_PER_SECOND);

@@ -31,7 +31,7 @@ impl Clocks {
     }
 
     /// Records the present time on a member's wall clock.
-    pub(crate) fn note(&self, node: NodeId, wall_millis: u64) {
+    pub(crate) fn record(&self, node: NodeId, wall_millis: u64) {
         let ahead = i128::from(wall_millis) - i128::from(self.own.boot_millis());
         lock(&self.offsets).insert(node, ahead);
     }
@@ -75,8 +75,8 @@ mod tests {
         let own = Arc::new(ManualClock::new(WALL));
         let clocks = Clocks::new(own.clone());
         assert!(!clocks.agrees(2, u64::MAX), "nothing is known of it");
-        clocks.note(2, WALL + 100);
-        clocks.note(3, WALL + HOUR_MILLIS);
+        clocks.record(2, WALL + 100);
+        clocks.record(3, WALL + HOUR_MILLIS);
         let agree = || [2, 3].map(|node| clocks.agrees(node, MINUTE_MILLIS));
         assert_eq!(agree(), [true, false]);
         assert_eq!([2, 3, 4].map(|node| clocks.ahead(node)), [Some(100), Some(3_600_000), None]);
@@ -91,7 +91,7 @@ mod tests {
         own.set_wall_millis(right);
         assert_eq!(agree(), [true, false]);
         // The other clock was corrected too, and has reported its new time.
-        clocks.note(3, right);
+        clocks.record(3, right);
         assert_eq!(agree(), [true, true]);
         clocks.forget(&[2]);
         assert_eq!(agree(), [false, true]);

@@ -80,7 +80,7 @@ struct Tables {
 /// The authorities that the state records.
 #[derive(Clone, Debug)]
 struct Authorities {
-    present: CertificateDer<'static>,
+    current: CertificateDer<'static>,
     /// The former authorities, and their cross-signatures of their successors.
     former: Vec<CertificateDer<'static>>,
 }
@@ -144,7 +144,7 @@ impl PeerDirectory {
         })?;
         let former = signers.former.into_iter().flat_map(|it| [it.link, it.authority]);
         lock(&self.tables).authorities = info.map(|info| Authorities {
-            present: CertificateDer::from(info.authority),
+            current: CertificateDer::from(info.authority),
             former: former.map(CertificateDer::from).collect(),
         });
         let entries = members.into_iter().map(|member| {
@@ -183,11 +183,11 @@ impl PeerDirectory {
         let is_admitted = self.applied.load(Ordering::Relaxed) >= self.this_node.node;
         let tables = lock(&self.tables);
         let recorded = tables.authorities.as_ref().filter(|_| is_admitted);
-        recorded.map_or_else(|| self.this_node.authority.clone(), |it| it.present.clone())
+        recorded.map_or_else(|| self.this_node.authority.clone(), |it| it.current.clone())
     }
 
     /// Raises the applied index above which a node id may be that of a new member.
-    pub(crate) fn note_applied(&self, index: u64) {
+    pub(crate) fn record_applied(&self, index: u64) {
         self.applied.fetch_max(index, Ordering::Relaxed);
     }
 
@@ -222,7 +222,7 @@ impl PeerDirectory {
     }
 
     /// Records what a peer acknowledged to this node as leader.
-    pub(crate) fn note_acknowledged(&self, node: NodeId, term: u64, index: u64) {
+    pub(crate) fn record_acknowledged(&self, node: NodeId, term: u64, index: u64) {
         let mut tables = lock(&self.tables);
         let seen = tables.records.nodes.entry(node).or_default();
         if seen.acknowledged < Some((term, index)) {
@@ -363,7 +363,7 @@ impl Directory for PeerDirectory {
             tables.dirty = true;
         }
         drop(tables);
-        self.clocks.note(peer.node, peer.wall_millis);
+        self.clocks.record(peer.node, peer.wall_millis);
         Ok(())
     }
 
@@ -392,7 +392,7 @@ impl Directory for PeerDirectory {
         }
     }
 
-    fn heard(&self, node: NodeId, from: SocketAddr) {
+    fn connected_from(&self, node: NodeId, from: SocketAddr) {
         // A node dials from the socket that it listens on.
         self.add_addresses(Some(node), &[from]);
     }

@@ -54,7 +54,7 @@ pub(crate) struct Freshness {
     echoes: Mutex<BTreeMap<NodeId, VecDeque<(ClockReading, TokioInstant)>>>,
     failures: Mutex<Option<Failures>>,
     /// The last index that every member has, as last reported by the leader.
-    everywhere: Mutex<Option<u64>>,
+    min_replicated: Mutex<Option<u64>>,
     sleeps: Mutex<SleepTracker>,
     /// The freshness saved at the last shutdown.
     saved: OnceLock<SavedFact>,
@@ -99,12 +99,12 @@ struct Quorum {
     /// The time of the quorum's last acknowledgement.
     acknowledged: TokioInstant,
     commit: u64,
-    everywhere: Option<u64>,
+    min_replicated: Option<u64>,
 }
 
 /// Returns the index up to which every member has the log, if this node leads. A member that has
 /// not answered this leader yet counts as having nothing.
-pub(crate) fn has_everywhere(metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
+pub(crate) fn min_replicated_index(metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
     let members = metrics.replication.as_ref()?.values();
     members.map(|matched| matched.map_or(0, |id| id.index)).min()
 }
@@ -126,8 +126,8 @@ struct Facts {
 
 impl Facts {
     fn learn(&mut self, fact: Fact) {
-        let says_less = |last: &Fact| last.index >= fact.index && last.millis <= fact.millis;
-        while self.waiting.back().is_some_and(says_less) {
+        let is_weaker = |last: &Fact| last.index >= fact.index && last.millis <= fact.millis;
+        while self.waiting.back().is_some_and(is_weaker) {
             self.waiting.pop_back();
         }
         if self.waiting.back().is_some_and(|last| last.millis >= fact.millis) {
@@ -162,7 +162,7 @@ impl SleepTracker {
 }
 
 /// Returns the wall-clock time up to which a node's state was complete at its last clean shutdown.
-pub(crate) fn known_at_stop(local: &Local) -> Option<u64> {
+pub(crate) fn saved_complete_time(local: &Local) -> Option<u64> {
     let saved: SavedFact = local.read(FRESHNESS_FILE);
     (saved != SavedFact::default()).then_some(saved.wall_millis)
 }
@@ -185,7 +185,7 @@ impl Freshness {
             facts: Mutex::default(),
             echoes: Mutex::default(),
             failures: Mutex::default(),
-            everywhere: Mutex::default(),
+            min_replicated: Mutex::default(),
             sleeps: Mutex::default(),
             saved: OnceLock::new(),
         }
@@ -284,8 +284,8 @@ impl Freshness {
         if report.echo.boot != self.boot {
             return;
         }
-        if report.everywhere.is_some() {
-            *lock(&self.everywhere) = report.everywhere;
+        if report.min_replicated.is_some() {
+            *lock(&self.min_replicated) = report.min_replicated;
         }
         let millis = report.echo.millis.saturating_add(report.after_millis);
         if millis <= self.clock.boot_millis() {
@@ -295,16 +295,16 @@ impl Freshness {
 
     /// Returns the index up to which every member has the log, if a leader has said so since the
     /// start.
-    pub(crate) fn everywhere(&self) -> Option<u64> {
-        *lock(&self.everywhere)
+    pub(crate) fn min_replicated(&self) -> Option<u64> {
+        *lock(&self.min_replicated)
     }
 
     /// Records the clock reading in a member's acknowledgement, which has just arrived.
-    pub(crate) fn note_clock(&self, member: NodeId, reading: ClockReading) {
-        self.note_clock_at(member, reading, TokioInstant::now());
+    pub(crate) fn record_clock(&self, member: NodeId, reading: ClockReading) {
+        self.record_clock_at(member, reading, TokioInstant::now());
     }
 
-    fn note_clock_at(&self, member: NodeId, reading: ClockReading, at: TokioInstant) {
+    fn record_clock_at(&self, member: NodeId, reading: ClockReading, at: TokioInstant) {
         let mut echoes = lock(&self.echoes);
         let kept = echoes.entry(member).or_default();
         if kept.len() >= ECHOES_MAX {
@@ -322,7 +322,7 @@ impl Freshness {
     pub(crate) fn report_for(&self, member: NodeId) -> Option<WireQuorum> {
         let quorum = self.quorum()?;
         // The leader is a member like any other; its own clock reading arrives at once.
-        self.note_clock(self.node, self.clock_reading());
+        self.record_clock(self.node, self.clock_reading());
         if let Some(own) = self.report(self.node, quorum) {
             self.take_report(own);
         }
@@ -330,13 +330,13 @@ impl Freshness {
     }
 
     fn report(&self, member: NodeId, quorum: Quorum) -> Option<WireQuorum> {
-        let Quorum { acknowledged, commit, everywhere } = quorum;
+        let Quorum { acknowledged, commit, min_replicated } = quorum;
         let echoes = lock(&self.echoes);
         let before = echoes.get(&member)?.iter().rev().find(|(_, came)| *came <= acknowledged);
         let (echo, came) = *before?;
         let after = (acknowledged - came).as_millis();
         let after_millis = u64::try_from(after).unwrap_or(0);
-        Some(WireQuorum { commit, echo, after_millis, everywhere })
+        Some(WireQuorum { commit, echo, after_millis, min_replicated })
     }
 
     /// Returns the quorum's last acknowledgement of this node as leader.
@@ -345,7 +345,7 @@ impl Freshness {
     /// at that time. It covers the answers of earlier leaders only once an entry of this leadership
     /// is committed.
     fn quorum(&self) -> Option<Quorum> {
-        let look = |metrics: &RaftMetrics<TypeConfig>| {
+        let probe = |metrics: &RaftMetrics<TypeConfig>| {
             let commit = metrics.local_committed?;
             let own = LeaderId { term: metrics.current_term, node_id: self.node };
             if metrics.current_leader != Some(self.node) || commit.leader_id != own {
@@ -354,10 +354,10 @@ impl Freshness {
             Some(Quorum {
                 acknowledged: metrics.last_quorum_acked?.into_inner(),
                 commit: commit.index,
-                everywhere: has_everywhere(metrics),
+                min_replicated: min_replicated_index(metrics),
             })
         };
-        self.raft.look(look).flatten()
+        self.raft.with_metrics(probe).flatten()
     }
 }
 

@@ -35,7 +35,7 @@ impl Link {
 
 impl Links {
     /// Notes how long a heartbeat took; `None` if it was not answered in time.
-    pub(crate) fn note(&self, node: NodeId, took: Option<Duration>) {
+    pub(crate) fn record(&self, node: NodeId, took: Option<Duration>) {
         let mut links = lock(&self.0);
         let link = links.entry(node).or_default();
         let Some(took) = took else {
@@ -72,7 +72,7 @@ mod tests {
         for (node, late) in late {
             for nth in 0..100 {
                 let took = if nth < *late { LATE_THRESHOLD * 2 } else { LATE_THRESHOLD / 2 };
-                links.note(*node, Some(took));
+                links.record(*node, Some(took));
             }
         }
         links
@@ -98,12 +98,12 @@ mod tests {
     #[test]
     fn offline_time_does_not_count_as_late() {
         let links = links(&[(2, 0)]);
-        (0..=UNANSWERED_MAX).for_each(|_| links.note(2, None));
-        links.note(2, Some(LATE_THRESHOLD / 2));
+        (0..=UNANSWERED_MAX).for_each(|_| links.record(2, None));
+        links.record(2, Some(LATE_THRESHOLD / 2));
         assert_eq!(links.take(&[2]), Some(0));
         let links = self::links(&[(2, 0)]);
-        (0..UNANSWERED_MAX).for_each(|_| links.note(2, None));
-        links.note(2, Some(LATE_THRESHOLD / 2));
+        (0..UNANSWERED_MAX).for_each(|_| links.record(2, None));
+        links.record(2, Some(LATE_THRESHOLD / 2));
         assert_eq!(links.take(&[2]), Some(5), "6 of 107");
     }
 }

@@ -13,7 +13,7 @@ pub(crate) struct Portables(Mutex<BTreeSet<NodeId>>);
 
 impl Portables {
     /// Records whether a member reports a portable machine.
-    pub(crate) fn note(&self, node: NodeId, is_portable: bool) {
+    pub(crate) fn record(&self, node: NodeId, is_portable: bool) {
         let mut portables = lock(&self.0);
         if is_portable {
             portables.insert(node);

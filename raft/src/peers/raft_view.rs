@@ -31,7 +31,10 @@ impl RaftView {
     }
 
     /// Reads the latest metrics; `None` before Raft has been built.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&RaftMetrics<TypeConfig>) -> T) -> Option<T> {
-        self.0.get().map(|metrics| look(&metrics.borrow_watched()))
+    pub(crate) fn with_metrics<T>(
+        &self,
+        probe: impl FnOnce(&RaftMetrics<TypeConfig>) -> T,
+    ) -> Option<T> {
+        self.0.get().map(|metrics| probe(&metrics.borrow_watched()))
     }
 }

@@ -71,7 +71,7 @@ impl Reachability {
     }
 
     /// Records that a leader has sent an append.
-    pub(crate) fn heard(&self, leader: NodeId) {
+    pub(crate) fn record_append(&self, leader: NodeId) {
         lock(&self.contacts).heard.insert(leader, Instant::now());
     }
 
@@ -111,8 +111,8 @@ impl Reachability {
     /// Records whether a member refuses this node's folder.
     pub(crate) fn set_refusing(&self, node: NodeId, refuses: bool) {
         let refusing = &mut lock(&self.contacts).refusing;
-        let is_news = if refuses { refusing.insert(node) } else { refusing.remove(&node) };
-        if is_news {
+        let is_new = if refuses { refusing.insert(node) } else { refusing.remove(&node) };
+        if is_new {
             self.refusals.send_replace(());
         }
     }
@@ -152,7 +152,7 @@ impl Reachability {
     }
 
     /// Returns whether any leader has sent an append within this time.
-    pub(crate) fn leader_heard_within(&self, within: Duration) -> bool {
+    pub(crate) fn leader_seen_within(&self, within: Duration) -> bool {
         lock(&self.contacts).heard.values().any(|at| at.elapsed() < within)
     }
 

@@ -37,9 +37,9 @@ enum CopyStatus {
     /// The member has never kept up under this leader.
     New,
     /// The leader waits for the member.
-    Counts,
+    Included,
     /// The member was excluded at this log index, and has answered steadily since this time.
-    LeftOut(u64, Instant),
+    Excluded(u64, Instant),
 }
 
 /// A member's observed replication progress.
@@ -50,7 +50,7 @@ struct MemberProgress {
     /// The last index of the log.
     last: u64,
     /// True if the member has answered recently.
-    answers: bool,
+    is_responsive: bool,
     /// True if the member can catch up from the log, and is only slightly behind.
     is_near: bool,
     /// True if the entries that the member lacks have been purged.
@@ -58,20 +58,22 @@ struct MemberProgress {
 }
 
 impl CopyStatus {
-    fn after(self, sign: MemberProgress, now: Instant) -> Self {
+    fn after(self, progress: MemberProgress, now: Instant) -> Self {
         match self {
-            Self::New if sign.answers && sign.is_near => Self::Counts,
+            Self::New if progress.is_responsive && progress.is_near => Self::Included,
             Self::New => Self::New,
-            Self::Counts if sign.answers && !sign.needs_snapshot => Self::Counts,
-            Self::Counts => Self::LeftOut(sign.last, now),
-            Self::LeftOut(end, _) if !sign.answers => Self::LeftOut(end, now),
+            Self::Included if progress.is_responsive && !progress.needs_snapshot => Self::Included,
+            Self::Included => Self::Excluded(progress.last, now),
+            Self::Excluded(end, _) if !progress.is_responsive => Self::Excluded(end, now),
             // The entries that it has stored since then show that its disk works.
-            Self::LeftOut(end, since)
-                if sign.is_near && sign.stored >= end && now - since >= READMISSION_DELAY =>
+            Self::Excluded(end, since)
+                if progress.is_near
+                    && progress.stored >= end
+                    && now - since >= READMISSION_DELAY =>
             {
-                Self::Counts
+                Self::Included
             }
-            Self::LeftOut(end, since) => Self::LeftOut(end, since),
+            Self::Excluded(end, since) => Self::Excluded(end, since),
         }
     }
 }
@@ -103,12 +105,12 @@ impl SecondCopy {
         let Some(mut metrics) = self.raft.changes() else { return };
         let begun = Instant::now();
         loop {
-            let counting = self.counting(&metrics.borrow_and_update());
-            if counting.is_empty() || counting.iter().any(|(_, stored)| *stored >= index) {
+            let included = self.included(&metrics.borrow_and_update());
+            if included.is_empty() || included.iter().any(|(_, stored)| *stored >= index) {
                 return;
             }
             if begun.elapsed() >= HOLD_MAX {
-                return self.leave_out(&counting, index);
+                return self.exclude(&included, index);
             }
             // The sender is dropped only when Raft stops.
             if let Ok(Err(_)) = timeout(POLL_INTERVAL, metrics.changed()).await {
@@ -120,9 +122,9 @@ impl SecondCopy {
     /// Returns whether new writes are only on this machine's disk although there are other members:
     /// this node leads as the only voter, and no member keeps up.
     pub(crate) fn is_missing(&self) -> bool {
-        let is_missing = self.raft.look(|metrics| {
+        let is_missing = self.raft.with_metrics(|metrics| {
             let others = metrics.replication.as_ref().is_some_and(|all| all.len() > 1);
-            others && self.is_sole_voter(metrics) && self.counting(metrics).is_empty()
+            others && self.is_sole_voter(metrics) && self.included(metrics).is_empty()
         });
         is_missing.unwrap_or(false)
     }
@@ -130,9 +132,10 @@ impl SecondCopy {
     /// Returns the members that keep up with this node, the only voter, most advanced first.
     #[cfg(test)]
     pub(crate) fn keeping_up(&self) -> Vec<NodeId> {
-        let mut counting = self.raft.look(|metrics| self.counting(metrics)).unwrap_or_default();
-        counting.sort_by_key(|(_, stored)| std::cmp::Reverse(*stored));
-        counting.into_iter().map(|(node, _)| node).collect()
+        let mut included =
+            self.raft.with_metrics(|metrics| self.included(metrics)).unwrap_or_default();
+        included.sort_by_key(|(_, stored)| std::cmp::Reverse(*stored));
+        included.into_iter().map(|(node, _)| node).collect()
     }
 
     /// Returns whether this node leads as the only voter.
@@ -142,7 +145,7 @@ impl SecondCopy {
     }
 
     /// Returns the members that are waited for, each with the last index on its disk.
-    fn counting(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<(NodeId, u64)> {
+    fn included(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<(NodeId, u64)> {
         let mut members = lock(&self.members);
         let replication = metrics.replication.as_ref().filter(|_| self.is_sole_voter(metrics));
         let Some(replication) = replication else {
@@ -152,44 +155,45 @@ impl SecondCopy {
         members.retain(|node, _| replication.contains_key(node));
         let last = metrics.last_log_index.unwrap_or(0);
         let purged = metrics.purged.map_or(0, |id| id.index);
-        let mut counting = Vec::new();
+        let mut included = Vec::new();
         for (&node, matched) in replication.iter().filter(|(node, _)| **node != self.node) {
             let stored = matched.map_or(0, |id| id.index);
             let heard = metrics.heartbeat.as_ref().and_then(|all| *all.get(&node)?);
             let needs_snapshot = stored < purged;
-            let sign = MemberProgress {
+            let progress = MemberProgress {
                 stored,
                 last,
-                answers: heard.is_some_and(|at| at.into_inner().elapsed() < self.silence),
+                is_responsive: heard.is_some_and(|at| at.into_inner().elapsed() < self.silence),
                 is_near: !needs_snapshot && last.saturating_sub(stored) <= BEHIND_MAX,
                 needs_snapshot,
             };
-            let standing = members.entry(node).or_insert(CopyStatus::New);
-            let before = std::mem::replace(standing, standing.after(sign, Instant::now()));
-            match (before, *standing) {
-                (CopyStatus::Counts, CopyStatus::LeftOut(..)) => left_out(node),
-                (CopyStatus::LeftOut(..), CopyStatus::Counts) => {
+            let copy_status = members.entry(node).or_insert(CopyStatus::New);
+            let before =
+                std::mem::replace(copy_status, copy_status.after(progress, Instant::now()));
+            match (before, *copy_status) {
+                (CopyStatus::Included, CopyStatus::Excluded(..)) => log_exclusion(node),
+                (CopyStatus::Excluded(..), CopyStatus::Included) => {
                     tracing::info!(node, "answers wait for its copy again");
                 }
-                (CopyStatus::New | CopyStatus::Counts | CopyStatus::LeftOut(..), _) => {}
+                (CopyStatus::New | CopyStatus::Included | CopyStatus::Excluded(..), _) => {}
             }
-            if *standing == CopyStatus::Counts {
-                counting.push((node, sign.stored));
+            if *copy_status == CopyStatus::Included {
+                included.push((node, progress.stored));
             }
         }
-        counting
+        included
     }
 
-    fn leave_out(&self, counting: &[(NodeId, u64)], index: u64) {
+    fn exclude(&self, included: &[(NodeId, u64)], index: u64) {
         let mut members = lock(&self.members);
-        for (node, _) in counting {
-            members.insert(*node, CopyStatus::LeftOut(index, Instant::now()));
-            left_out(*node);
+        for (node, _) in included {
+            members.insert(*node, CopyStatus::Excluded(index, Instant::now()));
+            log_exclusion(*node);
         }
     }
 }
 
-fn left_out(node: NodeId) {
+fn log_exclusion(node: NodeId) {
     tracing::warn!(
         node,
         "does not store what is written: answers do not wait for its copy any more"
@@ -203,23 +207,23 @@ mod tests {
     #[test]
     fn silent_member_is_excluded_until_steady_again() {
         let begun = Instant::now();
-        let sign = |answers, is_near, needs_snapshot| MemberProgress {
+        let progress = |is_responsive, is_near, needs_snapshot| MemberProgress {
             stored: 7,
             last: 7,
-            answers,
+            is_responsive,
             is_near,
             needs_snapshot,
         };
-        let (well, far) = (sign(true, true, false), sign(true, false, false));
-        let (silent, lost) = (sign(false, true, false), sign(true, false, true));
+        let (well, far) = (progress(true, true, false), progress(true, false, false));
+        let (silent, lost) = (progress(false, true, false), progress(true, false, true));
         let hangs = MemberProgress { stored: 6, ..well };
-        let mut standing = CopyStatus::New;
-        let mut step = |at: Duration, sign| {
-            standing = standing.after(sign, begun + at);
-            standing == CopyStatus::Counts
+        let mut copy_status = CopyStatus::New;
+        let mut step = |at: Duration, progress| {
+            copy_status = copy_status.after(progress, begun + at);
+            copy_status == CopyStatus::Included
         };
         let moment = Duration::from_millis(1);
-        for (what, at, sign, counts) in [
+        for (what, at, progress, counts) in [
             ("it catches up", moment, far, false),
             ("it has caught up", moment, well, true),
             ("a burst", moment, far, true),
@@ -233,7 +237,7 @@ mod tests {
             ("which counts from there", 2 * READMISSION_DELAY + 2 * moment, well, false),
             ("at last", 3 * READMISSION_DELAY, well, true),
         ] {
-            assert_eq!(step(at, sign), counts, "{what}");
+            assert_eq!(step(at, progress), counts, "{what}");
         }
     }
 }

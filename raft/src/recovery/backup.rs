@@ -27,7 +27,7 @@ const TAR_BLOCK_BYTES: u64 = 512;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval between snapshot requests, and between checks of the newest snapshot.
 const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
 
@@ -152,7 +152,7 @@ impl Core {
             self.snapshot().await;
             let asked = Instant::now();
             while asked.elapsed() < TRIGGER_INTERVAL && newest().is_none() {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         newest()

@@ -19,7 +19,7 @@ use openraft::{EmptyNode, EntryPayload, RaftLogReader as _};
 
 use crate::identity::NodeIdentity;
 use crate::machine::{BATCH_ENTRIES, write_entries};
-use crate::peers::freshness::known_at_stop;
+use crate::peers::freshness::saved_complete_time;
 use crate::recovery::backup::{BackupError, unpack};
 use crate::snapshot::Snapshots;
 use crate::snapshot::build::copy_state;
@@ -165,7 +165,7 @@ fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
         name: name.unwrap_or(member.name),
         voters: voting.map(|row| row.name.clone()).collect(),
         at_millis: nexus_domain::clock::clock(&*generation).map_err(fault)?.at,
-        complete_until: known_at_stop(&Local::open(data)?),
+        complete_until: saved_complete_time(&Local::open(data)?),
         members: members.into_iter().map(|row| row.name).collect(),
     })
 }
@@ -263,7 +263,7 @@ pub async fn recover(
     }
     Ok(Recovered {
         is_complete: voters == BTreeSet::from([member.node]),
-        complete_until: known_at_stop(&Local::open(old)?),
+        complete_until: saved_complete_time(&Local::open(old)?),
         cluster: rebuild(destination, state, "cluster.recover").await?,
         unconfirmed,
     })

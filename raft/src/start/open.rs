@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_join_that_was_never_sent_is_given_up_and_another_one_stays_open() {
+    fn only_an_unsent_join_can_be_abandoned() {
         for (before, unsent, is_empty) in
             [(None, true, true), (None, false, false), (Some("old"), true, false)]
         {

@@ -88,7 +88,7 @@ pub(crate) async fn pre_vote_can_be_refused(jobs: Jobs) -> Result<(), String> {
         clocks,
         portables: Arc::default(),
         links: Arc::default(),
-        returns: Arc::default(),
+        reconnects: Arc::default(),
     };
     let mut network = factory.new_client(2, &EmptyNode::new()).await;
     let request = VoteRequest::new(Vote::new(8, 1), Some(log_id(7, 2, 1)));

@@ -20,11 +20,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until this process has no database of a data folder open, and returns whether that was in
 /// time. Only then may another process use the folder.
-pub async fn wait_until_closed(data: &Path, limit: Duration) -> bool {
+pub async fn wait_until_closed(data: &Path, timeout: Duration) -> bool {
     let data = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let begun = Instant::now();
     while lock(&OPEN).iter().any(|open| open.starts_with(&data)) {
-        if begun.elapsed() >= limit {
+        if begun.elapsed() >= timeout {
             return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -73,7 +73,7 @@ impl Disk {
         db.flush_wal(true).map_err(rocksdb::Error::into_string)
     }
 
-    fn note_on_disk(&self, id: LogId) {
+    fn record_on_disk(&self, id: LogId) {
         let mut highest = lock(&self.highest);
         if *highest < Some(id) {
             *highest = Some(id);
@@ -138,8 +138,8 @@ impl Flusher {
     }
 
     /// Records that everything up to a log id is on the disk, in the log or in a snapshot.
-    pub(crate) fn note_on_disk(&self, id: LogId) {
-        self.disk.note_on_disk(id);
+    pub(crate) fn record_on_disk(&self, id: LogId) {
+        self.disk.record_on_disk(id);
     }
 
     /// Makes the disk misbehave from now on.
@@ -307,7 +307,7 @@ fn run(
                 Waiter::Append(last, callback) => {
                     // Record this before the acknowledgement, which the leader remembers.
                     if result.is_ok() {
-                        disk.note_on_disk(last);
+                        disk.record_on_disk(last);
                     }
                     callback.io_completed(result);
                 }

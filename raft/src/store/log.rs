@@ -79,7 +79,7 @@ impl LogStore {
         let memory = Memory::read(&db).map_err(|text| StoreError::Damaged { path, text })?;
         let flusher = Flusher::start(db.clone(), guard.clone(), &mark)?;
         if let Some(last) = memory.last {
-            flusher.note_on_disk(last);
+            flusher.record_on_disk(last);
         }
         Ok(Self {
             inner: Arc::new(Inner { db, flusher, memory: Mutex::new(memory), _guard: guard }),
@@ -172,12 +172,12 @@ impl LogStore {
         let rows = self.inner.db.iterator_opt(mode(Direction::Forward), bounded(&range));
         let entries =
             take_bytes(rows.map(|row| decode_entry(&row.map_err(io_error)?.1)), bytes_max)?;
-        self.check_whole(start, &entries)?;
+        self.check_contiguous(start, &entries)?;
         Ok(entries)
     }
 
     /// Checks that the entries read from `start` on have no gaps.
-    fn check_whole(&self, start: u64, entries: &[LogEntry]) -> io::Result<()> {
+    fn check_contiguous(&self, start: u64, entries: &[LogEntry]) -> io::Result<()> {
         let Some(first) = entries.first() else { return Ok(()) };
         // Entries may have been purged meanwhile, so the marker is read afterwards. A log of which
         // nothing was purged begins with its first entry.
@@ -322,7 +322,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<LogEntry>, io::Error> {
-        let (start, end) = borders(&range);
+        let (start, end) = index_bounds(&range);
         self.read(start, end, usize::MAX)
     }
 
@@ -345,7 +345,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let (start, end) = borders(&range);
+        let (start, end) = index_bounds(&range);
         Box::pin(stream_entries(self.clone(), start, end))
     }
 }
@@ -371,7 +371,7 @@ fn stream_entries(
     chunks.flatten()
 }
 
-fn borders(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn index_bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(before) => before.saturating_add(1),

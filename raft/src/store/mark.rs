@@ -120,16 +120,16 @@ impl MarkFile {
         let newest = Mutex::new(Newest { mark, barrier: 0 });
         let written = Mutex::new(mark);
         let shared = Arc::new(Self { path: path.to_owned(), file, newest, written });
-        let (wake, woken) = sync_channel(1);
+        let (wake, wakeups) = sync_channel(1);
         let (open, closed) = sync_channel(0);
         let writer = shared.clone();
-        let thread = Worker::start("nexus-mark", move || writer.run(&woken, &closed))
+        let thread = Worker::start("nexus-mark", move || writer.run(&wakeups, &closed))
             .map_err(StoreError::io(path))?;
         Ok((shared, MarkWaker { wake, _open: open }, thread))
     }
 
-    fn run(&self, woken: &Receiver<()>, closed: &Receiver<Infallible>) {
-        while woken.recv().is_ok() {
+    fn run(&self, wakeups: &Receiver<()>, closed: &Receiver<Infallible>) {
+        while wakeups.recv().is_ok() {
             // One mark covers all groups of this time. The wait ends early when the store is
             // closed. It does not wait for the waker: that would wake this thread for each group,
             // for nothing.

@@ -416,16 +416,16 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
         store.current().put(b"key", b"value").unwrap();
-        let look = |until| {
+        let probe = |until| {
             store.view_until(until, |view| {
                 let rows = view.scan(KeyRange::prefix(b"k"), Direction::Forward).count();
                 Ok((view.get(b"key")?, rows))
             })
         };
         let value = Some(b"value".to_vec());
-        assert_eq!(look(None), Ok((value.clone(), 1)));
-        assert_eq!(look(Some(Instant::now() + QUERY_TIMEOUT)), Ok((value, 1)));
-        let late = look(Some(Instant::now())).unwrap_err();
+        assert_eq!(probe(None), Ok((value.clone(), 1)));
+        assert_eq!(probe(Some(Instant::now() + QUERY_TIMEOUT)), Ok((value, 1)));
+        let late = probe(Some(Instant::now())).unwrap_err();
         assert!(late.what.contains("longer than 5 s"), "{late}");
         let scanned = store.view_until(Some(Instant::now()), |view| {
             view.scan(KeyRange::prefix(b"k"), Direction::Forward).collect::<Result<Vec<_>, _>>()

@@ -36,9 +36,9 @@ impl Worker {
     }
 
     /// Waits for the end of the thread, and returns whether that was in time.
-    pub(super) fn join(self, limit: Duration) -> bool {
+    pub(super) fn join(self, timeout: Duration) -> bool {
         let ended = self.ended.into_inner().unwrap_or_else(PoisonError::into_inner);
-        if matches!(ended.recv_timeout(limit), Err(RecvTimeoutError::Timeout)) {
+        if matches!(ended.recv_timeout(timeout), Err(RecvTimeoutError::Timeout)) {
             return false;
         }
         if self.thread.join().is_err() {

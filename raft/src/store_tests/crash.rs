@@ -108,14 +108,14 @@ impl Task {
 struct Acks(File);
 
 impl Acks {
-    fn say(&mut self, what: &str, index: u64, term: u64) {
+    fn record(&mut self, what: &str, index: u64, term: u64) {
         self.0.write_all(format!("{what} {index} {term}\n").as_bytes()).unwrap();
     }
 }
 
 /// A node's storage workload: appends, votes, truncations, applies, snapshots, purges and an
 /// install.
-struct Life {
+struct Workload {
     stores: Stores,
     script: Script,
     acks: Acks,
@@ -126,7 +126,7 @@ struct Life {
     terms: Vec<u64>,
 }
 
-impl Life {
+impl Workload {
     /// Appends the next entries and applies them at once, as openraft does with what is committed.
     async fn write(&mut self, count: u64) {
         let until = self.next + count;
@@ -138,13 +138,13 @@ impl Life {
         self.stores.log.save_committed(committed).await.unwrap();
         if self.random.chance(50) {
             flushed.await.unwrap().unwrap();
-            self.acks.say("log", last, term);
+            self.acks.record("log", last, term);
             self.stores.apply(entries).await;
         } else {
             self.stores.apply(entries).await;
-            self.acks.say("log", last, term);
+            self.acks.record("log", last, term);
         }
-        self.acks.say("applied", last, term);
+        self.acks.record("applied", last, term);
         self.next = until;
     }
 
@@ -155,9 +155,9 @@ impl Life {
         let flushed = self.stores.append_soon(tail.collect()).await;
         if self.random.chance(60) {
             flushed.await.unwrap().unwrap();
-            self.acks.say("tail", self.next + count - 1, self.term);
+            self.acks.record("tail", self.next + count - 1, self.term);
         }
-        self.acks.say("truncates", self.next - 1, 0);
+        self.acks.record("truncates", self.next - 1, 0);
         let keep = Some(self.id(self.next - 1));
         self.stores.log.truncate_after(keep).await.unwrap();
         self.term += 1;
@@ -169,11 +169,11 @@ impl Life {
 
     async fn vote(&mut self, term: u64) {
         self.stores.log.save_vote(&Vote::new(term, NODE)).await.unwrap();
-        self.acks.say("vote", 0, term);
+        self.acks.record("vote", 0, term);
     }
 
     async fn purge(&mut self, upto: u64) {
-        self.acks.say("purges", upto, 0);
+        self.acks.record("purges", upto, 0);
         self.stores.log.purge(self.id(upto)).await.unwrap();
     }
 
@@ -194,7 +194,7 @@ impl Life {
         assert_eq!(folder.verify().unwrap(), None);
         let meta = manifest.meta().unwrap();
         self.stores.machine.install_snapshot(&meta, folder).await.unwrap();
-        self.acks.say("installed", DONOR_LAST_INDEX, DONOR_TERM);
+        self.acks.record("installed", DONOR_LAST_INDEX, DONOR_TERM);
         self.next = DONOR_LAST_INDEX + 1;
         self.term = DONOR_TERM;
         self.terms.resize(usize::try_from(self.next).unwrap(), DONOR_TERM);
@@ -202,10 +202,10 @@ impl Life {
     }
 }
 
-async fn live(task: &Task) {
+async fn run_workload(task: &Task) {
     let acks = File::options().create(true).append(true).open(&task.acks).unwrap();
     arm(&task.point, task.count);
-    let mut life = Life {
+    let mut workload = Workload {
         stores: Stores::open(&task.data).unwrap(),
         script: Script::new(SEED, COUNT),
         acks: Acks(acks),
@@ -214,34 +214,34 @@ async fn live(task: &Task) {
         term: 1,
         terms: Vec::new(),
     };
-    life.vote(1).await;
+    workload.vote(1).await;
     for round in 0..24 {
-        let count = 1 + life.random.below(9);
-        life.write(count).await;
+        let count = 1 + workload.random.below(9);
+        workload.write(count).await;
         if round % 9 == 4 {
-            life.vote(2 + round).await;
+            workload.vote(2 + round).await;
         }
         if round % 7 == 3 {
-            life.tail(1 + round % 5).await;
+            workload.tail(1 + round % 5).await;
         }
         if task.older && round == 8 {
-            let index = life.stores.build().await;
-            life.acks.say("built", index, 0);
-            life.purge(index - 3).await;
+            let index = workload.stores.build().await;
+            workload.acks.record("built", index, 0);
+            workload.purge(index - 3).await;
         }
     }
     if task.truncation {
-        let beyond = DONOR_LAST_INDEX + 5 - life.next;
-        life.tail(beyond).await;
+        let beyond = DONOR_LAST_INDEX + 5 - workload.next;
+        workload.tail(beyond).await;
     }
-    life.install(&task.donor).await;
+    workload.install(&task.donor).await;
     for _ in 0..4 {
-        life.write(3).await;
+        workload.write(3).await;
     }
-    let index = life.stores.build().await;
-    life.acks.say("built", index, 0);
-    life.purge(index).await;
-    life.write(5).await;
+    let index = workload.stores.build().await;
+    workload.acks.record("built", index, 0);
+    workload.purge(index).await;
+    workload.write(5).await;
 }
 
 /// The child process; does nothing unless a crash test started it.
@@ -251,7 +251,7 @@ fn child() {
     let Some(text) = std::env::var_os(TASK) else { return };
     let task = Task::from_text(text.to_str().unwrap());
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).build().unwrap();
-    runtime.block_on(live(&task));
+    runtime.block_on(run_workload(&task));
 }
 
 /// Returns the command that starts a child process.
@@ -288,21 +288,21 @@ struct Expectations {
 
 impl Expectations {
     fn read(path: &Path) -> Self {
-        let mut demands = Self::default();
+        let mut expected = Self::default();
         for line in fs::read_to_string(path).unwrap_or_default().lines() {
             let words: Vec<&str> = line.split(' ').collect();
             let (index, term): (u64, u64) = (words[1].parse().unwrap(), words[2].parse().unwrap());
             match words[0] {
-                "log" => demands.entries.push((index, term, true)),
-                "tail" => demands.entries.push((index, term, false)),
-                "truncates" => demands.entries.retain(|(known, ..)| *known <= index),
-                "vote" => demands.vote = term,
-                "applied" | "installed" => demands.applied = index,
-                "purges" => demands.purged = index,
+                "log" => expected.entries.push((index, term, true)),
+                "tail" => expected.entries.push((index, term, false)),
+                "truncates" => expected.entries.retain(|(known, ..)| *known <= index),
+                "vote" => expected.vote = term,
+                "applied" | "installed" => expected.applied = index,
+                "purges" => expected.purged = index,
                 _ => {}
             }
         }
-        demands
+        expected
     }
 }
 
@@ -352,7 +352,7 @@ impl World {
         task
     }
 
-    async fn compare(&self, task: &Task, demands: &Expectations) {
+    async fn compare(&self, task: &Task, expected: &Expectations) {
         let mut stores =
             Stores::open(&task.data).unwrap_or_else(|error| panic!("{task:?}: {error}"));
         let applied = stores.applied().map_or(0, |id| id.index);
@@ -362,20 +362,20 @@ impl World {
         let snapshot =
             stores.snapshots.newest_folder().map_or(0, |newest| newest.manifest().index());
         let seen = format!(
-            "{task:?}: applied {applied}, log {purged}..={last}, snapshot {snapshot}, {demands:?}"
+            "{task:?}: applied {applied}, log {purged}..={last}, snapshot {snapshot}, {expected:?}"
         );
         // The state is never ahead of the log, unless a snapshot took it there.
         assert!(
             applied <= last || applied == DONOR_LAST_INDEX && snapshot == DONOR_LAST_INDEX,
             "{seen}"
         );
-        assert!(applied >= demands.applied, "{seen}");
-        assert!(purged <= demands.purged, "{seen}");
+        assert!(applied >= expected.applied, "{seen}");
+        assert!(purged <= expected.purged, "{seen}");
         assert!(snapshot <= applied, "{seen}");
         assert_eq!(stores.digests(), self.digests[usize::try_from(applied).unwrap()], "{seen}");
         let vote = stores.log.read_vote().await.unwrap();
-        assert!(vote.map_or(0, |vote| vote.leader_id.term) >= demands.vote, "{seen}: {vote:?}");
-        for (index, term, ours) in &demands.entries {
+        assert!(vote.map_or(0, |vote| vote.leader_id.term) >= expected.vote, "{seen}: {vote:?}");
+        for (index, term, ours) in &expected.entries {
             if *index <= purged || *index <= DONOR_LAST_INDEX && applied >= DONOR_LAST_INDEX {
                 continue;
             }

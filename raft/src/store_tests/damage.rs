@@ -141,7 +141,7 @@ async fn torn_tail_is_dropped_but_synced_entries_are_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flipped_bit_in_what_was_synced_stops_the_node() {
+async fn corrupt_synced_entry_stops_the_node() {
     let whole = write_log(ENTRIES).await;
     for index in [0, 1, 25, SYNCED] {
         let copy = tempfile::tempdir().unwrap();

@@ -28,7 +28,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
     let mut stores = Stores::open(data.path()).unwrap();
     let root = stores.state.root().to_owned();
     let mut reader: Option<SnapshotFolder> = None;
-    let mut put_off = 0;
+    let mut postponed = 0;
     for round in 0..30_u64 {
         write(&mut stores, &script, round * 20..round * 20 + 20).await;
         match stores.machine.try_create_snapshot_builder(false).await {
@@ -36,7 +36,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
                 use openraft::RaftSnapshotBuilder as _;
                 builder.build_snapshot().await.unwrap();
             }
-            None => put_off += 1,
+            None => postponed += 1,
         }
         // Every sixth one is read for four rounds.
         if round % 6 == 0 {
@@ -50,7 +50,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
             assert!(reader.path().exists(), "round {round}: deleted while it is read");
         }
     }
-    assert!(put_off > 0, "nothing was put off, though one was read");
+    assert!(postponed > 0, "nothing was put off, though one was read");
     drop(reader);
     // The same state again gives the same snapshot again.
     let index = stores.build().await;
@@ -180,7 +180,7 @@ fn wanted(manifest: &Manifest, missing: &[Missing]) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transfer_resumes_and_asks_only_for_what_is_missing() {
+async fn transfer_resumes_with_only_the_missing_parts() {
     let mut donor = Donor::new().await;
     let data = tempfile::tempdir().unwrap();
     let mut stores = Stores::open(data.path()).unwrap();

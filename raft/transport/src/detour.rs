@@ -11,7 +11,7 @@
 //!
 //! 1. Every call passes `raft/transport/src/detour.rs` `Detours::call`, which normally takes the
 //!    direct route: to `quic.rs`, or to the tests' network. If a node has not answered for as long
-//!    as a follower waits for a heartbeat, `note_direct` starts the job `detour/route_watch.rs`
+//!    as a follower waits for a heartbeat, `record_direct` starts the job `detour/route_watch.rs`
 //!    `Watch::run` for it.
 //! 2. The job tries the node once more (`probe`) and, at the same time, asks the other members for
 //!    a circuit (`find`): `detour/relay.rs` `open` sends each of them a stream that names the node.
@@ -23,7 +23,7 @@
 //!    calls and streams to that node there. Handshake, certificates and lanes are the same as on
 //!    the direct route, so the relay can neither read nor forge anything.
 //! 5. The job tries the direct route every second, and goes back to it as soon as it answers
-//!    (`answers`). A circuit that ends, or through which nothing comes (`note_carried`), is
+//!    (`resume_direct`). A circuit that ends, or through which nothing comes (`record_relayed`), is
 //!    replaced by one through another relay, if there is one.
 
 mod circuits;
@@ -129,7 +129,7 @@ struct Route {
     /// No relay is searched for before this time, unless some node comes back.
     search_after: Option<Instant>,
     /// True if the current relay should be replaced.
-    doubted: bool,
+    suspect: bool,
     pause: Backoff,
     /// Relays through which nothing came, and when that was.
     failed: BTreeMap<NodeId, Instant>,
@@ -144,7 +144,7 @@ impl Default for Route {
             detour: false,
             watched: false,
             search_after: None,
-            doubted: false,
+            suspect: false,
             pause: Backoff::new(SEARCH_PAUSE_MIN, SEARCH_PAUSE_MAX),
             failed: BTreeMap::new(),
         }
@@ -239,7 +239,7 @@ impl Shared {
     }
 
     /// Updates the route from the result of a direct call.
-    fn note_direct<T>(self: &Arc<Self>, node: NodeId, result: &Result<T, CallError>) {
+    fn record_direct<T>(self: &Arc<Self>, node: NodeId, result: &Result<T, CallError>) {
         let mut routes = lock(&self.routes);
         let route = routes.entry(node).or_default();
         match result {
@@ -265,7 +265,7 @@ impl Shared {
     }
 
     /// Updates the relay's standing from the result of a relayed call.
-    fn note_carried<T>(&self, node: NodeId, result: &Result<T, CallError>) {
+    fn record_relayed<T>(&self, node: NodeId, result: &Result<T, CallError>) {
         let answered = !result.as_ref().is_err_and(is_silence);
         let newest = self.circuits.newest(node);
         let mut routes = lock(&self.routes);
@@ -282,10 +282,10 @@ impl Shared {
         if let Some((_, by)) = newest {
             // It is kept until there is another one: it may only be busy.
             route.failed.insert(by, Instant::now());
-            route.doubted = true;
+            route.suspect = true;
             drop(routes);
             tracing::debug!(node, by, "nothing comes through this relay");
-            self.circuits.nudge();
+            self.circuits.notify();
         }
     }
 
@@ -326,7 +326,7 @@ impl Shared {
         let answered = |member: &NodeId| routes.get(member).and_then(|route| route.answered);
         members.sort_by_key(|member| std::cmp::Reverse(answered(member)));
         let route = routes.entry(node).or_default();
-        if has_one && !std::mem::take(&mut route.doubted) {
+        if has_one && !std::mem::take(&mut route.suspect) {
             return None;
         }
         route.failed.retain(|_, at| at.elapsed() < FAILED_RELAY_TTL);
@@ -370,7 +370,7 @@ impl Shared {
 
     /// Records that a node has opened a circuit, so that it is worth searching for a relay to it
     /// again.
-    fn note_alive(&self, node: NodeId) {
+    fn record_alive(&self, node: NodeId) {
         if let Some(route) = lock(&self.routes).get_mut(&node) {
             route.search_after = None;
         }
@@ -394,7 +394,7 @@ impl Transport for Detours {
         async move {
             if shared.takes_detour(to) {
                 let result = shared.tunnel.call(to, lane, request, limit).await;
-                shared.note_carried(to, &result);
+                shared.record_relayed(to, &result);
                 return result.map_err(|error| shared.describe_relay(error));
             }
             let result = tokio::select! {
@@ -403,7 +403,7 @@ impl Transport for Detours {
                 // A call that still waits on the direct route would wait until its limit.
                 () = shared.detour_begins(to) => return Err(switched_to_relay(to, true)),
             };
-            shared.note_direct(to, &result);
+            shared.record_direct(to, &result);
             result
         }
         .boxed()
@@ -430,9 +430,9 @@ impl Transport for Detours {
             };
             // An opened stream proves nothing: no answer has arrived yet.
             if result.is_err() && detour {
-                shared.note_carried(to, &result);
+                shared.record_relayed(to, &result);
             } else if result.is_err() {
-                shared.note_direct(to, &result);
+                shared.record_direct(to, &result);
             }
             result.map_err(|error| if detour { shared.describe_relay(error) } else { error })
         }

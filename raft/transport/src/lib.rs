@@ -362,7 +362,7 @@ pub trait Directory: Send + Sync + 'static {
     fn reached(&self, node: NodeId, at: SocketAddr);
 
     /// Reports that a node has connected from an address, which is a hint where it listens.
-    fn heard(&self, _node: NodeId, _from: SocketAddr) {}
+    fn connected_from(&self, _node: NodeId, _from: SocketAddr) {}
 
     /// Returns the certificates of the authorities that are accepted now.
     fn roots(&self) -> Vec<CertificateDer<'static>>;

@@ -316,7 +316,7 @@ impl MemoryTransport {
         ours.directory.check_hello(&answer)?;
         ours.directory.reached(to, MemoryNet::address(to));
         let address = MemoryNet::address(self.node);
-        theirs.directory.heard(self.node, address);
+        theirs.directory.connected_from(self.node, address);
         let dialler = Peer { node: self.node, hello, address };
         let connection = Arc::new(Connection { over: CancellationToken::new(), dialler });
         // Dials that overlap share the first one: a cut breaks only what is recorded.
@@ -355,9 +355,9 @@ impl MemoryTransport {
         }
         let (connection, theirs) = self.connect(to, lane, deadline).await?;
         self.admitted(to, lane, &connection, &theirs)?;
-        let fate = self.net.draw(self.node, to);
+        let faults = self.net.draw(self.node, to);
         let (answers, mut answer) = mpsc::channel(2);
-        let delays = [(!fate.lost).then_some(fate.delay), fate.again];
+        let delays = [(!faults.lost).then_some(faults.delay), faults.again];
         for delay in delays.into_iter().flatten() {
             let delivery = Delivery {
                 net: Arc::clone(&self.net),
@@ -448,9 +448,9 @@ impl Delivery {
             }
             let Some(handler) = self.node.handler else { return };
             let answer = handler.call(&self.connection.dialler, self.lane, request).await;
-            let fate = self.net.draw(self.to, from);
-            sleep(fate.delay).await;
-            if !fate.lost && !self.net.is_cut(self.to, from) {
+            let faults = self.net.draw(self.to, from);
+            sleep(faults.delay).await;
+            if !faults.lost && !self.net.is_cut(self.to, from) {
                 // The caller may have given up.
                 answers.send(answer).await.ok();
             }

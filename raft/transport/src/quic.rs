@@ -322,16 +322,16 @@ async fn call(
     };
     match timeout_at(deadline, exchange).await {
         Err(_elapsed) => {
-            link.note_timeout(packets);
+            link.record_timeout(packets);
             Err(CallError::TimedOut { node: to, sent: true })
         }
         Ok(Err(error)) => Err(after_sending(to, &link.connection, error)),
         Ok(Ok((ANSWER_DONE, answer))) => {
-            link.note_answer();
+            link.record_answer();
             Ok(answer)
         }
         Ok(Ok((_refused, answer))) => {
-            link.note_answer();
+            link.record_answer();
             let Refusal { code, text } = hello::decode_refusal(&answer);
             Err(CallError::Refused { node: to, code, text, sent: true })
         }

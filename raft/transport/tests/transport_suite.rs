@@ -19,10 +19,10 @@ use nexus_transport::{CallError, Lane, StreamError, Transport, code};
 use tokio::time::{Instant, timeout};
 
 use transport_world::{
-    ANSWER_OF, COUNT, ECHO, ECHO_STREAM, REFUSE, SILENT, World, eventually, say,
+    ANSWER_OF, COUNT, ECHO, ECHO_STREAM, REFUSE, SILENT, World, body, eventually,
 };
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs each test of the contract over both networks.
 macro_rules! both {
@@ -44,25 +44,25 @@ both!(
     frames_up_to_the_limit_pass_and_larger_ones_do_not,
     a_refusal_carries_code_and_text,
     a_long_stream_keeps_ten_thousand_frames_in_order,
-    a_stream_that_is_dropped_ends_and_one_that_is_broken_off_fails,
+    dropped_stream_ends_and_aborted_stream_fails,
     a_peer_that_comes_back_is_found_again,
     a_silent_peer_times_out_as_sent,
-    nobody_at_the_address_is_not_sent,
+    call_to_an_absent_node_counts_as_not_sent,
     a_foreign_cluster_is_refused_by_name,
     another_protocol_version_is_refused_on_both_sides,
-    an_old_boot_is_refused_with_the_owners_words,
+    old_boot_is_refused_with_the_directory_message,
     a_removed_member_is_refused_at_once,
     disconnect_breaks_streams_and_the_next_call_dials,
-    redial_breaks_what_this_side_has_dialled_and_nothing_else,
+    redial_closes_only_outgoing_connections,
 );
 
 async fn a_call_is_answered_on_every_lane(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
     for lane in Lane::ALL {
-        let answer = one.call(2, lane, say(ECHO, b"hello"), LIMIT).await.unwrap();
-        assert_eq!(answer, say(ECHO, b"hello"), "lane {lane}");
-        two.call(1, lane, say(ECHO, b"back"), LIMIT).await.unwrap();
+        let answer = one.call(2, lane, body(ECHO, b"hello"), TIMEOUT).await.unwrap();
+        assert_eq!(answer, body(ECHO, b"hello"), "lane {lane}");
+        two.call(1, lane, body(ECHO, b"back"), TIMEOUT).await.unwrap();
     }
     let peers = two.handler.peers();
     assert!(peers.iter().all(|peer| peer.node == 1 && peer.hello.software == "suite"), "{peers:?}");
@@ -75,8 +75,8 @@ async fn concurrent_calls_each_get_their_answer(world: World) {
     let calls = (0..256_u32).map(|number| {
         let transport = one.transport.clone();
         async move {
-            let request = say(ECHO, &number.to_le_bytes());
-            let answer = transport.call(2, Lane::Rpc, request.clone(), LIMIT).await;
+            let request = body(ECHO, &number.to_le_bytes());
+            let answer = transport.call(2, Lane::Rpc, request.clone(), TIMEOUT).await;
             assert_eq!(answer, Ok(request));
         }
     });
@@ -90,19 +90,19 @@ async fn frames_up_to_the_limit_pass_and_larger_ones_do_not(world: World) {
         let limit = lane.frame_bytes_max();
         let mut whole = vec![7; limit];
         whole[0] = ECHO;
-        let answer = one.call(2, lane, whole.clone().into(), LIMIT).await.unwrap();
+        let answer = one.call(2, lane, whole.clone().into(), TIMEOUT).await.unwrap();
         assert!(answer == whole, "lane {lane}: the answer differs");
         whole.push(7);
-        let error = one.call(2, lane, whole.into(), LIMIT).await.unwrap_err();
+        let error = one.call(2, lane, whole.into(), TIMEOUT).await.unwrap_err();
         let expected = CallError::TooLarge { node: 2, bytes: limit + 1, limit, sent: false };
         assert_eq!(error, expected);
         let wanted = u32::try_from(limit + 1).unwrap();
         let error =
-            one.call(2, lane, say(ANSWER_OF, &wanted.to_le_bytes()), LIMIT).await.unwrap_err();
+            one.call(2, lane, body(ANSWER_OF, &wanted.to_le_bytes()), TIMEOUT).await.unwrap_err();
         assert!(!error.certainly_not_sent(), "{error:?}");
         // The connection lives on.
-        one.call(2, lane, say(ECHO, b"on"), LIMIT).await.unwrap();
-        let mut stream = one.transport.open(2, lane, ECHO_STREAM, LIMIT).await.unwrap();
+        one.call(2, lane, body(ECHO, b"on"), TIMEOUT).await.unwrap();
+        let mut stream = one.transport.open(2, lane, ECHO_STREAM, TIMEOUT).await.unwrap();
         let error = stream.sender.send(vec![0; limit + 1].into()).await.unwrap_err();
         assert_eq!(error, StreamError::TooLarge { bytes: limit + 1, limit });
     }
@@ -111,7 +111,7 @@ async fn frames_up_to_the_limit_pass_and_larger_ones_do_not(world: World) {
 async fn a_refusal_carries_code_and_text(world: World) {
     let one = world.start(1).await;
     let _two = world.start(2).await;
-    let error = one.call(2, Lane::Rpc, say(REFUSE, b"not today"), LIMIT).await.unwrap_err();
+    let error = one.call(2, Lane::Rpc, body(REFUSE, b"not today"), TIMEOUT).await.unwrap_err();
     let text = "not today".to_owned();
     assert_eq!(error, CallError::Refused { node: 2, code: 1234, text, sent: true });
 }
@@ -119,7 +119,7 @@ async fn a_refusal_carries_code_and_text(world: World) {
 async fn a_long_stream_keeps_ten_thousand_frames_in_order(world: World) {
     let one = world.start(1).await;
     let _two = world.start(2).await;
-    let stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     let (mut sender, mut receiver) = (stream.sender, stream.receiver);
     let sending = async {
         for number in 0..10_000_u32 {
@@ -142,39 +142,39 @@ async fn a_long_stream_keeps_ten_thousand_frames_in_order(world: World) {
     timeout(Duration::from_secs(60), async { tokio::join!(sending, receiving) }).await.unwrap();
 }
 
-async fn a_stream_that_is_dropped_ends_and_one_that_is_broken_off_fails(world: World) {
+async fn dropped_stream_ends_and_aborted_stream_fails(world: World) {
     let one = world.start(1).await;
     let _two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, COUNT, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, COUNT, TIMEOUT).await.unwrap();
     for _ in 0..10 {
         stream.sender.send(Bytes::from_static(b"frame")).await.unwrap();
     }
     drop(stream.sender);
-    let count = timeout(LIMIT, stream.receiver.recv()).await.unwrap().unwrap().unwrap();
+    let count = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap().unwrap().unwrap();
     assert_eq!(count, Bytes::from_static(b"10 ended"));
 
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
     stream.sender.abort();
-    let count = timeout(LIMIT, stream.receiver.recv()).await.unwrap().unwrap().unwrap();
+    let count = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap().unwrap().unwrap();
     assert_eq!(count, Bytes::from_static(b"0 failed"));
 }
 
 async fn a_peer_that_comes_back_is_found_again(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
-    one.call(2, Lane::Rpc, say(ECHO, b"first"), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b"first"), TIMEOUT).await.unwrap();
 
     two.crash();
     let two = world.start(2).await;
     let timeouts = Cell::new(0);
     eventually("the node answers after its restart", || async {
         let limit = Duration::from_millis(500);
-        let answer = one.call(2, Lane::Rpc, say(ECHO, b"again"), limit).await;
+        let answer = one.call(2, Lane::Rpc, body(ECHO, b"again"), limit).await;
         let timed_out = matches!(answer, Err(CallError::TimedOut { .. }));
         timeouts.set(timeouts.get() + u32::from(timed_out));
         answer.map(|_| ())
@@ -182,7 +182,7 @@ async fn a_peer_that_comes_back_is_found_again(world: World) {
     .await;
     // Waiting for the idle timeout of the old connection would take ten calls.
     assert!(timeouts.get() < 6, "found after {} calls had timed out", timeouts.get());
-    let ended = timeout(LIMIT, async {
+    let ended = timeout(TIMEOUT, async {
         loop {
             match stream.receiver.recv().await {
                 Some(Ok(_)) => {}
@@ -197,29 +197,29 @@ async fn a_peer_that_comes_back_is_found_again(world: World) {
 async fn a_silent_peer_times_out_as_sent(world: World) {
     let one = world.start(1).await;
     let _two = world.start(2).await;
-    one.call(2, Lane::Rpc, say(ECHO, b"warm"), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b"warm"), TIMEOUT).await.unwrap();
     let limit = Duration::from_millis(200);
     // `timeout` polls the call first, so this compares the order of two timers under any load.
-    let ended = timeout(limit * 10, one.call(2, Lane::Rpc, say(SILENT, b""), limit)).await;
+    let ended = timeout(limit * 10, one.call(2, Lane::Rpc, body(SILENT, b""), limit)).await;
     assert_eq!(ended, Ok(Err(CallError::TimedOut { node: 2, sent: true })));
     // A slow handler on a living peer does not cost the connection.
-    one.call(2, Lane::Rpc, say(SILENT, b""), limit).await.unwrap_err();
-    one.call(2, Lane::Rpc, say(SILENT, b""), limit).await.unwrap_err();
-    one.call(2, Lane::Rpc, say(ECHO, b"on"), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
+    one.call(2, Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
+    one.call(2, Lane::Rpc, body(ECHO, b"on"), TIMEOUT).await.unwrap();
 }
 
-async fn nobody_at_the_address_is_not_sent(world: World) {
+async fn call_to_an_absent_node_counts_as_not_sent(world: World) {
     let one = world.start(1).await;
-    let error = one.call(9, Lane::Log, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = one.call(9, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable { node: 9, .. }), "{error:?}");
     assert!(error.certainly_not_sent());
     let two = world.start(2).await;
     two.crash();
     let limit = Duration::from_millis(300);
-    let error = one.call(2, Lane::Log, say(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(2, Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
     eventually("the failure is known at once", || async {
-        match one.call(2, Lane::Log, say(ECHO, b""), Duration::from_millis(300)).await {
+        match one.call(2, Lane::Log, body(ECHO, b""), Duration::from_millis(300)).await {
             Err(CallError::Unreachable { .. }) => Ok(()),
             other => Err(other),
         }
@@ -231,7 +231,7 @@ async fn a_foreign_cluster_is_refused_by_name(world: World) {
     let one = world.start(1).await;
     let foreign = world.foreign("othercluster").start(2).await;
     world.publish(2, &foreign);
-    let error = one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     let CallError::Refused { text, sent: false, .. } = &error else { panic!("{error:?}") };
     assert!(text.contains("othercluster") && text.contains("home"), "{text}");
     assert_eq!(foreign.handler.calls(), 0);
@@ -242,7 +242,7 @@ async fn another_protocol_version_is_refused_on_both_sides(world: World) {
     let two = world.start(2).await;
     two.directory.change_hello(|hello| hello.protocol = 7);
     for (caller, called) in [(&one, 2), (&two, 1)] {
-        let error = caller.call(called, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+        let error = caller.call(called, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
         let CallError::Refused { code, text, sent: false, .. } = &error else {
             panic!("{error:?}")
         };
@@ -251,64 +251,64 @@ async fn another_protocol_version_is_refused_on_both_sides(world: World) {
     }
 }
 
-async fn an_old_boot_is_refused_with_the_owners_words(world: World) {
+async fn old_boot_is_refused_with_the_directory_message(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
     two.directory.refuse_boots_below(5);
-    let error = one.call(2, Lane::Log, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     let CallError::Refused { node: 2, code: 2001, text, sent: false } = &error else {
         panic!("{error:?}")
     };
     assert!(text.contains("in use twice"), "{text}");
     one.directory.change_hello(|hello| hello.boot = 5);
     one.transport.disconnect(2);
-    one.call(2, Lane::Log, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 async fn a_removed_member_is_refused_at_once(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     two.directory.remove(1);
     let calls = two.handler.calls();
     for _ in 0..2 {
-        let error = one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+        let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
         let CallError::Refused { code: 2002, text, .. } = &error else { panic!("{error:?}") };
         assert!(text.contains("not a member"), "{text}");
     }
     assert_eq!(two.handler.calls(), calls, "a removed member was listened to");
     // The removed member is not called either.
-    let error = two.call(1, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
 }
 
 async fn disconnect_breaks_streams_and_the_next_call_dials(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
     two.transport.disconnect(1);
-    let ended = timeout(LIMIT, stream.receiver.recv()).await.unwrap();
+    let ended = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(_))), "{ended:?}");
-    one.call(2, Lane::Log, say(ECHO, b"anew"), LIMIT).await.unwrap();
+    one.call(2, Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
 }
 
-async fn redial_breaks_what_this_side_has_dialled_and_nothing_else(world: World) {
+async fn redial_closes_only_outgoing_connections(world: World) {
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let mut out = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
-    let mut back = two.transport.open(1, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut out = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let mut back = two.transport.open(1, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     for stream in [&mut out, &mut back] {
         stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
         stream.receiver.recv().await.unwrap().unwrap();
     }
     one.transport.redial(2);
-    let ended = timeout(LIMIT, out.receiver.recv()).await.unwrap();
+    let ended = timeout(TIMEOUT, out.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(_))), "{ended:?}");
-    one.call(2, Lane::Log, say(ECHO, b"anew"), LIMIT).await.unwrap();
+    one.call(2, Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
     back.sender.send(Bytes::from_static(b"still there?")).await.unwrap();
-    let answer = timeout(LIMIT, back.receiver.recv()).await.unwrap();
+    let answer = timeout(TIMEOUT, back.receiver.recv()).await.unwrap();
     assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
 }
 

@@ -36,7 +36,7 @@ impl Follower {
     }
 
     fn take_report(&self, commit: u64, echo: ClockReading, after_millis: u64) {
-        self.freshness.take_report(WireQuorum { commit, echo, after_millis, everywhere: None });
+        self.freshness.take_report(WireQuorum { commit, echo, after_millis, min_replicated: None });
     }
 
     fn advance(&self, millis: u64) {
@@ -118,18 +118,19 @@ fn leader_reports_relative_to_last_acknowledgement_before_quorum() {
     let said = |millis| ClockReading { boot: 3, millis };
     let begun = TokioInstant::now();
     let at = |millis| begun + Duration::from_millis(millis);
-    leader.note_clock_at(4, said(1000), at(10));
-    leader.note_clock_at(4, said(1050), at(60));
-    let quorum = |acknowledged| Quorum { acknowledged, commit: 8, everywhere: Some(5) };
+    leader.record_clock_at(4, said(1000), at(10));
+    leader.record_clock_at(4, said(1050), at(60));
+    let quorum = |acknowledged| Quorum { acknowledged, commit: 8, min_replicated: Some(5) };
     let told = |at| leader.report(4, quorum(at));
-    let word = WireQuorum { commit: 8, echo: said(1000), after_millis: 30, everywhere: Some(5) };
+    let word =
+        WireQuorum { commit: 8, echo: said(1000), after_millis: 30, min_replicated: Some(5) };
     assert_eq!(told(at(40)), Some(word));
     // No clock reading is from before that time, or there is none at all: nothing can be reported.
     assert_eq!(told(at(9)), None);
     assert_eq!(leader.report(5, quorum(at(40))), None);
     // Old readings are evicted; earlier reports covered them.
     for count in 0..u64::try_from(ECHOES_MAX).unwrap() {
-        leader.note_clock_at(4, said(2000 + count), at(100 + count));
+        leader.record_clock_at(4, said(2000 + count), at(100 + count));
     }
     assert_eq!(told(at(40)), None);
     assert!(told(at(500)).is_some());

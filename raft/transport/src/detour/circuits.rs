@@ -110,7 +110,7 @@ impl Circuits {
             circuits.remove(0);
         }
         drop(open);
-        self.nudge();
+        self.notify();
         CircuitEnd { circuits: Arc::clone(self), peer, number, packets }
     }
 
@@ -132,7 +132,7 @@ impl Circuits {
             open.remove(&peer);
         }
         drop(open);
-        self.nudge();
+        self.notify();
     }
 
     /// Returns the number and the relay of the circuit that packets to a node take.
@@ -147,7 +147,7 @@ impl Circuits {
     }
 
     /// Wakes the waiters for changes.
-    pub(super) fn nudge(&self) {
+    pub(super) fn notify(&self) {
         self.changes.send_modify(|changes| *changes = changes.wrapping_add(1));
     }
 
@@ -167,8 +167,8 @@ impl CircuitEnd {
         let (peer, arrived) = (self.peer, self.circuits.arrived.clone());
         let ended = tokio::select! {
             biased;
-            ended = send_out(&mut self.packets, sender) => ended,
-            ended = take_in(receiver, peer, &arrived) => ended,
+            ended = send_packets(&mut self.packets, sender) => ended,
+            ended = receive_packets(receiver, peer, &arrived) => ended,
         };
         if let Err(error) = ended {
             tracing::debug!(peer, "circuit: {error}");
@@ -176,7 +176,7 @@ impl CircuitEnd {
     }
 }
 
-async fn send_out(
+async fn send_packets(
     packets: &mut mpsc::Receiver<Bytes>,
     mut sender: FrameSender,
 ) -> Result<(), StreamError> {
@@ -189,7 +189,7 @@ async fn send_out(
     Ok(())
 }
 
-async fn take_in(
+async fn receive_packets(
     mut receiver: FrameReceiver,
     peer: NodeId,
     arrived: &mpsc::Sender<(NodeId, Bytes)>,
@@ -277,15 +277,15 @@ mod tests {
     #[tokio::test]
     async fn newest_circuit_is_used_and_oldest_is_evicted() {
         let circuits = Arc::new(Circuits::new(1));
-        let mut places: Vec<CircuitEnd> = (10..15).map(|by| circuits.add(2, by, true)).collect();
+        let mut ends: Vec<CircuitEnd> = (10..15).map(|by| circuits.add(2, by, true)).collect();
         assert_eq!(circuits.newest(2).map(|(_, by)| by), Some(14));
         circuits.send(2, Bytes::from_static(b"packet"));
         circuits.send(3, Bytes::from_static(b"lost"));
-        assert_eq!(places[4].packets.recv().await, Some(Bytes::from_static(b"packet")));
-        assert_eq!(places[0].packets.recv().await, None, "pushed out");
-        places.pop();
+        assert_eq!(ends[4].packets.recv().await, Some(Bytes::from_static(b"packet")));
+        assert_eq!(ends[0].packets.recv().await, None, "pushed out");
+        ends.pop();
         assert_eq!(circuits.newest(2).map(|(_, by)| by), Some(13));
-        places.clear();
+        ends.clear();
         assert_eq!(circuits.newest(2), None);
     }
 }

@@ -145,6 +145,6 @@ pub(super) async fn relayed(shared: &Arc<Shared>, by: NodeId, duplex: Duplex) {
     let Ok(origin) = origin else { return };
     tracing::debug!(origin, by, "a circuit was opened from the other end");
     let circuit = shared.circuits.add(origin, by, false);
-    shared.note_alive(origin);
+    shared.record_alive(origin);
     circuit.carry(Duplex { sender, receiver }).await;
 }

@@ -40,7 +40,7 @@ impl Watch {
         let (shared, node) = (&self.shared, self.node);
         let (probed, mut found) = futures::join!(shared.probe(node), shared.find(node));
         if probed.is_ok() {
-            return self.answers();
+            return self.resume_direct();
         }
         if let Err(text) = &found {
             tracing::debug!(node, "no relay was found: {text}");
@@ -53,7 +53,7 @@ impl Watch {
             (probed, found) = futures::join!(shared.probe(node), shared.find(node));
             if probed.is_ok() {
                 tracing::info!(node, "answers directly again");
-                return self.answers();
+                return self.resume_direct();
             }
             if self.is_unused() {
                 tracing::debug!(node, "the detour is not used any more");
@@ -81,7 +81,7 @@ impl Watch {
     }
 
     /// Returns to the direct route.
-    fn answers(&self) {
+    fn resume_direct(&self) {
         {
             let mut routes = lock(&self.shared.routes);
             let route = routes.entry(self.node).or_default();
@@ -123,8 +123,8 @@ impl Watch {
 
     /// Returns whether there is a circuit that is not suspect.
     fn has_circuit(&self) -> bool {
-        let doubted = lock(&self.shared.routes).get(&self.node).is_some_and(|route| route.doubted);
-        self.shared.circuits.newest(self.node).is_some() && !doubted
+        let suspect = lock(&self.shared.routes).get(&self.node).is_some_and(|route| route.suspect);
+        self.shared.circuits.newest(self.node).is_some() && !suspect
     }
 
     fn is_unused(&self) -> bool {

@@ -65,7 +65,7 @@ fn a_length_above_the_limit_takes_no_memory() {
 }
 
 #[test]
-fn damage_and_a_cut_are_noticed() {
+fn corrupt_and_truncated_frames_are_detected() {
     let mut bytes = bytes_of(&[Bytes::from_static(b"frame")]);
     assert_eq!(decode(&bytes[..bytes.len() - 1], 4, 100), Err(StreamError::Truncated));
     assert_eq!(decode(&bytes[..3], 4, 100), Err(StreamError::Truncated));

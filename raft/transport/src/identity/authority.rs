@@ -198,7 +198,7 @@ impl Authority {
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
         params.serial_number = Some(serial()?);
-        set_life(&mut params, wall_millis, NODE_BACKDATE, NODE_LIFETIME);
+        set_validity(&mut params, wall_millis, NODE_BACKDATE, NODE_LIFETIME);
         let certificate =
             params.signed_by(&public, &self.issuer).map_err(make("the certificate"))?;
         Ok(certificate.der().clone())
@@ -235,7 +235,7 @@ fn params(cluster: &str, wall_millis: u64) -> Result<CertificateParams, Authorit
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params.serial_number = Some(serial()?);
-    set_life(&mut params, wall_millis, AUTHORITY_BACKDATE, AUTHORITY_LIFETIME);
+    set_validity(&mut params, wall_millis, AUTHORITY_BACKDATE, AUTHORITY_LIFETIME);
     Ok(params)
 }
 
@@ -262,7 +262,7 @@ fn serial() -> Result<SerialNumber, AuthorityError> {
     Ok(SerialNumber::from_slice(&bytes))
 }
 
-fn set_life(params: &mut CertificateParams, wall_millis: u64, early: Duration, life: Duration) {
+fn set_validity(params: &mut CertificateParams, wall_millis: u64, early: Duration, life: Duration) {
     // Whole seconds: certificates have no finer resolution.
     let now = Duration::from_secs(wall_millis / 1000);
     let epoch = rcgen::date_time_ymd(1970, 1, 1);

@@ -51,7 +51,7 @@ fn an_authority_and_a_node_survive_on_disk() {
 }
 
 #[test]
-fn key_files_are_for_the_owner_alone() {
+fn key_files_have_mode_0600() {
     use std::os::unix::fs::PermissionsExt as _;
     let folder = tempfile::tempdir().unwrap();
     authority().save(folder.path()).unwrap();
@@ -120,7 +120,7 @@ fn join_proof_is_bound_to_key_and_connection() {
 }
 
 #[test]
-fn times_are_read_with_tolerance_and_not_beyond() {
+fn lenient_time_ends_with_the_grace_period() {
     let subject = Subject {
         cluster: "c1".to_owned(),
         node: 1,

@@ -85,9 +85,9 @@ impl MemorySender {
     pub(crate) async fn send(&mut self, frames: &[Bytes]) -> Result<(), StreamError> {
         for frame in frames {
             let Some(items) = &self.items else { return Err(broken("it was finished")) };
-            let fate = self.net.draw(self.way.0, self.way.1);
-            let resend = if fate.lost { RESEND_DELAY } else { Duration::ZERO };
-            self.last = self.last.max(Instant::now() + fate.delay + resend);
+            let faults = self.net.draw(self.way.0, self.way.1);
+            let resend = if faults.lost { RESEND_DELAY } else { Duration::ZERO };
+            self.last = self.last.max(Instant::now() + faults.delay + resend);
             let item = Item::Frame(self.last, frame.clone());
             tokio::select! {
                 biased;

@@ -257,8 +257,8 @@ impl Acceptor {
         };
         let key = (peer.node, lane);
         self.with_inbound(|inbound| inbound.add(key, &connection, from));
-        self.shared.pool.note_hello(&peer.hello);
-        self.shared.directory.heard(peer.node, from);
+        self.shared.pool.record_hello(&peer.hello);
+        self.shared.directory.connected_from(peer.node, from);
         tracing::debug!(node = peer.node, %lane, %from, boot = peer.hello.boot, "peer connected");
         let reason = self.streams(&connection, peer, lane, &spki).await;
         tracing::debug!(node = key.0, %lane, %from, "peer is gone: {reason}");
@@ -357,10 +357,10 @@ impl Acceptor {
         let limit = lane.frame_bytes_max();
         let mut sender = QuicSender::new(sender);
         let mut receiver = QuicReceiver::new(receiver, limit);
-        match in_time(receiver.read_byte()).await? {
+        match with_timeout(receiver.read_byte()).await? {
             STREAM_CALL => {
                 sender.set_priority(PRIORITY_CALL);
-                let request = in_time(receiver.only_frame()).await;
+                let request = with_timeout(receiver.only_frame()).await;
                 let answer = match request {
                     Ok(request) => self.handler.call(peer, lane, request).await,
                     Err(error @ StreamError::TooLarge { .. }) => {
@@ -376,10 +376,10 @@ impl Acceptor {
                     Ok(answer) => (ANSWER_DONE, answer),
                     Err(refusal) => (ANSWER_REFUSED, hello::encode_refusal(refusal)),
                 };
-                in_time(sender.write_last(kind, answer)).await
+                with_timeout(sender.write_last(kind, answer)).await
             }
             STREAM_LONG => {
-                let kind = in_time(receiver.read_byte()).await?;
+                let kind = with_timeout(receiver.read_byte()).await?;
                 let duplex = Duplex {
                     sender: FrameSender::quic(sender, limit),
                     receiver: FrameReceiver::quic(receiver),
@@ -469,7 +469,7 @@ fn protocol(connection: &Connection) -> Option<Vec<u8>> {
 }
 
 /// Runs an exchange with [`TRANSFER_TIMEOUT`].
-async fn in_time<T>(
+async fn with_timeout<T>(
     exchange: impl Future<Output = Result<T, StreamError>>,
 ) -> Result<T, StreamError> {
     match timeout(TRANSFER_TIMEOUT, exchange).await {

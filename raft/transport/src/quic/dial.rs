@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn however_many_addresses_are_silent_the_last_one_is_dialled() {
+    async fn last_address_is_dialled_after_many_silent_ones() {
         let addresses: Vec<SocketAddr> =
             (1..=40).map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();
         let last = addresses.last().copied().unwrap();

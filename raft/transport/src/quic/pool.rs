@@ -46,7 +46,7 @@ impl Link {
     }
 
     /// Records a call that was answered in time.
-    pub(super) fn note_answer(&self) {
+    pub(super) fn record_answer(&self) {
         self.silent_timeouts.store(0, Ordering::Relaxed);
     }
 
@@ -54,9 +54,9 @@ impl Link {
     ///
     /// A slow handler on a living peer is no reason to break the other calls of the connection. So
     /// only silence counts: a living peer acknowledges packets in time.
-    pub(super) fn note_timeout(&self, packets_before: u64) {
+    pub(super) fn record_timeout(&self, packets_before: u64) {
         if self.packets() != packets_before {
-            self.note_answer();
+            self.record_answer();
         } else if self.silent_timeouts.fetch_add(1, Ordering::Relaxed) + 1 >= SILENT_TIMEOUTS_MAX {
             close(&self.connection, code::REDIAL, "no answer, dialling again");
         }
@@ -170,7 +170,7 @@ impl Pool {
     /// Records that a node has connected to us: it is up, and in the boot that it names.
     ///
     /// This ends pauses, and drops connections to an earlier boot of the node, which are dead.
-    pub(super) fn note_hello(&self, hello: &Hello) {
+    pub(super) fn record_hello(&self, hello: &Hello) {
         let mut slots = self.lock();
         for lane in Lane::ALL {
             let Some(slot) = slots.get_mut(&(hello.node, lane)) else { continue };

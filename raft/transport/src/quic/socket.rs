@@ -58,8 +58,8 @@ fn enlarge_buffers(socket: &Socket) {
     let sent = socket.send_buffer_size().unwrap_or(0) / factor;
     if refused || received < BUFFER_BYTES || sent < BUFFER_BYTES {
         // Only once: every socket of the process meets the same limit.
-        static SAID: Once = Once::new();
-        SAID.call_once(|| tracing::warn!(
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| tracing::warn!(
             received,
             sent,
             "UDP buffers are smaller than the {BUFFER_BYTES} bytes asked for, bursts may be lost; \

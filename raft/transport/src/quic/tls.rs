@@ -299,7 +299,9 @@ impl Trust {
             check_chain(&subject, certificate, intermediates, roots, now, &self.algorithms)
         };
         match check(&roots) {
-            Err(ChainError::Foreign(_)) if self.is_harmless(&subject, check) => Ok(subject),
+            Err(ChainError::Foreign(_)) if self.is_allowed_after_rotation(&subject, check) => {
+                Ok(subject)
+            }
             Ok(()) => Ok(subject),
             Err(error) => Err(error.into()),
         }
@@ -310,7 +312,7 @@ impl Trust {
     ///
     /// This holds if the membership records the node's key. A non-member with a certificate from an
     /// earlier authority gets only as far as the refusal that says so.
-    fn is_harmless(
+    fn is_allowed_after_rotation(
         &self,
         subject: &Subject,
         check: impl Fn(&RootCertStore) -> Result<(), ChainError>,
@@ -403,7 +405,7 @@ impl fmt::Debug for PlainText {
 }
 
 /// No configuration of ours allows TLS 1.2, so no signature for it is trusted.
-fn refuse_old() -> Result<HandshakeSignatureValid, Error> {
+fn refuse_tls12() -> Result<HandshakeSignatureValid, Error> {
     Err(refuse("TLS 1.2 is not spoken here".to_owned()))
 }
 
@@ -441,7 +443,7 @@ impl ServerCertVerifier for ServerVerifier {
         _cert: &CertificateDer<'_>,
         _dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        refuse_old()
+        refuse_tls12()
     }
 
     fn verify_tls13_signature(
@@ -496,7 +498,7 @@ impl ClientCertVerifier for ClientVerifier {
         _cert: &CertificateDer<'_>,
         _dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        refuse_old()
+        refuse_tls12()
     }
 
     fn verify_tls13_signature(
@@ -555,7 +557,7 @@ impl ServerCertVerifier for JoinVerifier {
         _cert: &CertificateDer<'_>,
         _dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        refuse_old()
+        refuse_tls12()
     }
 
     fn verify_tls13_signature(

@@ -14,10 +14,10 @@ async fn two() -> (World, MemoryNet, transport_world::Node, transport_world::Nod
 #[tokio::test]
 async fn packet_loss_times_out_some_calls() {
     let (_world, net, one, two) = two().await;
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     net.set_rule(LinkRule { loss: 0.3, ..LinkRule::default() });
     let limit = Duration::from_secs(1);
-    let calls = join_all((0..200).map(|_| one.call(2, Lane::Rpc, say(ECHO, b""), limit))).await;
+    let calls = join_all((0..200).map(|_| one.call(2, Lane::Rpc, body(ECHO, b""), limit))).await;
     let mut answered = 0;
     for call in calls {
         match call {
@@ -34,10 +34,10 @@ async fn packet_loss_times_out_some_calls() {
 async fn delay_is_kept_within_its_bounds() {
     let (_world, net, one, _two) = two().await;
     net.set_rule(LinkRule::delayed(Duration::from_millis(20), Duration::from_millis(30)));
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     let calls = (0..50).map(|_| async {
         let began = Instant::now();
-        one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+        one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
         began.elapsed()
     });
     let mut took = join_all(calls).await;
@@ -50,14 +50,14 @@ async fn delay_is_kept_within_its_bounds() {
 #[tokio::test]
 async fn a_firewall_stops_dials_one_way_and_lets_answers_through() {
     let (_world, net, one, two) = two().await;
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     net.firewall(1, 2);
     let limit = Duration::from_millis(50);
-    let blocked = one.call(2, Lane::Rpc, say(ECHO, b""), limit).await;
+    let blocked = one.call(2, Lane::Rpc, body(ECHO, b""), limit).await;
     assert_eq!(blocked, Err(CallError::TimedOut { node: 2, sent: false }));
-    two.call(1, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     net.heal();
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn a_request_can_be_handled_twice() {
     let (_world, net, one, two) = two().await;
     net.set_rule(LinkRule { duplicate: 0.5, ..LinkRule::default() });
     for _ in 0..100 {
-        one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+        one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     }
     eventually("second arrivals are handled", || async {
         let calls = two.handler.calls();
@@ -81,13 +81,13 @@ async fn calls_overtake_each_other_and_streams_do_not() {
     net.set_rule(LinkRule { reorder: 0.2, ..slow });
     let calls = (0..50_u8).map(|number| {
         let transport = one.transport.clone();
-        async move { transport.call(2, Lane::Rpc, say(ECHO, &[number]), LIMIT).await.unwrap() }
+        async move { transport.call(2, Lane::Rpc, body(ECHO, &[number]), TIMEOUT).await.unwrap() }
     });
     join_all(calls).await;
-    let heard: Vec<u8> = two.handler.heard().iter().map(|request| request[1]).collect();
-    assert!(!heard.is_sorted(), "nothing was overtaken: {heard:?}");
+    let requests: Vec<u8> = two.handler.requests().iter().map(|request| request[1]).collect();
+    assert!(!requests.is_sorted(), "nothing was overtaken: {requests:?}");
 
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     for number in 0..50_u8 {
         stream.sender.send(vec![number].into()).await.unwrap();
     }
@@ -100,28 +100,28 @@ async fn calls_overtake_each_other_and_streams_do_not() {
 async fn a_cut_of_one_way_loses_requests_or_answers() {
     let (_world, net, one, two) = two().await;
     let limit = Duration::from_millis(100);
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
 
     net.cut(2, 1);
     assert!(matches!(stream.receiver.recv().await, Some(Err(StreamError::Broken(_)))));
     assert!(stream.sender.send(Bytes::from_static(b"more")).await.is_err());
-    let error = one.call(2, Lane::Rpc, say(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(2, Lane::Rpc, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "no connection can be made: {error:?}");
     assert_eq!(two.handler.calls(), 1);
 
     net.heal();
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
-    two.call(1, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 #[tokio::test]
 async fn no_dial_outlives_a_cut() {
     let (_world, net, one, _two) = two().await;
     net.set_rule(LinkRule::delayed(Duration::from_millis(100), Duration::from_millis(110)));
-    let open = |lane| one.transport.open(2, lane, ECHO_STREAM, LIMIT);
+    let open = |lane| one.transport.open(2, lane, ECHO_STREAM, TIMEOUT);
     let overlapping = join_all([open(Lane::Log), open(Lane::Log)]).await;
     let (late, ()) = futures::future::join(open(Lane::Rpc), async { net.cut(1, 2) }).await;
     assert!(late.is_err_and(|error| error.certainly_not_sent()));
@@ -133,9 +133,9 @@ async fn no_dial_outlives_a_cut() {
 #[tokio::test]
 async fn cut_during_a_call_leaves_its_outcome_unknown() {
     let (_world, net, one, two) = two().await;
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     let transport = one.transport.clone();
-    let call = transport.call(2, Lane::Rpc, say(SILENT, b""), LIMIT);
+    let call = transport.call(2, Lane::Rpc, body(SILENT, b""), TIMEOUT);
     let cut = async {
         eventually("the request is handled", || async {
             let calls = two.handler.calls();
@@ -149,7 +149,7 @@ async fn cut_during_a_call_leaves_its_outcome_unknown() {
 }
 
 #[tokio::test]
-async fn the_same_seed_meets_the_same_faults() {
+async fn same_seed_gives_the_same_faults() {
     let mut runs = Vec::new();
     for _ in 0..2 {
         let (_world, net, one, _two) = two().await;
@@ -157,7 +157,7 @@ async fn the_same_seed_meets_the_same_faults() {
         let mut run = Vec::new();
         for _ in 0..40 {
             let limit = Duration::from_millis(60);
-            run.push(one.call(2, Lane::Rpc, say(ECHO, b""), limit).await.is_ok());
+            run.push(one.call(2, Lane::Rpc, body(ECHO, b""), limit).await.is_ok());
         }
         runs.push(run);
     }

@@ -47,7 +47,7 @@ pub(crate) const COUNT: u8 = 2;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Creates a request.
-pub(crate) fn say(what: u8, rest: &[u8]) -> Bytes {
+pub(crate) fn body(what: u8, rest: &[u8]) -> Bytes {
     let mut request = BytesMut::with_capacity(1 + rest.len());
     request.put_u8(what);
     request.put_slice(rest);
@@ -72,16 +72,16 @@ where
 
 /// A handler that does what the first byte of a request says.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct TestHandler {
     calls: AtomicUsize,
     joins: AtomicUsize,
     peers: Mutex<Vec<Peer>>,
     /// The bodies of all requests, in the order of their arrival.
-    heard: Mutex<Vec<Bytes>>,
+    requests: Mutex<Vec<Bytes>>,
     bindings: Mutex<Vec<ChannelBinding>>,
 }
 
-impl Told {
+impl TestHandler {
     pub(crate) fn calls(&self) -> usize {
         self.calls.load(Ordering::SeqCst)
     }
@@ -94,8 +94,8 @@ impl Told {
         self.peers.lock().unwrap().clone()
     }
 
-    pub(crate) fn heard(&self) -> Vec<Bytes> {
-        self.heard.lock().unwrap().clone()
+    pub(crate) fn requests(&self) -> Vec<Bytes> {
+        self.requests.lock().unwrap().clone()
     }
 
     pub(crate) fn bindings(&self) -> Vec<ChannelBinding> {
@@ -103,7 +103,7 @@ impl Told {
     }
 }
 
-impl Handler for Told {
+impl Handler for TestHandler {
     fn call(
         &self,
         from: &Peer,
@@ -112,7 +112,7 @@ impl Handler for Told {
     ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         self.peers.lock().unwrap().push(from.clone());
-        self.heard.lock().unwrap().push(request.clone());
+        self.requests.lock().unwrap().push(request.clone());
         async move {
             let rest = request.slice(1..);
             match request[0] {
@@ -170,7 +170,7 @@ impl Handler for Told {
 }
 
 /// A node's view of the test cluster.
-pub(crate) struct Known {
+pub(crate) struct TestDirectory {
     hello: Mutex<Hello>,
     cluster: Arc<Cluster>,
     removed: Mutex<BTreeSet<NodeId>>,
@@ -178,7 +178,7 @@ pub(crate) struct Known {
     reached: Mutex<BTreeSet<NodeId>>,
 }
 
-impl Known {
+impl TestDirectory {
     pub(crate) fn change_hello(&self, change: impl FnOnce(&mut Hello)) {
         change(&mut self.hello.lock().unwrap());
     }
@@ -196,7 +196,7 @@ impl Known {
     }
 }
 
-impl Directory for Known {
+impl Directory for TestDirectory {
     fn hello(&self) -> Hello {
         self.hello.lock().unwrap().clone()
     }
@@ -255,8 +255,8 @@ pub(crate) struct World {
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) handler: Arc<Told>,
-    pub(crate) directory: Arc<Known>,
+    pub(crate) handler: Arc<TestHandler>,
+    pub(crate) directory: Arc<TestDirectory>,
     pub(crate) jobs: Jobs,
     world: World,
     runtime: Option<Runtime>,
@@ -312,7 +312,7 @@ impl World {
         NodeIdentity::new(key, vec![own]).unwrap()
     }
 
-    pub(crate) fn directory(&self, id: NodeId) -> Arc<Known> {
+    pub(crate) fn directory(&self, id: NodeId) -> Arc<TestDirectory> {
         let mut boots = self.cluster.boots.lock().unwrap();
         let boot = boots.entry(id).or_default();
         *boot += 1;
@@ -326,7 +326,7 @@ impl World {
             software: "suite".to_owned(),
             ..Hello::default()
         };
-        Arc::new(Known {
+        Arc::new(TestDirectory {
             hello: Mutex::new(hello),
             cluster: Arc::clone(&self.cluster),
             removed: Mutex::default(),
@@ -338,7 +338,7 @@ impl World {
     /// Starts a node; one that has run before returns at its address.
     pub(crate) async fn start(&self, id: NodeId) -> Node {
         let directory = self.directory(id);
-        let handler = Arc::new(Told::default());
+        let handler = Arc::new(TestHandler::default());
         let jobs = Jobs::new();
         let (transport, runtime): (Arc<dyn Transport>, _) = if let Some(net) = &self.net {
             let transport: MemoryTransport = net.attach(id, directory.clone(), jobs.clone());
@@ -356,8 +356,8 @@ impl World {
     async fn start_quic(
         &self,
         id: NodeId,
-        directory: &Arc<Known>,
-        handler: &Arc<Told>,
+        directory: &Arc<TestDirectory>,
+        handler: &Arc<TestHandler>,
         jobs: &Jobs,
     ) -> (QuicTransport, Runtime) {
         // A separate runtime, so that a crash can stop everything at once without notifying peers.

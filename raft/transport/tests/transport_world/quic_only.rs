@@ -18,7 +18,7 @@ async fn another_node_at_the_address_is_not_called() {
     let one = world.start(1).await;
     let two = world.start(2).await;
     world.publish(3, &two);
-    let error = one.call(3, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = one.call(3, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     // The address is wrong; node 3 has refused nothing.
     let CallError::Unreachable { node: 3, cause } = &error else { panic!("{error:?}") };
     assert!(cause.contains("node 2 answered where node 3 was dialled"), "{cause}");
@@ -30,18 +30,18 @@ async fn ping_has_a_stream_beside_all_pending_calls() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let waiting = join_all((0..4_096).map(|_| one.call(2, Lane::Rpc, say(SILENT, b""), LIMIT)));
+    let waiting = join_all((0..4_096).map(|_| one.call(2, Lane::Rpc, body(SILENT, b""), TIMEOUT)));
     let ping = async {
         eventually("all calls", || async {
             let calls = two.handler.calls();
             if calls == 4_096 { Ok(()) } else { Err(calls) }
         })
         .await;
-        one.call(2, Lane::Rpc, say(ECHO, b"there?"), LIMIT).await.unwrap()
+        one.call(2, Lane::Rpc, body(ECHO, b"there?"), TIMEOUT).await.unwrap()
     };
     tokio::select! {
         ended = waiting => panic!("calls that nobody answers have ended: {:?}", ended.first()),
-        answer = ping => assert_eq!(answer, say(ECHO, b"there?")),
+        answer = ping => assert_eq!(answer, body(ECHO, b"there?")),
     }
 }
 
@@ -70,13 +70,13 @@ async fn dial_raw(
     let endpoint = quinn::Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let config = quinn::ClientConfig::new(Arc::new(crypto));
     let connecting = endpoint.connect_with(config, address, "anybody").unwrap();
-    match timeout(LIMIT, connecting).await.unwrap() {
+    match timeout(TIMEOUT, connecting).await.unwrap() {
         Err(error) => error,
         Ok(connection) => {
             if let Ok((mut sender, _receiver)) = connection.open_bi().await {
                 sender.write_all(&[0; 64]).await.ok();
             }
-            timeout(LIMIT, connection.closed()).await.unwrap()
+            timeout(TIMEOUT, connection.closed()).await.unwrap()
         }
     }
 }
@@ -175,7 +175,7 @@ async fn a_node_with_a_replaced_key_is_refused() {
     let one = world.start(1).await;
     let two = world.start(2).await;
     world.cluster.keys.lock().unwrap().insert(1, b"another key".to_vec());
-    let error = one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap_err();
+    let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     assert!(matches!(error, CallError::Refused { code: 2002, sent: false, .. }), "{error:?}");
     assert_eq!(two.handler.calls(), 0);
 }
@@ -213,13 +213,13 @@ async fn a_join_proves_its_key_and_is_answered() {
         proof = key.prove_join(&binding).unwrap();
         Bytes::from_static(b"me")
     };
-    let answer = join(&code, &[address], Arc::new(SystemClock), make, LIMIT).await.unwrap();
+    let answer = join(&code, &[address], Arc::new(SystemClock), make, TIMEOUT).await.unwrap();
     assert_eq!(answer, Bytes::from_static(b"welcome me"));
     let [binding] = one.handler.bindings()[..] else { panic!("one join") };
     assert!(join_proof_is_valid(&key.public_key(), &binding, &proof));
     // The proof is worth nothing on another connection.
     let make = |_| Bytes::from_static(b"me again");
-    join(&code, &[address], Arc::new(SystemClock), make, LIMIT).await.unwrap();
+    join(&code, &[address], Arc::new(SystemClock), make, TIMEOUT).await.unwrap();
     let second = one.handler.bindings()[1];
     assert!(!join_proof_is_valid(&key.public_key(), &second, &proof));
 }
@@ -236,7 +236,7 @@ async fn a_join_to_another_cluster_sends_nothing() {
         made.fetch_add(1, Ordering::SeqCst);
         Bytes::from_static(b"secret")
     };
-    let error = join(&code, &[address], Arc::new(SystemClock), make, LIMIT).await.unwrap_err();
+    let error = join(&code, &[address], Arc::new(SystemClock), make, TIMEOUT).await.unwrap_err();
     let JoinError::WrongAuthority { address: who, found } = &error else { panic!("{error:?}") };
     assert_eq!(*who, address);
     assert_eq!(*found, Some(world.cluster.authority.fingerprint()));
@@ -258,7 +258,7 @@ async fn join_skips_foreign_nodes_and_dead_addresses() {
         one.transport.local_address().unwrap(),
     ];
     let make = |_| Bytes::from_static(b"me");
-    let answer = join(&code, &addresses, Arc::new(SystemClock), make, LIMIT).await.unwrap();
+    let answer = join(&code, &addresses, Arc::new(SystemClock), make, TIMEOUT).await.unwrap();
     assert_eq!(answer, Bytes::from_static(b"welcome me"));
     assert_eq!(foreign.handler.joins(), 0);
 
@@ -275,7 +275,7 @@ async fn garbage_on_the_port_is_ignored() {
     let one = world.start(1).await;
     let two = world.start(2).await;
     let address = two.transport.local_address().unwrap();
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let mut state = 1_u32;
     for round in 0..3000_usize {
@@ -297,11 +297,11 @@ async fn garbage_on_the_port_is_ignored() {
         }
         socket.send_to(&packet, address).unwrap();
         if round % 500 == 0 {
-            one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+            one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
         }
     }
     let three = world.start(3).await;
-    three.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    three.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -320,11 +320,11 @@ async fn a_port_in_use_is_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wildcard_serves_both_families_where_there_are_two() {
+async fn wildcard_address_serves_ipv4_peers() {
     let world = World::quic();
     let one = world.start(1).await;
     let directory = world.directory(2);
-    let handler = Arc::new(transport_world::Told::default());
+    let handler = Arc::new(transport_world::TestHandler::default());
     let config = QuicConfig {
         bind: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         identity: world.identity(2),
@@ -338,8 +338,8 @@ async fn a_wildcard_serves_both_families_where_there_are_two() {
     world.cluster.keys.lock().unwrap().insert(2, key);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     world.cluster.addresses.lock().unwrap().insert(2, vec![address]);
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
-    two.call(1, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     two.close(code::SHUTDOWN, "done").await;
 }
 
@@ -361,7 +361,7 @@ async fn first_call_past_a_silent_address() -> Duration {
     let addresses = vec![silent.local_addr().unwrap(), two.transport.local_address().unwrap()];
     world.cluster.addresses.lock().unwrap().insert(2, addresses);
     let began = Instant::now();
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     began.elapsed()
 }
 
@@ -370,17 +370,17 @@ async fn stopping_node_notifies_peers_and_calls_fail() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
     two.transport.close(code::SHUTDOWN, "node 2 is stopping").await;
-    let ended = timeout(LIMIT, stream.receiver.recv()).await.unwrap();
+    let ended = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap();
     let Some(Err(StreamError::Broken(text))) = ended else { panic!("{ended:?}") };
     assert!(text.contains("node 2 is stopping"), "{text}");
     let limit = Duration::from_millis(300);
-    let error = one.call(2, Lane::Log, say(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(2, Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
-    assert!(two.jobs.shutdown(LIMIT).await.is_empty());
+    assert!(two.jobs.shutdown(TIMEOUT).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -396,7 +396,7 @@ async fn clock_skew_does_not_reject_certificates() {
         [(now - 40 * day, true), (0, true), (now + 370 * day, true), (now + 500 * day, false)]
     {
         let clock = Arc::new(ManualClock::new(clock));
-        let result = join(&code, &[address], clock, |_| Bytes::from_static(b"me"), LIMIT).await;
+        let result = join(&code, &[address], clock, |_| Bytes::from_static(b"me"), TIMEOUT).await;
         assert_eq!(result.is_ok(), works, "{result:?}");
     }
 }
@@ -412,17 +412,17 @@ async fn an_endpoint_moves_from_loopback_to_all_on_its_port() {
         clock: Arc::new(SystemClock),
     };
     let two = QuicTransport::bind(config, world.directory(2)).unwrap();
-    two.serve(Arc::new(transport_world::Told::default()));
+    two.serve(Arc::new(transport_world::TestHandler::default()));
     let before = two.local_address().unwrap();
     let key = world.identity(2).key().public_key();
     world.cluster.keys.lock().unwrap().insert(2, key);
     world.cluster.addresses.lock().unwrap().insert(2, vec![before]);
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 
     let found = || {
         eventually("the node is found after its move", || async {
             let limit = Duration::from_secs(1);
-            one.call(2, Lane::Rpc, say(ECHO, b""), limit).await
+            one.call(2, Lane::Rpc, body(ECHO, b""), limit).await
         })
     };
     let everywhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, before.port()));
@@ -447,25 +447,25 @@ async fn a_dead_peer_is_noticed_by_silence() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, LIMIT).await.unwrap();
+    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
-    one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     two.crash();
     // Two calls without any reply end the connection; the next one dials, and finds nobody. What
     // was under way when the node died may still count as a sign of life.
     let limit = Duration::from_millis(150);
     let mut sent = 0;
     while let Err(CallError::TimedOut { sent: true, .. }) =
-        one.call(2, Lane::Rpc, say(ECHO, b""), limit).await
+        one.call(2, Lane::Rpc, body(ECHO, b""), limit).await
     {
         sent += 1;
     }
     assert!((2..=4).contains(&sent), "{sent} calls were sent into silence");
-    let error = one.call(2, Lane::Rpc, say(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(2, Lane::Rpc, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
     // No call times out on an idle stream, so the keep-alive has to detect the failure.
-    let ended = timeout(LIMIT, stream.receiver.recv()).await.unwrap();
+    let ended = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(StreamError::Broken(_)))), "{ended:?}");
 }
 
@@ -476,10 +476,10 @@ async fn unauthenticated_connections_leave_room_for_members() {
     let two = world.start(2).await;
     let address = two.transport.local_address().unwrap();
     let crowd = join_all((0..100).map(|_| dial_raw(address, b"nexus/1", None)));
-    let call = one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT);
+    let call = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT);
     let (ends, answer) = tokio::join!(crowd, call);
     answer.unwrap();
     assert_eq!(ends.len(), 100);
-    one.call(2, Lane::Log, say(ECHO, b""), LIMIT).await.unwrap();
+    one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
     assert_eq!(two.handler.calls(), 2);
 }

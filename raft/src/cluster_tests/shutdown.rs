@@ -22,5 +22,5 @@ async fn member_is_not_shown_as_up_after_goodbye() {
     drop(two.stop().await);
     wait_for("a stopped member", state, |state| *state == Some(MemberState::Down)).await;
     // The member was seen within the 10 s timeout, so its announcement is what marked it down.
-    assert!(one.cluster.core.heard_within(Duration::from_secs(9))[&id]);
+    assert!(one.cluster.core.acknowledged_within(Duration::from_secs(9))[&id]);
 }

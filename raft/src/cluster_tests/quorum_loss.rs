@@ -32,8 +32,8 @@ async fn errors_without_quorum_name_the_missing_members() {
     let text = unknown.to_string();
     assert!(text.contains("no leader is reachable") && text.contains("two, three"), "{text}");
 
-    let look = || three.core.local_status();
-    let status = wait_for("others down", look, |status| up(status) == [three.id()]).await;
+    let probe = || three.core.local_status();
+    let status = wait_for("others down", probe, |status| up(status) == [three.id()]).await;
     assert_eq!((status.quorum, status.tolerance), (2, 0));
     let status = three.core.status().await;
     assert_eq!((status.stale, status.refused.clone()), (true, None), "{status:?}");

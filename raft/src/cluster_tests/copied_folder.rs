@@ -9,7 +9,7 @@ use crate::store::folder::copy_all;
 use crate::{Config, Role};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copied_folder_is_kept_out_at_every_start_and_does_not_campaign() {
+async fn copied_folder_is_always_refused_and_never_campaigns() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

@@ -10,20 +10,20 @@ use tokio::sync::Notify;
 
 /// The members that replication failed to reach, and those of them that have reconnected since.
 #[derive(Debug, Default)]
-pub(crate) struct Returns {
+pub(crate) struct Reconnects {
     away: Mutex<BTreeSet<NodeId>>,
     back: Mutex<BTreeSet<NodeId>>,
     signal: Notify,
 }
 
-impl Returns {
+impl Reconnects {
     /// Records that the log could not be sent to a member.
-    pub(crate) fn note_away(&self, node: NodeId) {
+    pub(crate) fn record_unreachable(&self, node: NodeId) {
         lock(&self.away).insert(node);
     }
 
     /// Records that a member has answered or called.
-    pub(crate) fn note_heard(&self, node: NodeId) {
+    pub(crate) fn record_contact(&self, node: NodeId) {
         if lock(&self.away).remove(&node) {
             lock(&self.back).insert(node);
             self.signal.notify_one();
@@ -50,15 +50,15 @@ mod tests {
 
     #[tokio::test]
     async fn reconnected_member_is_reported_once() {
-        let returns = Returns::default();
-        returns.note_heard(2);
-        assert!(returns.next().now_or_never().is_none(), "it was never away");
-        returns.note_away(2);
-        returns.note_away(3);
-        assert!(returns.next().now_or_never().is_none());
-        returns.note_heard(2);
-        returns.note_heard(2);
-        assert_eq!(returns.next().now_or_never(), Some(BTreeSet::from([2])));
-        assert!(returns.next().now_or_never().is_none(), "it has been told");
+        let reconnects = Reconnects::default();
+        reconnects.record_contact(2);
+        assert!(reconnects.next().now_or_never().is_none(), "it was never away");
+        reconnects.record_unreachable(2);
+        reconnects.record_unreachable(3);
+        assert!(reconnects.next().now_or_never().is_none());
+        reconnects.record_contact(2);
+        reconnects.record_contact(2);
+        assert_eq!(reconnects.next().now_or_never(), Some(BTreeSet::from([2])));
+        assert!(reconnects.next().now_or_never().is_none(), "it has been told");
     }
 }

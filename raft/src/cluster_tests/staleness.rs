@@ -12,7 +12,7 @@ use super::world::{Node, World};
 const HEARTBEATS_MAX: u64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_off_node_knows_how_old_its_state_is() {
+async fn partitioned_node_reports_its_staleness() {
     let (world, two, three) = World::of_three().await;
     three.register("mcp-three").await.unwrap();
     let nodes = [&world.one, &two, &three];
@@ -30,7 +30,7 @@ async fn a_cut_off_node_knows_how_old_its_state_is() {
         world.cut(one, other);
     }
     let cut_off = SystemClock.wall_millis();
-    let look = async |node: &Node| {
+    let probe = async |node: &Node| {
         let read = node.last_message().await;
         let as_of = read.stale.as_ref().and_then(|stale| stale.as_of);
         let Some(as_of) = as_of else { panic!("node {}: {read:?}", node.id()) };
@@ -40,7 +40,7 @@ async fn a_cut_off_node_knows_how_old_its_state_is() {
         let status = node.core.status().await;
         assert!(status.stale && status.as_of.is_some_and(|it| within.contains(&it)), "{status:?}");
     };
-    futures::future::join_all(nodes.map(look)).await;
+    futures::future::join_all(nodes.map(probe)).await;
     // No node has newer information than at the cut.
     for node in nodes {
         assert!(node.core.freshness.as_of() <= Some(cut_off));

@@ -14,13 +14,13 @@ use crate::transport::Directory as _;
 use crate::{Cluster, Config, Start, Timing};
 
 /// A node over QUIC, with its folder.
-struct Place {
+struct QuicNode {
     cluster: Cluster,
     config: Config,
     folder: TempDir,
 }
 
-async fn open(folder: TempDir, name: &str, start: Start) -> Place {
+async fn open(folder: TempDir, name: &str, start: Start) -> QuicNode {
     let jobs = Jobs::new();
     let config = Config {
         data: folder.path().to_owned(),
@@ -40,10 +40,10 @@ async fn open(folder: TempDir, name: &str, start: Start) -> Place {
         "{name}: the databases are still open"
     );
     let cluster = Cluster::open(config.clone(), start).await.unwrap();
-    Place { cluster, config, folder }
+    QuicNode { cluster, config, folder }
 }
 
-impl Place {
+impl QuicNode {
     async fn join(&self, name: &str) -> Self {
         let code = self.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
         let seeds = vec![self.cluster.address()];

@@ -9,7 +9,7 @@ use super::{Node, registration};
 use crate::calls::propose::ProposeError;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_is_about_to_sleep_takes_no_more_writes() {
+async fn machine_about_to_sleep_rejects_writes() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
     node.register("mcp-a").await;

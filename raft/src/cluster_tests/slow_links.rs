@@ -47,7 +47,7 @@ async fn unstable_links_lengthen_the_election_timeout() {
     }
     tokio::time::sleep(Duration::from_millis(1_600)).await;
     world.net.heal();
-    wait_for("an answer", || two.core.hears_leader(), |hears| *hears).await;
+    wait_for("an answer", || two.core.has_leader_contact(), |hears| *hears).await;
     assert_eq!(two.last_message().await.stale, None);
     let status = world.one.core.local_status();
     assert_eq!((status.term, status.leader), (before.term, before.leader));
