@@ -55,7 +55,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{sleep, telemetry};
 use entry::{Entered, EntryError};
 use port::PortError;
-pub(crate) use signals::{Signals, at_once};
+pub(crate) use signals::{Signals, exit_immediately};
 
 /// The time for running calls to finish during a stop. A write ends within ten seconds.
 const CALLS_TIMEOUT: Duration = Duration::from_secs(11);
@@ -110,12 +110,12 @@ impl StartError {
 
     /// Returns whether the error is in the command line.
     pub(crate) fn is_usage(&self) -> bool {
-        matches!(self, Self::Entry(EntryError::Nowhere { .. }))
+        matches!(self, Self::Entry(EntryError::NoDiscovery { .. }))
     }
 }
 
 /// A node that has its token and its HTTP ports, but no log yet.
-struct Bound {
+struct Prepared {
     listener: TcpListener,
     bus: Option<BusPort>,
     url: String,
@@ -126,7 +126,7 @@ struct Bound {
     started_at: u64,
 }
 
-impl Bound {
+impl Prepared {
     /// Locks the folder and binds the ports. The lock is returned apart, because a join may replace
     /// it.
     async fn new(config: Config) -> Result<(Self, Lock), StartError> {
@@ -162,7 +162,7 @@ impl Bound {
         let node = Node::new(context, &config, (name, lan), metrics, stop);
         let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
         node.cluster.set_ask_handler(Arc::new(questions));
-        let shared = share(node, &config, (token.clone(), &url), &jobs);
+        let shared = shared_state(node, &config, (token.clone(), &url), &jobs);
         let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
         Ok(App { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
     }
@@ -193,13 +193,13 @@ impl App {
         out: &mut Out,
         stop: CancellationToken,
     ) -> Result<Self, StartError> {
-        let (bound, lock) = Bound::new(config).await?;
+        let (prepared, lock) = Prepared::new(config).await?;
         let metrics = telemetry::start_metrics().map_err(StartError::Metrics)?;
-        let Bound { config, clock, jobs, .. } = &bound;
+        let Prepared { config, clock, jobs, .. } = &prepared;
         let discovery = lan::start_discovery(config, clock, jobs);
         let parts = entry::Parts { config, discovery: &discovery, clock, jobs, stop: &stop };
         let entered = entry::enter(&parts, lock, out).await?;
-        bound.assemble(entered, discovery, metrics, stop).await
+        prepared.assemble(entered, discovery, metrics, stop).await
     }
 
     /// Starts serving, and writes the address to the data folder.
@@ -270,7 +270,12 @@ async fn bind_bus(config: &Config) -> Result<Option<BusPort>, StartError> {
 }
 
 /// Builds the state that all handlers share, with the API's token and URL.
-fn share(node: Node, config: &Config, (token, url): (String, &str), jobs: &Jobs) -> Arc<Shared> {
+fn shared_state(
+    node: Node,
+    config: &Config,
+    (token, url): (String, &str),
+    jobs: &Jobs,
+) -> Arc<Shared> {
     let data = config.folder.path();
     Arc::new(Shared {
         bootstrap_server: BootstrapServer::new(data, node.cluster.clone(), jobs.clone()),
@@ -294,7 +299,7 @@ fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Rec
     node.context.jobs.spawn_core("http", async move {
         let stop = async move { stopping.cancelled().await };
         if let Err(error) = axum::serve(listener, service).with_graceful_shutdown(stop).await {
-            tracing::error!(%error, "http broke off");
+            tracing::error!(%error, "the HTTP server failed");
         }
         ended.send_replace(true);
     });
@@ -304,11 +309,11 @@ fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Rec
 /// Reconnects this node after each sleep of its machine.
 async fn follow_wakes(node: Arc<Node>, clock: Arc<dyn Clock>, token: CancellationToken) {
     let woke = |slept: Duration| {
-        tracing::info!(seconds = slept.as_secs(), "this machine has slept: looking for the others");
+        tracing::info!(seconds = slept.as_secs(), "this machine has slept: reconnecting");
         node.cluster.reconnect();
         node.lan.wake_up();
     };
-    sleep::notice_wakes(clock, woke, token).await;
+    sleep::detect_wakes(clock, woke, token).await;
 }
 
 async fn upkeep(node: Arc<Node>, token: CancellationToken) {
@@ -323,11 +328,11 @@ async fn upkeep(node: Arc<Node>, token: CancellationToken) {
 
 /// The reason why a node stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum StopReason {
     /// A signal or `nexus down`.
-    Asked,
+    Requested,
     /// A restart, by `nexus restart` or `nexus upgrade`.
-    Again,
+    Restart,
     /// A fatal error, with its message.
     Fatal(String),
 }
@@ -352,28 +357,28 @@ impl Running {
 
     /// Serves until a stop is requested, then stops gracefully. Meanwhile, follows the system's
     /// signals and sleep notifications.
-    pub(crate) async fn wait(self, signals: &mut Signals) -> Ended {
+    pub(crate) async fn wait(self, signals: &mut Signals) -> StopReason {
         self.jobs.spawn("sleep", sleep::follow(self.node.cluster.clone(), self.jobs.token()));
         let mut fatal = self.node.cluster.fatal();
         let ended = tokio::select! {
             () = self.node.stop.cancelled() => {
                 let again = self.node.restart_requested.load(Ordering::Acquire);
-                if again { Ended::Again } else { Ended::Asked }
+                if again { StopReason::Restart } else { StopReason::Requested }
             }
-            () = signals.next() => Ended::Asked,
+            () = signals.next() => StopReason::Requested,
             message = async {
                 match fatal.wait_for(Option::is_some).await {
                     Ok(message) => message.clone().unwrap_or_default(),
                     Err(_closed) => "log closed unexpectedly".to_owned(),
                 }
-            } => Ended::Fatal(message),
+            } => StopReason::Fatal(message),
         };
-        if let Ended::Fatal(message) = &ended {
+        if let StopReason::Fatal(message) = &ended {
             tracing::error!("the node must stop: {message}");
         }
         tokio::select! {
             () = self.stop() => {}
-            () = signals.next() => at_once(),
+            () = signals.next() => exit_immediately(),
         }
         ended
     }

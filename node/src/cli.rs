@@ -166,7 +166,7 @@ pub fn main() -> ExitCode {
         Err(error) => {
             // Help and version are also errors here. A failure to print cannot be reported.
             error.print().ok();
-            if let Some(hint) = hint_for_former(&error) {
+            if let Some(hint) = predecessor_hint(&error) {
                 Out::new(false).note(hint);
             }
             return if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() };
@@ -178,11 +178,11 @@ pub fn main() -> ExitCode {
     {
         return print_help("call");
     }
-    let stays = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_) | Verb::BenchNode(_));
-    if stays {
+    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_) | Verb::BenchNode(_));
+    if is_long_running {
         crate::allocator::release_unused_memory();
     }
-    let mut out = if stays { Out::non_blocking() } else { Out::new(cli.verb.json()) };
+    let mut out = if is_long_running { Out::non_blocking() } else { Out::new(cli.verb.json()) };
     if let Verb::Hook(args) = cli.verb {
         return args.start().run();
     }
@@ -209,7 +209,7 @@ fn print_help(verb: &str) -> ExitCode {
 }
 
 /// Returns the replacement for a command of n2n-nexus that does not exist here.
-fn hint_for_former(error: &clap::Error) -> Option<&'static str> {
+fn predecessor_hint(error: &clap::Error) -> Option<&'static str> {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
         return None;
     };
@@ -233,8 +233,8 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let is_daemon = matches!(verb, Verb::Up(_));
     let format = if let Verb::Up(args) = &verb { args.log } else { LogFormat::Text };
     telemetry::start_log(format, if is_daemon { "info" } else { "error" });
-    let is_wide = is_daemon || matches!(verb, Verb::Bench(_) | Verb::BenchNode(_));
-    let mut builder = if is_wide {
+    let is_multi_threaded = is_daemon || matches!(verb, Verb::Bench(_) | Verb::BenchNode(_));
+    let mut builder = if is_multi_threaded {
         tokio::runtime::Builder::new_multi_thread()
     } else {
         tokio::runtime::Builder::new_current_thread()

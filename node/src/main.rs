@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-/// What RocksDB and we take and give back at any rate costs less here, and what is not needed any
-/// more goes back to the system (decision 33).
+/// jemalloc is faster than the system's allocator for the frequent allocations of RocksDB and
+/// nexus, and returns unused memory to the system (decision 33).
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

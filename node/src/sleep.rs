@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// The timeout for handing over. Windows waits two seconds, logind five, and macOS 30.
-const LIMIT: Duration = Duration::from_millis(1_500);
+const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The interval between clock comparisons.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest sleep that counts. On a busy machine, some time may pass between reading one clock
@@ -26,7 +26,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SLEEP_MIN: Duration = Duration::from_secs(2);
 
 /// Calls `woke` after each sleep of this machine, with its length, until the node stops.
-pub(crate) async fn notice_wakes(
+pub(crate) async fn detect_wakes(
     clock: Arc<dyn Clock>,
     woke: impl Fn(Duration) + Send,
     token: CancellationToken,

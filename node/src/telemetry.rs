@@ -27,7 +27,7 @@ pub(crate) enum LogFormat {
 
 /// Filters that always apply: rmcp is off, because it logs message texts, and warnings about lost
 /// log lines are on.
-const ALWAYS: &str = "rmcp=off,nexus_log=warn";
+const FIXED_FILTERS: &str = "rmcp=off,nexus_log=warn";
 
 /// Starts the log on standard error. If the given filter is invalid, that is logged, and the
 /// default is used.
@@ -35,16 +35,16 @@ pub(crate) fn start_log(format: LogFormat, default: &str) {
     let given = nexus_node_config::log_filter();
     // Errors about requests that arrive after Raft has stopped are only noise.
     let raft = "openraft=error,openraft::raft::raft_inner=off";
-    let ours = format!("{default},{raft},quinn_udp=error,mdns_sd=error,{ALWAYS}");
+    let default_filter = format!("{default},{raft},quinn_udp=error,mdns_sd=error,{FIXED_FILTERS}");
     let parsed = given.map(|given| {
         // It logs every heartbeat, so it is enabled only if the filter names openraft.
         let raft = if given.contains("openraft") { "" } else { "openraft::core::raft_core=warn," };
-        EnvFilter::try_new(format!("{given},{raft}{ALWAYS}"))
+        EnvFilter::try_new(format!("{given},{raft}{FIXED_FILTERS}"))
     });
-    let (filter, wrong) = match parsed {
-        None => (EnvFilter::new(ours), None),
+    let (filter, invalid) = match parsed {
+        None => (EnvFilter::new(default_filter), None),
         Some(Ok(filter)) => (filter, None),
-        Some(Err(error)) => (EnvFilter::new(ours), Some(error)),
+        Some(Err(error)) => (EnvFilter::new(default_filter), Some(error)),
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -55,7 +55,7 @@ pub(crate) fn start_log(format: LogFormat, default: &str) {
         LogFormat::Text => builder.with_ansi(false).try_init().ok(),
         LogFormat::Json => builder.json().flatten_event(true).try_init().ok(),
     };
-    if let Some(error) = wrong {
+    if let Some(error) = invalid {
         tracing::error!(%error, "NEXUS_LOG is not a valid filter: give a level such as info");
     }
 }

@@ -2,7 +2,7 @@
 
 mod audit;
 mod endpoints;
-mod rights;
+mod permissions;
 
 use nexus_contract::agents::RunStatus;
 use nexus_contract::approvals::{
@@ -53,9 +53,9 @@ pub struct AgentsArgs {
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
     /// Let somebody see or steer the agents of this machine
-    Allow(rights::AllowArgs),
+    Allow(permissions::AllowArgs),
     /// Take that back
-    Deny(rights::DenyArgs),
+    Deny(permissions::DenyArgs),
     /// Show who has used the agents of this machine, and those of others from here
     Audit(audit::AuditArgs),
     /// Answer what an agent asks, on whichever machine
@@ -77,7 +77,7 @@ struct AnswerArgs {
     /// What is answered; the beginning of its id is enough
     id: String,
     /// yes or no
-    #[arg(value_parser = yes, action = clap::ArgAction::Set)]
+    #[arg(value_parser = parse_yes_no, action = clap::ArgAction::Set)]
     allow: bool,
     /// For questions: what you choose or say, one for each
     choices: Vec<String>,
@@ -98,7 +98,7 @@ struct SearchArgs {
     machine: MachineArgs,
 }
 
-fn yes(word: &str) -> Result<bool, String> {
+fn parse_yes_no(word: &str) -> Result<bool, String> {
     match word.to_lowercase().as_str() {
         "yes" | "y" | "allow" => Ok(true),
         "no" | "n" | "deny" => Ok(false),
@@ -113,11 +113,11 @@ fn yes(word: &str) -> Result<bool, String> {
 pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => show(&args.machine, out).await,
-        Some(AgentsVerb::Allow(args)) => rights::allow(args, out).await,
-        Some(AgentsVerb::Deny(args)) => rights::deny(args, out).await,
+        Some(AgentsVerb::Allow(args)) => permissions::allow(args, out).await,
+        Some(AgentsVerb::Deny(args)) => permissions::deny(args, out).await,
         Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
-        Some(AgentsVerb::Search(search)) => look_for(&search, out).await,
+        Some(AgentsVerb::Search(search)) => search_sessions(&search, out).await,
         Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,
         Some(AgentsVerb::Remove(args)) => endpoints::remove(args, out).await,
         Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
@@ -136,38 +136,38 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let mut rows = Vec::new();
-    for place in &machines {
-        let installed = place.agents.iter().filter(|agent| agent.installed);
+    for host in &machines {
+        let installed = host.agents.iter().filter(|agent| agent.installed);
         let before = rows.len();
         rows.extend(installed.map(|agent| {
             let version = if agent.cli.is_some() { &agent.version } else { "sessions only" };
             let running = agent.running.to_string();
-            vec![place.name.clone(), agent.name.clone(), version.to_owned(), running]
+            vec![host.name.clone(), agent.name.clone(), version.to_owned(), running]
         }));
-        rows.extend(place.endpoints.iter().map(|endpoint| {
-            let own = place.runs.iter().filter(|run| run.endpoint.as_ref() == Some(&endpoint.name));
+        rows.extend(host.endpoints.iter().map(|endpoint| {
+            let own = host.runs.iter().filter(|run| run.endpoint.as_ref() == Some(&endpoint.name));
             let running = own.filter(|run| run.status == RunStatus::Running).count().to_string();
-            vec![place.name.clone(), endpoint.name.clone(), endpoint.to_string(), running]
+            vec![host.name.clone(), endpoint.name.clone(), endpoint.to_string(), running]
         }));
         if rows.len() == before {
-            rows.push(vec![place.name.clone(), "-".to_owned(), String::new(), String::new()]);
+            rows.push(vec![host.name.clone(), "-".to_owned(), String::new(), String::new()]);
         }
     }
     out.table(&["MACHINE", "AGENT", "VERSION", "RUNNING"], rows);
-    troubles(&machines, out);
-    rights::show_elsewhere(&machines, out);
-    rights::show(&grants, "here", out);
+    warn_unanswered(&machines, out);
+    permissions::show_elsewhere(&machines, out);
+    permissions::show(&grants, "here", out);
     if machine.on.is_none() {
-        rights::warn_of_idle(&grants, &machines, out);
+        permissions::warn_ineffective(&grants, &machines, out);
     }
     for approval in &asked.approvals {
-        show_wish(approval, out);
+        show_approval(approval, out);
     }
     Ok(Exit::Done)
 }
 
 /// Prints a pending approval, and the command that answers it.
-pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
+pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
     let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
@@ -241,7 +241,7 @@ fn show_done(done: &Done, out: &mut Out) -> Exit {
 }
 
 /// Reports the machines that did not answer, and why.
-pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &mut Out) {
+pub(super) fn warn_unanswered(machines: &[nexus_contract::coding::AgentMachine], out: &mut Out) {
     for machine in machines {
         if let Some(trouble) = &machine.trouble {
             out.hint(&match &machine.as_of {
@@ -252,7 +252,7 @@ pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &
     }
 }
 
-async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
+async fn search_sessions(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (words, limit) = (search.words.join(" "), search.count.to_string());
     let path = search.machine.path(PATH_SEARCH, &[("words", &words), ("limit", &limit)]);
     let found: SearchResult = search.machine.local.node()?.get(&path).await?;
@@ -276,13 +276,13 @@ async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         ));
         out.line(&format!("  {}", hit.text.replace('\n', " ")));
     }
-    troubles(&found.machines, out);
-    omissions(found.more, &found.left_out, search.count, out);
+    warn_unanswered(&found.machines, out);
+    warn_omitted(found.more, &found.left_out, search.count, out);
     Ok(Exit::Done)
 }
 
 /// Reports the sessions that a list of `count` omits.
-pub(super) fn omissions(more: bool, left_out: &[String], count: usize, out: &mut Out) {
+pub(super) fn warn_omitted(more: bool, left_out: &[String], count: usize, out: &mut Out) {
     left_out.iter().for_each(|why| out.warning(why));
     if more {
         let higher = count.saturating_mul(10);

@@ -9,7 +9,7 @@ use nexus_contract::coding::{PATH_SEND, SendRequest};
 use nexus_contract::mail::{Send, SendInput};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use crate::agents::show_wish;
+use crate::agents::show_approval;
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::runs::interrupt;
@@ -50,7 +50,7 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut shown: Option<u32> = None;
     let mut since = String::new();
     let mut reported = String::new();
-    let mut wishes = BTreeSet::new();
+    let mut shown_approvals = BTreeSet::new();
     let mut sent: Vec<String> = Vec::new();
     loop {
         let before = std::mem::take(&mut since);
@@ -80,10 +80,10 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
         let all = found.first.saturating_add(count);
         let begin = shown
             .unwrap_or_else(|| all.saturating_sub(INITIAL_MESSAGES.try_into().unwrap_or(u32::MAX)));
-        for (message, place) in found.transcript.iter().zip(found.first..) {
+        for (message, index) in found.transcript.iter().zip(found.first..) {
             // A message that was typed here is already on the screen.
             let own = sent.iter().position(|line| *line == message.text.trim());
-            if place >= begin && own.map(|at| sent.remove(at)).is_none() {
+            if index >= begin && own.map(|at| sent.remove(at)).is_none() {
                 show(message, &session, out);
             }
         }
@@ -91,9 +91,10 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
         let failed = |run: &&Run| run.status == RunStatus::Failed && run.id != reported;
         let path = args.machine.path(PATH_APPROVALS, &[]);
         let asked: ApprovalList = args.machine.local.node()?.get(&path).await?;
-        for wish in asked.approvals.iter().filter(|wish| wish.session_id == session.id) {
-            if wishes.insert(wish.id.clone()) {
-                show_wish(wish, out);
+        for approval in asked.approvals.iter().filter(|approval| approval.session_id == session.id)
+        {
+            if shown_approvals.insert(approval.id.clone()) {
+                show_approval(approval, out);
             }
         }
         if let Some(run) = found.runs.last().filter(failed) {

@@ -45,7 +45,7 @@ pub struct BackupArgs {
 /// The result of a backup.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Written {
+pub struct BackupResult {
     file: PathBuf,
     bytes: u64,
     /// Set if no quorum confirmed that the data is current.
@@ -107,21 +107,21 @@ fn data_folder_of(file: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// If the node does not answer, or the file cannot be written.
-pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Written, Failure> {
-    let (sender, seen) = watch::channel((0, 0));
+pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<BackupResult, Failure> {
+    let (sender, progress_bytes) = watch::channel((0, 0));
     let node = local.node()?;
     let work = async {
         let download = node.download(PATH_BACKUP).await?;
         let header = |name| download.header(name).map(str::to_owned);
         let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
         let bytes = if file == Path::new(STDOUT) {
-            pass_on(download, &mut std::io::stdout().lock(), &sender).await?
+            copy_download(download, &mut std::io::stdout().lock(), &sender).await?
         } else {
             save(download, file, &sender).await?
         };
-        Ok::<_, Failure>(Written { file: file.to_owned(), bytes, stale, as_of })
+        Ok::<_, Failure>(BackupResult { file: file.to_owned(), bytes, stale, as_of })
     };
-    let written = progress::follow(out, "backup", &seen, work).await??;
+    let written = progress::follow(out, "backup", &progress_bytes, work).await??;
     if written.stale == Some(true) {
         let as_of = written.as_of.as_deref().unwrap_or("an unknown time");
         out.warning(&format!(
@@ -136,7 +136,7 @@ pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Writ
 async fn save(
     download: Download,
     file: &Path,
-    seen: &watch::Sender<progress::Bytes>,
+    progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or_else(|| Path::new("."));
@@ -146,23 +146,23 @@ async fn save(
     }
     let failed = || format!("{} cannot be written", file.display());
     let mut part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    let bytes = pass_on(download, &mut part, seen).await?;
+    let bytes = copy_download(download, &mut part, progress_bytes).await?;
     part.as_file().sync_all().with_context(failed)?;
     part.persist(file).with_context(failed)?;
     Ok(bytes)
 }
 
-async fn pass_on(
+async fn copy_download(
     mut download: Download,
     to: &mut impl Write,
-    seen: &watch::Sender<progress::Bytes>,
+    progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let total = download.bytes().unwrap_or(0);
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
         to.write_all(&part).context("the backup cannot be written")?;
         bytes = bytes.saturating_add(to_u64(part.len()));
-        seen.send_replace((bytes, total));
+        progress_bytes.send_replace((bytes, total));
     }
     to.flush().context("the backup cannot be written")?;
     Ok(bytes)

@@ -105,13 +105,13 @@ pub(super) async fn send(
     mut call: ToolCall,
 ) -> Result<Map<String, Value>, ApiError> {
     let changes = catalog::find(&call.tool).is_some_and(|spec| !spec.hints.read_only);
-    let made = call.request_id.is_none() && changes;
-    if made {
+    let is_generated = call.request_id.is_none() && changes;
+    if is_generated {
         let bytes: [u8; REQUEST_ID_BYTES] = nexus_rt::unique_bytes();
         call.request_id = Some(format!("call-{}", data_encoding::HEXLOWER.encode(&bytes)));
     }
     let mut answer = node.call(&call).await;
-    if made && answer.as_ref().is_err_and(ClientError::is_out_of_request_ids) {
+    if is_generated && answer.as_ref().is_err_and(ClientError::is_out_of_request_ids) {
         call.request_id = None;
         answer = node.call(&call).await;
     }
@@ -148,11 +148,11 @@ fn parse(text: &str) -> Result<Value, Failure> {
     } else {
         text.as_bytes().to_owned()
     };
-    let such = "give an object, such as '{\"message\":\"hello\"}'";
+    let example = "give an object, such as '{\"message\":\"hello\"}'";
     match json::parse(&text) {
         Ok(arguments @ Value::Object(_)) => Ok(arguments),
-        Ok(_) => Err(Failure::Usage(format!("the argument is not a JSON object; {such}"))),
-        Err(error) => Err(Failure::Usage(format!("the argument {error}; {such}"))),
+        Ok(_) => Err(Failure::Usage(format!("the argument is not a JSON object; {example}"))),
+        Err(error) => Err(Failure::Usage(format!("the argument {error}; {example}"))),
     }
 }
 
@@ -171,8 +171,7 @@ mod tests {
 
     use super::*;
 
-    /// Sends a call to a server that answers as `answer` does; returns the request ids that it saw,
-    /// and what the caller is told.
+    /// Sends a call to a stub server. Returns the request ids that the server saw, and the result.
     async fn sent(
         tool: &str,
         given: Option<&str>,
@@ -209,17 +208,17 @@ mod tests {
         let node = LocalNode::new(source);
         let request_id = given.map(str::to_owned);
         let call = ToolCall { tool: tool.to_owned(), request_id, ..ToolCall::default() };
-        let told = send(&node, call).await;
+        let result = send(&node, call).await;
         drop(node);
         jobs.shutdown(Duration::from_secs(5)).await;
-        (ids.lock().unwrap().clone(), told)
+        (ids.lock().unwrap().clone(), result)
     }
 
     #[tokio::test]
     async fn write_gets_a_request_id() {
         let good = |_number| Ok(json!({"done": true}));
-        let (ids, told) = sent("send_message", None, good).await;
-        assert!(told.is_ok(), "{told:?}");
+        let (ids, result) = sent("send_message", None, good).await;
+        assert!(result.is_ok(), "{result:?}");
         let [Some(id)] = ids.as_slice() else { panic!("{ids:?}") };
         assert!(
             id.starts_with("call-") && nexus_contract::ids::check_request("", id).is_ok(),
@@ -236,14 +235,14 @@ mod tests {
     async fn write_is_retried_without_an_id_at_the_id_limit() {
         let used_up = || ApiError::new(ErrorCode::RateLimited, "requestId: 1000 are kept");
         let answer = move |number| if number == 1 { Err(used_up()) } else { Ok(json!({})) };
-        let (ids, told) = sent("send_message", None, answer).await;
-        assert!(told.is_ok(), "{told:?}");
+        let (ids, result) = sent("send_message", None, answer).await;
+        assert!(result.is_ok(), "{result:?}");
         assert!(matches!(ids.as_slice(), [Some(_), None]), "{ids:?}");
         // An id that the user gave is kept; and a caller that is too fast is told so.
-        let (ids, told) = sent("send_message", Some("mine"), move |_| Err(used_up())).await;
-        assert_eq!((ids.len(), told.unwrap_err().code), (1, ErrorCode::RateLimited));
+        let (ids, result) = sent("send_message", Some("mine"), move |_| Err(used_up())).await;
+        assert_eq!((ids.len(), result.unwrap_err().code), (1, ErrorCode::RateLimited));
         let too_fast = |_number| Err(ApiError::rate_limit(1));
-        let (ids, told) = sent("send_message", None, too_fast).await;
-        assert_eq!((ids.len(), told.unwrap_err().code), (1, ErrorCode::RateLimited));
+        let (ids, result) = sent("send_message", None, too_fast).await;
+        assert_eq!((ids.len(), result.unwrap_err().code), (1, ErrorCode::RateLimited));
     }
 }

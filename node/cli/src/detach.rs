@@ -34,11 +34,11 @@ pub(super) fn log_file(folder: &Folder) -> PathBuf {
 pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     let path = log_file(folder);
     let (mut child, mut log) = start(&path)?;
-    let mut said = BufReader::new(child.stdout.take().ok_or_else(|| anyhow::anyhow!("no pipe"))?);
+    let mut stdout = BufReader::new(child.stdout.take().ok_or_else(|| anyhow::anyhow!("no pipe"))?);
     let jobs = Jobs::new();
     let reading = jobs.blocking("first line", move || {
         let mut line = String::new();
-        said.read_line(&mut line).map(|_length| line)
+        stdout.read_line(&mut line).map(|_length| line)
     });
     tokio::pin!(reading);
     let line = loop {
@@ -50,9 +50,9 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     if !line.is_empty() {
         out.line(line.trim_end());
         out.note(&format!("It runs in the background, and logs to {}.", path.display()));
-        let is_usual = Folder::find(None).is_ok_and(|usual| usual == *folder);
+        let is_default = Folder::find(None).is_ok_and(|usual| usual == *folder);
         let data = folder.path().display();
-        let data = if is_usual { String::new() } else { format!(" --data '{data}'") };
+        let data = if is_default { String::new() } else { format!(" --data '{data}'") };
         out.hint(&format!("to stop it: nexus down{data}"));
         return Ok(Exit::Done);
     }
@@ -89,6 +89,6 @@ fn show(log: &mut File, out: &mut Out) {
     let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
     log.seek(SeekFrom::Start(from.saturating_add(to_u64(whole)))).ok();
     let text = String::from_utf8_lossy(text.get(..whole).unwrap_or_default()).into_owned();
-    let is_news = |line: &&str| !line.contains(" INFO ");
-    text.lines().filter(is_news).for_each(|line| out.note(line));
+    let is_problem = |line: &&str| !line.contains(" INFO ");
+    text.lines().filter(is_problem).for_each(|line| out.note(line));
 }

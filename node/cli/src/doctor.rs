@@ -15,7 +15,7 @@ use nexus_vendors::install::{self, Setup};
 use serde_json::{Value, json};
 
 use crate::install::options::agent_parser;
-use crate::install::{environment, of_node};
+use crate::install::{environment, without_discover};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, kill_hint};
 
@@ -32,12 +32,12 @@ pub struct DoctorArgs {
     pub json: bool,
 }
 
-/// Looks, and says what is wrong. The exit code says whether anything does not work.
+/// Runs the checks and prints the findings. Fails with an exit code if any check fails.
 ///
 /// # Errors
 /// If the data folder or the home folder cannot be found.
 pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let local = of_node(&args.local);
+    let local = without_discover(&args.local);
     let node = local.node()?;
     let mut found = cluster(&node, &local).await;
     let running = std::env::current_exe()
@@ -49,15 +49,15 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     // A folder that is gone is no project.
     let project = std::env::current_dir().unwrap_or_default();
     for client in nexus_vendors::all() {
-        let is_meant = match args.client {
+        let is_selected = match args.client {
             Some(agent) => agent == client.kind(),
             None => {
                 client.is_present(&setup.home, &path)
                     || !install::known_folders(client, &setup.home).is_empty()
             }
         };
-        if is_meant {
-            found.extend(clients::look(client, &setup, &project));
+        if is_selected {
+            found.extend(clients::check(client, &setup, &project));
         }
     }
     let status: Option<HookStatus> = node.get(PATH_HOOK).await.ok();
@@ -121,14 +121,14 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
         };
         found.push(Finding::warning(text, fix));
     }
-    found.extend(clocks::look(&view));
+    found.extend(clocks::check(&view));
     let warnings = view.warnings.into_iter();
     found.extend(warnings.map(|text| Finding { severity: Severity::Warning, text, fix: None }));
     found
 }
 
 fn unreachable(error: ClientError, local: &LocalArgs) -> Finding {
-    if let Some(holder) = local.silent_holder(&error) {
+    if let Some(holder) = local.unresponsive_holder(&error) {
         return Finding::bad(format!("{holder} does not answer"), kill_hint(&holder));
     }
     let up = local.source().map_or_else(|_| "nexus up".to_owned(), |source| source.up_command());

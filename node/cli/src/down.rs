@@ -36,22 +36,23 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = args.local.folder()?;
     let node = args.local.node()?;
     let since = Instant::now();
-    let told = loop {
-        let told: Result<StopAnswer, _> = node.post(PATH_STOP, &json!({})).await;
+    let response = loop {
+        let response: Result<StopAnswer, _> = node.post(PATH_STOP, &json!({})).await;
         // A node that is still starting will listen shortly.
-        let starts = told.is_err() && folder.holder().is_some_and(|holder| holder.http.is_none());
+        let starts =
+            response.is_err() && folder.holder().is_some_and(|holder| holder.http.is_none());
         if !starts || since.elapsed() >= START_TIMEOUT {
-            break told;
+            break response;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
-    if let Err(error) = &told
-        && let Some(holder) = args.local.silent_holder(error)
+    if let Err(error) = &response
+        && let Some(holder) = args.local.unresponsive_holder(error)
     {
         let text = format!("{holder} does not answer; {}", kill_hint(&holder));
         return Err(ApiError::new(ErrorCode::Stopping, text).into());
     }
-    let warning = told?.warning();
+    let warning = response?.warning();
     if args.local.given_endpoint().is_some() {
         return Ok(done(out, "the node was told to stop"));
     }

@@ -75,7 +75,7 @@ fn show_pending(pending: &Pending, out: &mut Out) {
     out.line("");
     out.line(&format!("Waiting for you: {}", pending.count()));
     for approval in &pending.approvals {
-        agents::show_wish(approval, out);
+        agents::show_approval(approval, out);
     }
     for AccessRequestView { machine, by, access } in &pending.access_requests {
         out.line(&format!("{by} on {machine} requests the permission {}", access.as_str()));

@@ -25,9 +25,9 @@ Examples:
 Nothing of others is touched: comments, order and white space of your settings stay, a link stays a
 link, and a file that was changed has a copy beside it, which ends with .before-nexus.";
 
-/// What both verbs take.
+/// The options that `install` and `uninstall` share.
 #[derive(Debug, clap::Args)]
-struct Choice {
+struct ClientArgs {
     /// The client [default: those that are found here]
     #[arg(value_name = "CLIENT", value_parser = options::agent_or_all())]
     which: Option<String>,
@@ -46,7 +46,7 @@ struct Choice {
 #[command(after_help = AFTER_HELP)]
 pub struct InstallArgs {
     #[command(flatten)]
-    choice: Choice,
+    clients: ClientArgs,
     #[command(flatten)]
     local: LocalArgs,
     /// Where n2n-nexus was told to find Node.js
@@ -58,20 +58,20 @@ pub struct InstallArgs {
 #[derive(Debug, clap::Args)]
 pub struct UninstallArgs {
     #[command(flatten)]
-    choice: Choice,
+    clients: ClientArgs,
 }
 
 impl InstallArgs {
     /// Returns whether the answer is JSON.
     pub fn json(&self) -> bool {
-        self.choice.json
+        self.clients.json
     }
 }
 
 impl UninstallArgs {
     /// Returns whether the answer is JSON.
     pub fn json(&self) -> bool {
-        self.choice.json
+        self.clients.json
     }
 }
 
@@ -86,7 +86,7 @@ pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
     let setup = Setup {
         home: nexus_node_config::home()?,
         program,
-        environment: environment(&of_node(&args.local))?,
+        environment: environment(&without_discover(&args.local))?,
     };
     if args.node.is_some() {
         out.hint("--node is not needed any more: nexus runs without Node.js");
@@ -100,7 +100,7 @@ pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
     if nexus_node_config::token_given().is_some() {
         out.hint("NEXUS_TOKEN is not written anywhere: clients need it in their environment too");
     }
-    args.choice.follow(&setup.home, &Verb::Install(&setup), out)
+    args.clients.apply_all(&setup.home, &Operation::Install(&setup), out)
 }
 
 /// Disconnects clients.
@@ -108,16 +108,16 @@ pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// # Errors
 /// If a client's settings cannot be read or written.
 pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failure> {
-    args.choice.follow(&nexus_node_config::home()?, &Verb::Uninstall, out)
+    args.clients.apply_all(&nexus_node_config::home()?, &Operation::Uninstall, out)
 }
 
 /// The operation to perform on the clients.
-enum Verb<'a> {
+enum Operation<'a> {
     Install(&'a Setup),
     Uninstall,
 }
 
-impl Verb<'_> {
+impl Operation<'_> {
     fn plan(&self, client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
         match self {
             Self::Install(setup) => install::install(client, folder, setup),
@@ -126,14 +126,14 @@ impl Verb<'_> {
     }
 
     /// Returns the message for a client that needs no changes.
-    fn nothing(&self) -> &'static str {
+    fn unchanged_message(&self) -> &'static str {
         match self {
             Self::Install(_) => "has all of nexus already",
             Self::Uninstall => "has nothing of nexus",
         }
     }
 
-    /// Returns the folders that are meant if the user names none.
+    /// Returns the folders to use if the user names none.
     fn folders(&self, client: VendorRef, home: &Path) -> Vec<PathBuf> {
         match self {
             Self::Install(_) => vec![client.default_home(home)],
@@ -141,10 +141,14 @@ impl Verb<'_> {
         }
     }
 
-    /// Returns the other folders in which clients of these still have nexus.
-    fn left(&self, clients: &[(VendorRef, PathBuf)], home: &Path) -> Vec<(VendorRef, PathBuf)> {
-        let is_meant = |client: &VendorRef| clients.iter().any(|(meant, _)| meant == client);
-        let noted = nexus_vendors::all().filter(is_meant).flat_map(|client| {
+    /// Returns the other folders in which these clients stay connected after an uninstall.
+    fn remaining(
+        &self,
+        clients: &[(VendorRef, PathBuf)],
+        home: &Path,
+    ) -> Vec<(VendorRef, PathBuf)> {
+        let is_selected = |client: &VendorRef| clients.iter().any(|(meant, _)| meant == client);
+        let noted = nexus_vendors::all().filter(is_selected).flat_map(|client| {
             install::known_folders(client, home).into_iter().map(move |folder| (client, folder))
         });
         let is_left = |left: &(VendorRef, PathBuf)| !clients.contains(left);
@@ -152,19 +156,19 @@ impl Verb<'_> {
         if matches!(self, Self::Uninstall) { all } else { Vec::new() }
     }
 
-    /// Returns what else the user should know, now that it is done.
-    fn closing(&self, client: VendorRef, folder: &Path) -> Vec<String> {
+    /// Returns notes on duplicate entries in the current project, after an install.
+    fn final_notes(&self, client: VendorRef, folder: &Path) -> Vec<String> {
         let (Self::Install(setup), Ok(project)) = (self, std::env::current_dir()) else {
             return Vec::new();
         };
-        let doubled = install::duplicates(client, folder, setup, &project).unwrap_or_default();
-        let of_project = doubled.iter().filter(|doubled| doubled.is_of_project);
+        let duplicates = install::duplicates(client, folder, setup, &project).unwrap_or_default();
+        let of_project = duplicates.iter().filter(|duplicate| duplicate.is_of_project);
         of_project.map(ToString::to_string).collect()
     }
 }
 
-/// Returns the folders in which a client may have something of nexus: those that were given to
-/// `nexus install`, and the usual one.
+/// Returns the folders in which a client may be connected: those that were given to `nexus
+/// install`, and the default one.
 pub(super) fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> {
     let mut folders = install::known_folders(client, home);
     let usual = client.default_home(home);
@@ -176,7 +180,7 @@ pub(super) fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> 
 
 /// Returns the node options without the endpoint `discover`, which is n2n-nexus's word for the
 /// default behaviour.
-pub(super) fn of_node(local: &LocalArgs) -> LocalArgs {
+pub(super) fn without_discover(local: &LocalArgs) -> LocalArgs {
     let is_address = |given: &String| !given.eq_ignore_ascii_case("discover");
     LocalArgs { endpoint: local.given_endpoint().filter(is_address), ..local.clone() }
 }
@@ -193,27 +197,31 @@ pub(super) fn environment(local: &LocalArgs) -> Result<BTreeMap<String, String>,
     Ok(environment)
 }
 
-impl Choice {
-    /// Returns the clients that are meant, each with its folder.
-    fn clients(&self, verb: &Verb<'_>, home: &Path) -> Result<Vec<(VendorRef, PathBuf)>, Failure> {
+impl ClientArgs {
+    /// Returns the selected clients, each with its folder.
+    fn clients(
+        &self,
+        operation: &Operation<'_>,
+        home: &Path,
+    ) -> Result<Vec<(VendorRef, PathBuf)>, Failure> {
         let path = nexus_node_config::search_path();
-        let is_meant = |client: VendorRef| match &self.which {
+        let is_selected = |client: VendorRef| match &self.which {
             Some(which) => which == options::ALL || which == client.id(),
             None => {
                 !self.folders.of(client).is_empty()
                     || client.is_present(home, &path)
-                    || verb.folders(client, home) != [client.default_home(home)]
+                    || operation.folders(client, home) != [client.default_home(home)]
             }
         };
         let mut clients = Vec::new();
-        for client in nexus_vendors::all().filter(|client| is_meant(*client)) {
+        for client in nexus_vendors::all().filter(|client| is_selected(*client)) {
             let given = self.folders.of(client);
             for folder in &given {
                 let whole = std::path::absolute(folder).map_err(anyhow::Error::new)?;
                 clients.push((client, whole));
             }
             if given.is_empty() {
-                let folders = verb.folders(client, home).into_iter();
+                let folders = operation.folders(client, home).into_iter();
                 clients.extend(folders.map(|folder| (client, folder)));
             }
         }
@@ -228,54 +236,59 @@ impl Choice {
         Ok(clients)
     }
 
-    /// Does for each client what is planned, and tells of it.
-    fn follow(&self, home: &Path, verb: &Verb<'_>, out: &mut Out) -> Result<Exit, Failure> {
-        let mut told = Vec::new();
-        let mut is_whole = true;
-        let clients = self.clients(verb, home)?;
+    /// Applies the operation to each selected client, and prints the results.
+    fn apply_all(
+        &self,
+        home: &Path,
+        operation: &Operation<'_>,
+        out: &mut Out,
+    ) -> Result<Exit, Failure> {
+        let mut reports = Vec::new();
+        let mut all_succeeded = true;
+        let clients = self.clients(operation, home)?;
         for (client, folder) in &clients {
-            let ended = self.carry_out(verb, *client, folder, home).map(|(plan, outcomes)| {
-                is_whole &= outcomes.iter().all(|outcome| *outcome == Outcome::Done);
+            let ended = self.apply(operation, *client, folder, home).map(|(plan, outcomes)| {
+                all_succeeded &= outcomes.iter().all(|outcome| *outcome == Outcome::Done);
                 let steps: Vec<(&Step, Outcome)> = plan.steps.iter().zip(outcomes).collect();
                 if out.is_json() {
-                    told.push(as_json(*client, folder, &steps, &plan.notes));
+                    reports.push(as_json(*client, folder, &steps, &plan.notes));
                 } else {
-                    show(*client, folder, &steps, &plan.notes, verb.nothing(), out);
+                    show(*client, folder, &steps, &plan.notes, operation.unchanged_message(), out);
                 }
             });
             if let Err(error) = ended {
-                is_whole = false;
+                all_succeeded = false;
                 let error = nexus_rt::error_chain(&error);
                 if out.is_json() {
-                    told.push(json!({"client": client.id(), "folder": folder, "error": error}));
+                    reports.push(json!({"client": client.id(), "folder": folder, "error": error}));
                 } else {
                     out.note(&format!("error: {}: {error}", client.name()));
                 }
             }
         }
-        for (client, folder) in verb.left(&clients, home) {
+        for (client, folder) in operation.remaining(&clients, home) {
             let (title, word, folder) = (client.name(), client.id(), folder.display());
             out.hint(&format!(
                 "{title} has nexus in {folder} too: nexus uninstall {word} --{word}-dir {folder}"
             ));
         }
         if out.is_json() {
-            out.value(&json!({"dryRun": self.dry_run, "clients": told}));
+            out.value(&json!({"dryRun": self.dry_run, "clients": reports}));
         } else if self.dry_run {
             out.note("nothing was done: this was a dry run");
         }
-        Ok(if is_whole { Exit::Done } else { Exit::Failed })
+        Ok(if all_succeeded { Exit::Done } else { Exit::Failed })
     }
 
     /// Applies the plan for one client. Returns the plan and the outcome of each step.
-    fn carry_out(
+    fn apply(
         &self,
-        verb: &Verb<'_>,
+        operation: &Operation<'_>,
         client: VendorRef,
         folder: &Path,
         home: &Path,
     ) -> Result<(Plan, Vec<Outcome>), InstallError> {
-        let mut plan = verb.plan(client, folder, home)?;
+        let mut plan = operation.plan(client, folder, home)?;
         if self.dry_run {
             let outcome =
                 |step: &Step| if step.is_read_only() { Outcome::ReadOnly } else { Outcome::Done };
@@ -283,23 +296,23 @@ impl Choice {
             return Ok((plan, outcomes));
         }
         // The folder is recorded first, so that an interrupted install can be undone.
-        let is_install = matches!(verb, Verb::Install(_));
-        let is_noted =
+        let is_install = matches!(operation, Operation::Install(_));
+        let is_recorded =
             !is_install || is_done(&install::remember_folder(client, folder, home, true));
         let outcomes: Vec<Outcome> =
             plan.steps.iter().map(Step::apply).collect::<Result<_, InstallError>>()?;
         if !is_install && outcomes.iter().all(|outcome| *outcome == Outcome::Done) {
-            // If it stays there, the next time finds nothing in that folder.
+            // If the record stays, the next uninstall just finds nothing in that folder.
             install::remember_folder(client, folder, home, false).ok();
         }
-        if !is_noted {
+        if !is_recorded {
             let (word, folder) = (client.id(), folder.display());
             plan.notes.push(format!(
                 "to take this away, you will have to name the folder, which could not be noted in \
                  your home: nexus uninstall {word} --{word}-dir {folder}"
             ));
         }
-        for note in verb.closing(client, folder) {
+        for note in operation.final_notes(client, folder) {
             if !plan.notes.contains(&note) {
                 plan.notes.push(note);
             }
@@ -333,11 +346,11 @@ fn show(
     folder: &Path,
     steps: &[(&Step, Outcome)],
     notes: &[String],
-    nothing: &str,
+    unchanged_message: &str,
     out: &mut Out,
 ) {
     if steps.is_empty() {
-        out.line(&format!("{} in {} {nothing}", client.name(), folder.display()));
+        out.line(&format!("{} in {} {unchanged_message}", client.name(), folder.display()));
     }
     for (step, outcome) in steps {
         let path = step.path.display();

@@ -37,7 +37,7 @@ pub struct InviteArgs {
     /// The same as a word. A witness is a small machine that is always on and has nothing to do but
     /// vote
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["voter", "learner"])]
-    role: Option<RoleWord>,
+    role: Option<RoleArg>,
     /// How long the code works: a number followed by s, m, h or d
     #[arg(long, default_value = "1h", value_parser = seconds, allow_negative_numbers = true)]
     ttl: u64,
@@ -48,9 +48,9 @@ pub struct InviteArgs {
     pub json: bool,
 }
 
-/// What a machine is to do.
+/// The values of `--role`.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum RoleWord {
+enum RoleArg {
     Voter,
     Learner,
     Witness,
@@ -78,16 +78,16 @@ struct WithdrawArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
-        None => make(&args, out).await,
+        None => create(&args, out).await,
         Some(InviteVerb::List(local)) => list(&local, out).await,
         Some(InviteVerb::Withdraw(args)) => withdraw(&args, out).await,
     }
 }
 
-async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
+async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let role = match args.role {
-        Some(RoleWord::Voter | RoleWord::Witness) => Some(Role::Voter),
-        Some(RoleWord::Learner) => Some(Role::Learner),
+        Some(RoleArg::Voter | RoleArg::Witness) => Some(Role::Voter),
+        Some(RoleArg::Learner) => Some(Role::Learner),
         None if args.voter => Some(Role::Voter),
         None if args.learner => Some(Role::Learner),
         None => None,
@@ -97,7 +97,7 @@ async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let made: NewInvite = node.post(PATH_INVITES, &request).await?;
     // The code exists, and works even if this request fails.
     if let Ok(view) = node.get::<ClusterView>(PATH_CLUSTER).await {
-        who_lets_in(&view).inspect(|warning| out.warning(warning));
+        signer_warning(&view).inspect(|warning| out.warning(warning));
     }
     if out.is_json() {
         out.value(&made);
@@ -110,7 +110,7 @@ async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         local_text(&made.expires_at),
         role_text(made.role)
     ));
-    if matches!(args.role, Some(RoleWord::Witness)) {
+    if matches!(args.role, Some(RoleArg::Witness)) {
         out.note("A witness is a voter like any other, on a machine that is always on.");
     }
     if let Some(line) = &made.line {
@@ -134,7 +134,7 @@ async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Returns a warning if no online member holds the key that admits machines.
-fn who_lets_in(view: &ClusterView) -> Option<String> {
+fn signer_warning(view: &ClusterView) -> Option<String> {
     if view.members.is_empty() || (view.signers.is_empty() && view.founder.is_some()) {
         return None;
     }
@@ -199,7 +199,7 @@ fn row(invite: &InviteView) -> Vec<String> {
 }
 
 async fn withdraw(args: &WithdrawArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let is_id = |letter: char| letter.is_ascii_alphanumeric();
+    let is_id = |character: char| character.is_ascii_alphanumeric();
     if args.id.is_empty() || !args.id.chars().all(is_id) {
         return Err(Failure::Usage(
             "an invite id has only letters and digits: copy it from `nexus invite list`".to_owned(),

@@ -12,7 +12,7 @@ use crate::{Failure, LocalArgs, percent_encoded};
 /// The length of a complete run id.
 const RUN_ID_BYTES: usize = 12;
 
-/// Which machine, and who asks.
+/// The options that select the target machine, the acting person and the local node.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct MachineArgs {
     /// Another machine than this one
@@ -117,7 +117,7 @@ impl MachineArgs {
                     true => "two machines have it; choose one with --on",
                     false => "give more of the id",
                 };
-                let (one, other) = (shown(&one), shown(&other));
+                let (one, other) = (qualified_name(&one), qualified_name(&other));
                 Err(Failure::Usage(format!("{name:?} may be {one} or {other}: {remedy}")))
             }
         }
@@ -125,7 +125,7 @@ impl MachineArgs {
 }
 
 /// Formats a session as `AGENT:ID@MACHINE`.
-fn shown(session: &Session) -> String {
+fn qualified_name(session: &Session) -> String {
     let machine = session.device.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
     format!("{}:{}{machine}", session.agent.id(), session.id)
 }

@@ -71,12 +71,12 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
         // `--keep-copy on desk` reads well, too.
         let on = args.keep_copy.last().cloned();
         let request = CopyRequest { agent, session_id, device, on, by };
-        let copies: CopyList = patiently(node.post(PATH_COPIES, &request), out).await?;
+        let copies: CopyList = with_progress(node.post(PATH_COPIES, &request), out).await?;
         return Ok(show(&copies, out));
     };
     out.note(&format!("moving {:?} to {to}; that goes on after Ctrl-C …", session.title));
     let request = MoveRequest { agent, session_id, device, to, folder: args.folder, by };
-    let moved: Moved = patiently(node.post(PATH_MOVE, &request), out).await?;
+    let moved: Moved = with_progress(node.post(PATH_MOVE, &request), out).await?;
     if out.is_json() {
         out.value(&moved);
         return Ok(Exit::Done);
@@ -104,7 +104,7 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Waits for a transfer, printing progress notes.
-async fn patiently<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
+async fn with_progress<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
     let (mut work, since) = (pin!(work), Instant::now());
     loop {
         if let Ok(done) = timeout(PROGRESS_INTERVAL, &mut work).await {

@@ -48,12 +48,12 @@ enum OpenVerb {
     /// List the browsers that were let in on this machine
     List(LocalArgs),
     /// Sign a browser out, and revoke the phones, login links and invites that it created
-    #[command(name = "revoke", alias = "shut")]
-    Shut(ShutArgs),
+    #[command(alias = "shut")]
+    Revoke(RevokeArgs),
 }
 
 #[derive(Debug, clap::Args)]
-struct ShutArgs {
+struct RevokeArgs {
     /// The browser's id, as `nexus open list` shows it
     id: String,
     #[command(flatten)]
@@ -68,15 +68,15 @@ pub async fn run(args: OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     match &args.verb {
         None => open(&args, out).await,
         Some(OpenVerb::List(local)) => list(local, out).await,
-        Some(OpenVerb::Shut(shut)) => {
-            let is_id = |letter: char| letter.is_ascii_alphanumeric();
-            if shut.id.is_empty() || !shut.id.chars().all(is_id) {
+        Some(OpenVerb::Revoke(revoke)) => {
+            let is_id = |character: char| character.is_ascii_alphanumeric();
+            if revoke.id.is_empty() || !revoke.id.chars().all(is_id) {
                 let text = "a browser's id has only letters and digits: copy it from `nexus open \
                             list`";
                 return Err(Failure::Usage(text.to_owned()));
             }
-            let path = format!("{PATH_BROWSERS}/{}", shut.id);
-            let done: Done = shut.local.node()?.delete(&path).await?;
+            let path = format!("{PATH_BROWSERS}/{}", revoke.id);
+            let done: Done = revoke.local.node()?.delete(&path).await?;
             if out.is_json() {
                 out.value(&done);
             } else {
@@ -95,7 +95,7 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if args.phone {
-        return show_code(&link, &args.person, out);
+        return show_qr_code(&link, &args.person, out);
     }
     let is_opened =
         !args.print && nexus_node_config::has_display() && open::that_detached(&link.url).is_ok();
@@ -112,7 +112,7 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Prints the link for a phone as a QR code.
-fn show_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
+fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
         let text = "the node runs an older nexus, which does not serve phones: nexus restart";
         return Err(anyhow::anyhow!(text).into());

@@ -18,19 +18,19 @@ use serde::Serialize;
 #[derive(Debug)]
 pub struct Out {
     json: bool,
-    waits: bool,
+    is_blocking: bool,
 }
 
 impl Out {
     /// Creates the output of a command. With `json`, results and errors are JSON on standard
     /// output.
     pub fn new(json: bool) -> Self {
-        Self { json, waits: true }
+        Self { json, is_blocking: true }
     }
 
     /// Creates the non-blocking output of a long-running process.
     pub fn non_blocking() -> Self {
-        Self { json: false, waits: false }
+        Self { json: false, is_blocking: false }
     }
 
     /// Returns whether answers are JSON.
@@ -41,7 +41,7 @@ impl Out {
     /// Writes one line of data.
     pub fn line(&mut self, text: &str) {
         let text = escaped(text);
-        if !self.waits {
+        if !self.is_blocking {
             return console::stdout().send(format!("{text}\n").as_bytes());
         }
         // A closed pipe is not an error.
@@ -58,7 +58,7 @@ impl Out {
         std::io::stdout().write_all(text.as_bytes()).ok();
     }
 
-    /// Writes a picture of blocks, black on white whatever the terminal's colours.
+    /// Writes a QR code, black on white regardless of the terminal's colours.
     pub(crate) fn qr_code(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);
         for line in lines.lines() {
@@ -103,7 +103,7 @@ impl Out {
     /// Writes a remark that is not data.
     pub fn note(&mut self, text: &str) {
         let text = escaped(text);
-        if !self.waits {
+        if !self.is_blocking {
             return console::stderr().send(format!("{text}\n").as_bytes());
         }
         // Flushes the log first, to keep the order.
@@ -133,7 +133,7 @@ fn terminal_width() -> Option<u16> {
     (columns > 0).then_some(columns)
 }
 
-/// Returns the terminal colour of a mood.
+/// Returns the terminal colour of a health level.
 fn colour(level: HealthLevel) -> AnsiColor {
     match level {
         HealthLevel::Good => AnsiColor::Green,

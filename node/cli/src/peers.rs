@@ -31,14 +31,14 @@ pub struct PeersArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
-    let result = look(&node, args.all).await?;
+    let result = query(&node, args.all).await?;
     if out.is_json() {
         out.value(&result);
         return Ok(Exit::Done);
     }
     let answer = read(&result)?;
     if answer.peers.is_empty() {
-        let offline = if args.all { 0 } else { read(&look(&node, true).await?)?.peers.len() };
+        let offline = if args.all { 0 } else { read(&query(&node, true).await?)?.peers.len() };
         if offline == 0 {
             out.line("no conversations");
             out.hint(if is_installed() {
@@ -66,7 +66,7 @@ fn is_installed() -> bool {
     nexus_node_config::home().is_ok_and(|home| noted(&home))
 }
 
-async fn look(node: &LocalNode, offline_too: bool) -> Result<Map<String, Value>, Failure> {
+async fn query(node: &LocalNode, offline_too: bool) -> Result<Map<String, Value>, Failure> {
     Ok(node.get(&format!("{PATH_PEERS}?includeOffline={offline_too}")).await?)
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, call};
 
-/// Who speaks.
+/// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PersonArgs {
     /// Who you are to the others [default: the name of your account]
@@ -47,9 +47,10 @@ impl PersonArgs {
     }
 }
 
-/// Who speaks to which node, for verbs with verbs of their own: it may stand before or after those.
+/// The acting person, node and output format, for commands with subcommands. The options may come
+/// before or after the subcommand.
 #[derive(Debug, clap::Args)]
-#[command(mut_args = everywhere)]
+#[command(mut_args = make_global)]
 pub struct CallerArgs {
     /// The acting person.
     #[command(flatten)]
@@ -62,7 +63,7 @@ pub struct CallerArgs {
     pub json: bool,
 }
 
-fn everywhere(arg: clap::Arg) -> clap::Arg {
+fn make_global(arg: clap::Arg) -> clap::Arg {
     let is_shared = matches!(arg.get_long(), Some("as" | "data" | "endpoint" | "json"));
     arg.global(is_shared)
 }

@@ -23,7 +23,7 @@ pub struct QuotaArgs {
 /// Parses the limit. A small number without a unit is refused as a likely mistake.
 fn limit(text: &str) -> Result<ByteSize, String> {
     let size = value::size(text)?;
-    let is_bare = text.trim().chars().all(|letter| letter.is_ascii_digit());
+    let is_bare = text.trim().chars().all(|character| character.is_ascii_digit());
     if is_bare && (1..1 << 20).contains(&size.0) {
         return Err(format!("means {text} bytes: add a unit, as in {text}GiB, or {text}B"));
     }

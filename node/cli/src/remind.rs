@@ -40,7 +40,7 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
         args.words.clear();
     }
     let lists = args.words.is_empty() && args.cancel.is_none();
-    let input = RemindInput { cancel: args.cancel, ..read(&args.words)? };
+    let input = RemindInput { cancel: args.cancel, ..parse(&args.words)? };
     args.caller
         .call::<Remind>(&input, out, |found, out| {
             if !lists || found.reminders.is_empty() {
@@ -57,8 +57,8 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Parses the recipient, the time and the text. The time is the longest valid run of words.
-fn read(words: &[String]) -> Result<RemindInput, Failure> {
-    let Some((whom, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
+fn parse(words: &[String]) -> Result<RemindInput, Failure> {
+    let Some((recipient, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
     let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));
     let ends_well = |at: &[String]| at.last().is_some_and(|last| !when::FILLERS.contains(&&**last));
     let found = parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_valid(&at.join(" ")));
@@ -66,6 +66,6 @@ fn read(words: &[String]) -> Result<RemindInput, Failure> {
         let usage = "say whom, when and what, such as: nexus remind me at 15:30 call the printer";
         return Err(Failure::Usage(usage.to_owned()));
     };
-    let to = Some(whom.clone()).filter(|whom| !whom.eq_ignore_ascii_case("me"));
+    let to = Some(recipient.clone()).filter(|recipient| !recipient.eq_ignore_ascii_case("me"));
     Ok(RemindInput { at: Some(at.join(" ")), text: Some(text.join(" ")), to, cancel: None })
 }

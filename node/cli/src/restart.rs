@@ -58,8 +58,8 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
 pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure> {
     let (folder, up) = (local.folder()?, local.source()?.up_command());
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
-    let told: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
-    if let Err(error) = told {
+    let response: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
+    if let Err(error) = response {
         let error = error.into_api_error(None);
         if error.code != ErrorCode::NotFound {
             return Err(error.into());

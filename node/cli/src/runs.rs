@@ -101,7 +101,7 @@ struct RunArgs {
 pub async fn run(args: RunsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => list(&args.machine, out).await,
-        Some(RunsVerb::Start(start)) => begin(start, out).await,
+        Some(RunsVerb::Start(start)) => start_run(start, out).await,
         Some(RunsVerb::Show(run)) => {
             let (id, device) = run.machine.find_run(&run.run).await?;
             follow(&run.machine, &id, &device, out).await
@@ -116,9 +116,9 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.value(&machines);
         return Ok(Exit::Done);
     }
-    let of = |place: &AgentMachine| {
-        let name = place.name.clone();
-        place.runs.clone().into_iter().map(move |run| (run, name.clone()))
+    let of = |host: &AgentMachine| {
+        let name = host.name.clone();
+        host.runs.clone().into_iter().map(move |run| (run, name.clone()))
     };
     let mut runs: Vec<(Run, String)> = machines.iter().flat_map(of).collect();
     runs.sort_by(|(one, _), (other, _)| other.started_at.total_cmp(&one.started_at));
@@ -138,11 +138,11 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
             runs.into_iter().map(row).collect(),
         );
     }
-    crate::agents::troubles(&machines, out);
+    crate::agents::warn_unanswered(&machines, out);
     Ok(Exit::Done)
 }
 
-async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
+async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
     let workspace = match args.machine.on {
         Some(_) => args.folder,
         None => {
@@ -184,7 +184,7 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
         let request = StopRequest { run, device, by };
         args.machine.local.node()?.post::<_, Stopped>(PATH_STOP_RUN, &request).await?
     } else {
-        match (args.machine.find(&args.what).await, whole_name(&args)) {
+        match (args.machine.find(&args.what).await, request_by_full_id(&args)) {
             (Ok(session), _) => interrupt(&args.machine, &session, args.close).await?,
             (Err(_), Some(request)) => {
                 args.machine.local.node()?.post(PATH_INTERRUPT, &request).await?
@@ -201,7 +201,7 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Returns the request for `AGENT:ID --on MACHINE`, which needs no permission to list sessions.
-fn whole_name(args: &StopArgs) -> Option<InterruptRequest> {
+fn request_by_full_id(args: &StopArgs) -> Option<InterruptRequest> {
     let (agent, id) = args.what.split_once(':')?;
     let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.person.id()));
     let (agent, session_id) = (agent.parse().ok()?, id.to_owned());
@@ -221,7 +221,7 @@ pub(super) async fn interrupt(
 }
 
 /// Returns the error for a run that can no longer be followed. The agent may still be working.
-fn lost(error: ClientError, id: &str) -> Failure {
+fn follow_error(error: ClientError, id: &str) -> Failure {
     let consequence = format!("`nexus runs show {id}` will say how far the agent got");
     error.into_api_error_with(&consequence, None).into()
 }
@@ -234,14 +234,14 @@ async fn follow(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let node = machine.local.node()?;
-    let mut said = MessagePrinter::default();
+    let mut printer = MessagePrinter::default();
     let mut after = 0_u64;
     loop {
         let number = after.to_string();
         let query = [("device", device), ("after", number.as_str())];
         let path = machine.path(&format!("{PATH_RUNS}/{id}"), &query);
         let found: RunUpdate = tokio::select! {
-            found = node.get(&path) => found.map_err(|error| lost(error, id))?,
+            found = node.get(&path) => found.map_err(|error| follow_error(error, id))?,
             _pressed = tokio::signal::ctrl_c() => {
                 out.note(&format!("\nIt goes on: nexus runs show {id}, or stop {id}"));
                 return Ok(Exit::Done);
@@ -249,13 +249,13 @@ async fn follow(
         };
         let is_over = found.run.ended_at.is_some();
         if !out.is_json() {
-            found.events.iter().for_each(|event| said.show(event, out));
+            found.events.iter().for_each(|event| printer.show(event, out));
         }
         after = found.events.last().map_or(after, |event| event.seq);
         if !is_over || (after < found.run.seq && !found.events.is_empty()) {
             continue;
         }
-        said.finish(out);
+        printer.finish(out);
         if out.is_json() {
             out.value(&found.run);
         } else if found.run.error == found.run.status.as_str() {

@@ -45,9 +45,9 @@ enum Action {
     /// Start the node now, and whenever the machine or your session starts
     Install(Install),
     /// Stop the node, and start it by hand from now on
-    Uninstall(Scope),
+    Uninstall(ScopeArgs),
     /// Show whether the service is installed, and runs
-    Status(Scope),
+    Status(ScopeArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -59,12 +59,12 @@ struct Install {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeArgs,
 }
 
-/// Whose service is meant.
+/// The options that select the system or the user service.
 #[derive(Debug, Clone, clap::Args)]
-struct Scope {
+struct ScopeArgs {
     /// That of the whole machine [default for root]
     #[arg(long, conflicts_with = "user")]
     system: bool,
@@ -86,7 +86,7 @@ pub struct LogsArgs {
     #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
     lines: u32,
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeArgs,
 }
 
 impl ServiceArgs {
@@ -99,7 +99,7 @@ impl ServiceArgs {
     }
 }
 
-impl Scope {
+impl ScopeArgs {
     fn manager(&self) -> Result<Manager, Failure> {
         let is_root = rustix::process::geteuid().is_root();
         Ok(Manager::find(self.system || (is_root && !self.user))?)
@@ -123,14 +123,14 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     let running = std::env::current_exe().map_err(anyhow::Error::new)?;
     let (program, _) = program(&running, &nexus_node_config::search_path());
     let folder = Folder::find(args.data.as_deref())?;
-    let is_usual = folder == Folder::find(None)?;
+    let is_default = folder == Folder::find(None)?;
     let (user, log) = (nexus_node_config::account(), manager.log_file()?);
     // Under sudo, the environment is root's and not that of the service's user.
     let is_sudo = std::env::var_os("SUDO_USER").is_some();
     let unit = Unit {
         environment: if is_sudo { Vec::new() } else { unit::inherited(std::env::vars_os()) },
         program: &program,
-        data: (!is_usual).then(|| folder.path()),
+        data: (!is_default).then(|| folder.path()),
         user: manager.is_system().then_some(&user),
         log: &log,
     };
@@ -149,7 +149,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     } else {
         manager.start()?;
         // Another account's data folder cannot be checked.
-        if !manager.is_system() || (is_usual && user == nexus_node_config::os_user()) {
+        if !manager.is_system() || (is_default && user == nexus_node_config::os_user()) {
             await_node(&folder).await?;
         }
     }
@@ -175,7 +175,7 @@ async fn await_node(folder: &Folder) -> Result<(), Failure> {
     Ok(())
 }
 
-fn uninstall(scope: &Scope, out: &mut Out) -> Result<Exit, Failure> {
+fn uninstall(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let manager = scope.manager()?;
     let was_there = manager.uninstall()?;
     let file = manager.file().display();
@@ -189,7 +189,7 @@ fn uninstall(scope: &Scope, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn status(scope: &Scope, out: &mut Out) -> Result<Exit, Failure> {
+fn status(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let manager = scope.manager()?;
     let (is_installed, is_running) = (manager.file().exists(), manager.is_running());
     let file = manager.file().display().to_string();

@@ -102,8 +102,8 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
         let rows = list.sessions.iter().map(row).collect();
         out.table(&["ID", "AGENT", "MACHINE", "STATE", "WRITTEN", "TITLE", "FOLDER"], rows);
     }
-    crate::agents::troubles(&list.machines, out);
-    crate::agents::omissions(list.more, &list.left_out, args.count, out);
+    crate::agents::warn_unanswered(&list.machines, out);
+    crate::agents::warn_omitted(list.more, &list.left_out, args.count, out);
     Ok(Exit::Done)
 }
 

@@ -48,16 +48,17 @@ pub struct StatusArgs {
 pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_TIMEOUT);
     let shown = tokio::time::timeout(waiting + REQUEST_TIMEOUT, show(&args, out)).await;
-    let is_silent = match &shown {
+    let is_unreachable = match &shown {
         Err(_elapsed) => true,
         Ok(Err(Failure::Refused(error))) => error.code == ErrorCode::NodeUnreachable,
         Ok(_) => false,
     };
     match (shown, args.local.given_endpoint()) {
-        (Ok(shown), None) if !is_silent => shown,
+        (Ok(shown), None) if !is_unreachable => shown,
         (Ok(shown), Some(_)) => shown,
         (_, None) => {
-            let text = what_is_wrong(&args.local.folder()?, &args.local.source()?.up_command());
+            let text =
+                explain_unreachable(&args.local.folder()?, &args.local.source()?.up_command());
             Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
         }
         (Err(_elapsed), Some(url)) => {
@@ -188,7 +189,7 @@ fn digest_table(view: &DigestView, out: &mut Out) {
 }
 
 /// Explains why no node answers, with the command that fixes it.
-fn what_is_wrong(folder: &Folder, up: &str) -> String {
+fn explain_unreachable(folder: &Folder, up: &str) -> String {
     let path = folder.path().display();
     if !folder.path().exists() {
         return format!("no node has been started in {path} yet; start one with: {up}");

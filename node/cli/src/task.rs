@@ -54,17 +54,17 @@ enum Verb {
         diff: bool,
     },
     /// Allow a high-risk task to begin, or an agent to be started for an agent's task
-    Confirm(Which),
+    Confirm(TaskRef),
     /// Take a task
     #[command(visible_alias = "take")]
-    Claim(Which),
+    Claim(TaskRef),
     /// Give up a task that you claimed
-    Release(Which),
+    Release(TaskRef),
     /// Submit a task for review, or finish one without criteria
     #[command(visible_alias = "done", aliases = ["finish", "hand-in"])]
     Submit {
         #[command(flatten)]
-        which: Which,
+        task: TaskRef,
         /// A file that was made or changed
         #[arg(long = "file", value_name = "PATH")]
         files: Vec<String>,
@@ -77,9 +77,9 @@ enum Verb {
     },
     /// Accept a submitted task
     #[command(visible_alias = "approve")]
-    Accept(Which),
+    Accept(TaskRef),
     /// Request changes to a submitted task
-    Return(Which),
+    Return(TaskRef),
     /// Reassign a task
     Assign {
         /// The task
@@ -109,11 +109,11 @@ enum Verb {
         ask: Option<String>,
     },
     /// Decline a requested due date
-    Decline(Which),
+    Decline(TaskRef),
     /// Cancel a task
-    Cancel(Which),
+    Cancel(TaskRef),
     /// Reopen a finished task
-    Reopen(Which),
+    Reopen(TaskRef),
     /// Let this machine start agents for tasks that people have written, on any machine
     Offer(offer::OfferArgs),
     /// Set the daily token budget, after which this machine gets no more tasks
@@ -126,7 +126,7 @@ enum Verb {
 }
 
 #[derive(Debug, clap::Args)]
-struct Which {
+struct TaskRef {
     /// The task
     id: String,
     /// A comment, such as the reason
@@ -176,9 +176,9 @@ struct AddArgs {
 pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     let caller = &args.caller;
     let of = |action, id: String| BoardInput { action, task_id: Some(id), ..BoardInput::default() };
-    let said = |action, which: Which| BoardInput {
-        text: Some(which.text.join(" ")),
-        ..of(action, which.id)
+    let with_comment = |action, task: TaskRef| BoardInput {
+        text: Some(task.text.join(" ")),
+        ..of(action, task.id)
     };
     let input = match args.verb.unwrap_or(Verb::List { all: false }) {
         Verb::List { all: false } => {
@@ -196,20 +196,20 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
         Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
         Verb::Machines => return offer::change(caller, None, None, out).await,
-        Verb::Confirm(which) => said(Action::Confirm, which),
-        Verb::Claim(which) => said(Action::Claim, which),
-        Verb::Release(which) => said(Action::Release, which),
-        Verb::Accept(which) => said(Action::Accept, which),
-        Verb::Return(which) => said(Action::Return, which),
-        Verb::Decline(which) => said(Action::Decline, which),
-        Verb::Cancel(which) => said(Action::Cancel, which),
-        Verb::Reopen(which) => said(Action::Reopen, which),
+        Verb::Confirm(task) => with_comment(Action::Confirm, task),
+        Verb::Claim(task) => with_comment(Action::Claim, task),
+        Verb::Release(task) => with_comment(Action::Release, task),
+        Verb::Accept(task) => with_comment(Action::Accept, task),
+        Verb::Return(task) => with_comment(Action::Return, task),
+        Verb::Decline(task) => with_comment(Action::Decline, task),
+        Verb::Cancel(task) => with_comment(Action::Cancel, task),
+        Verb::Reopen(task) => with_comment(Action::Reopen, task),
 
-        Verb::Submit { which, files, output, diff } => BoardInput {
+        Verb::Submit { task, files, output, diff } => BoardInput {
             files,
-            output: piped(output)?,
-            diff: piped(diff)?,
-            ..said(Action::HandIn, which)
+            output: text_or_stdin(output)?,
+            diff: text_or_stdin(diff)?,
+            ..with_comment(Action::HandIn, task)
         },
         Verb::Assign { id, owner, max_tokens } => {
             BoardInput { owner, max_tokens, ..of(Action::Assign, id) }
@@ -223,7 +223,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
-        text: piped(new.text)?,
+        text: text_or_stdin(new.text)?,
         criteria: Some(new.accept).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
@@ -242,7 +242,7 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a
 /// diff needs it.
-fn piped(given: Option<String>) -> Result<Option<String>, Failure> {
+fn text_or_stdin(given: Option<String>) -> Result<Option<String>, Failure> {
     if given.as_deref() != Some("-") {
         return Ok(given);
     }

@@ -25,7 +25,7 @@ use crate::{Exit, Failure, LocalArgs, progress, restart};
 /// The time to wait for other machines that are restarting.
 const PEER_RESTART_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest downtime for which a machine counts as restarting.
-const JUST_LEFT_MILLIS: u64 = 2 * 60 * 1_000;
+const RECENTLY_STOPPED_MILLIS: u64 = 2 * 60 * 1_000;
 /// The poll interval during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -77,7 +77,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
                     NEXUS_ENDPOINT";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let view = look(&args).await?;
+    let view = query(&args).await?;
     let Some(offer) = view.offer else {
         if out.is_json() {
             out.value(&json!({"ok": true, "version": view.version}));
@@ -114,7 +114,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     staging.test(&binaries, &offer)?;
     staging.install(&binaries)?;
-    await_others(&args.local, out).await?;
+    wait_for_restarting_voters(&args.local, out).await?;
     let version = restart::restart(&args.local).await?.map(|health| health.version);
     let now = version.unwrap_or_else(|| offer.version.clone());
     if out.is_json() {
@@ -129,7 +129,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Asks the node for the available upgrade.
-async fn look(args: &UpgradeArgs) -> Result<BinaryView, Failure> {
+async fn query(args: &UpgradeArgs) -> Result<BinaryView, Failure> {
     let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
     let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
     args.local.node()?.get(&path).await.map_err(|error| {
@@ -211,16 +211,16 @@ async fn fetch(
 }
 
 /// Waits for machines that have just stopped. Restarting one at a time keeps the quorum.
-async fn await_others(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
+async fn wait_for_restarting_voters(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
     let (since, node) = (Instant::now(), local.node()?);
-    let mut said = false;
+    let mut was_announced = false;
     loop {
         let view: ClusterView = node.get(PATH_CLUSTER).await?;
-        let gone = just_left(&view, SystemClock.wall_millis());
+        let gone = recently_stopped(&view, SystemClock.wall_millis());
         if gone.is_empty() || since.elapsed() >= PEER_RESTART_TIMEOUT {
             return Ok(());
         }
-        if !std::mem::replace(&mut said, true) {
+        if !std::mem::replace(&mut was_announced, true) {
             out.note(&format!(
                 "{} has just stopped: waiting up to {} s, to go one after the other",
                 join_names(&gone, "and"),
@@ -231,10 +231,10 @@ async fn await_others(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
     }
 }
 
-fn just_left(view: &ClusterView, now: u64) -> Vec<&str> {
+fn recently_stopped(view: &ClusterView, now: u64) -> Vec<&str> {
     let left = view.members.iter().filter(|member| {
         let since = member.since.as_deref().and_then(time::millis);
-        let lately = since.is_some_and(|since| now.saturating_sub(since) < JUST_LEFT_MILLIS);
+        let lately = since.is_some_and(|since| now.saturating_sub(since) < RECENTLY_STOPPED_MILLIS);
         member.role == Role::Voter && member.state == MemberState::Down && lately
     });
     left.map(|member| member.name.as_str()).collect()

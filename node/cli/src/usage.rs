@@ -69,6 +69,6 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
         let rows = rows.chain([line("total", report.total.cells(args.by), "")]).collect();
         out.table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows);
     }
-    crate::agents::troubles(&report.machines, out);
+    crate::agents::warn_unanswered(&report.machines, out);
     Ok(Exit::Done)
 }

@@ -165,9 +165,9 @@ pub struct AgentRules {
 impl AgentRules {
     /// Returns the limits of runs.
     pub fn limits(&self) -> Limits {
-        let usual = Limits::default();
-        let total = self.run_limit.unwrap_or(usual.total);
-        Limits { total, idle: self.silence_limit.unwrap_or(usual.idle), ..usual }
+        let defaults = Limits::default();
+        let total = self.run_limit.unwrap_or(defaults.total);
+        Limits { total, idle: self.silence_limit.unwrap_or(defaults.idle), ..defaults }
     }
 }
 
@@ -342,8 +342,8 @@ impl Config {
 }
 
 /// Returns whether a character is allowed in a name.
-fn is_of_name(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || "._@#-".contains(letter)
+fn is_name_char(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "._@#-".contains(character)
 }
 
 /// Checks a node's name.
@@ -352,11 +352,11 @@ fn is_of_name(letter: char) -> bool {
 /// A message that says which names are valid.
 pub fn check_name(name: &str) -> Result<(), String> {
     let length = u32::try_from(name.chars().count()).unwrap_or(u32::MAX);
-    if name.chars().all(is_of_name) && (1..=limits::NAME_CHARS_MAX).contains(&length) {
+    if name.chars().all(is_name_char) && (1..=limits::NAME_CHARS_MAX).contains(&length) {
         return Ok(());
     }
-    let most = limits::NAME_CHARS_MAX;
-    Err(format!("give 1 to {most} characters from A-Z a-z 0-9 . _ @ # -"))
+    let max = limits::NAME_CHARS_MAX;
+    Err(format!("give 1 to {max} characters from A-Z a-z 0-9 . _ @ # -"))
 }
 
 /// Checks an address for the cluster's port.
@@ -376,9 +376,9 @@ pub(crate) fn check_cluster(address: SocketAddr) -> Result<(), String> {
 fn host_name() -> String {
     let full = gethostname::gethostname().to_string_lossy().into_owned();
     let label = full.split('.').next().unwrap_or_default();
-    let most = usize::try_from(limits::NAME_CHARS_MAX).unwrap_or(usize::MAX);
-    let plain = |letter| if is_of_name(letter) { letter } else { '-' };
-    let name: String = label.chars().take(most).map(plain).collect();
+    let max = usize::try_from(limits::NAME_CHARS_MAX).unwrap_or(usize::MAX);
+    let plain = |character| if is_name_char(character) { character } else { '-' };
+    let name: String = label.chars().take(max).map(plain).collect();
     if name.is_empty() { "node".to_owned() } else { name }
 }
 
@@ -444,15 +444,15 @@ const COMMON_ACCOUNTS: [&str; 8] =
 /// Returns the user's name in the cluster: the account name, with the host name appended if the
 /// account name is generic.
 pub fn person() -> String {
-    let plain = |letter| if is_of_name(letter) { letter } else { '-' };
+    let plain = |character| if is_name_char(character) { character } else { '-' };
     let account: String = account().to_lowercase().chars().map(plain).collect();
     let name = if COMMON_ACCOUNTS.contains(&account.as_str()) {
         format!("{account}@{}", host_name().to_lowercase())
     } else {
         account
     };
-    let most = usize::try_from(limits::NAME_CHARS_MAX).unwrap_or(usize::MAX);
-    name.chars().take(most).collect()
+    let max = usize::try_from(limits::NAME_CHARS_MAX).unwrap_or(usize::MAX);
+    name.chars().take(max).collect()
 }
 
 /// Returns whether a display is available for a browser.

@@ -103,16 +103,16 @@ pub enum SettingsError {
         unknown: String,
     },
     /// A setting has an invalid value.
-    #[error("settings {}: {key} is {is}: {right}", path.display())]
-    Wrong {
+    #[error("settings {}: {key} is {value}: {expected}", path.display())]
+    Invalid {
         /// The path of the file or folder.
         path: PathBuf,
         /// The setting.
         key: String,
         /// Its value.
-        is: String,
+        value: String,
         /// The values that it accepts.
-        right: String,
+        expected: String,
     },
     /// A file cannot be written.
     #[error("settings cannot be written")]
@@ -202,7 +202,7 @@ impl Settings {
                 }
                 Err(error) => error,
             };
-            let SettingsError::Wrong { key, .. } = &error else { return Err(error) };
+            let SettingsError::Invalid { key, .. } = &error else { return Err(error) };
             let key = key.split('[').next().unwrap_or(key);
             if !LENIENT_KEYS.contains(&key) || object.remove(key).is_none() {
                 return Err(error);
@@ -334,18 +334,18 @@ impl Keys<'_> {
         self.object.get(key).filter(|value| !value.is_null())
     }
 
-    fn wrong(&self, key: &str, value: &Value, right: &str) -> SettingsError {
-        self.against(key, value, format!("give {right}"))
+    fn invalid(&self, key: &str, value: &Value, expected: &str) -> SettingsError {
+        self.rejected(key, value, format!("give {expected}"))
     }
 
-    /// Returns the error for an invalid value. `right` describes the valid values.
-    fn against(&self, key: &str, value: &Value, right: impl Into<String>) -> SettingsError {
-        let is = value.to_string().chars().take(80).collect();
-        SettingsError::Wrong {
+    /// Returns the error for an invalid value. `expected` is the complete advice.
+    fn rejected(&self, key: &str, value: &Value, expected: impl Into<String>) -> SettingsError {
+        let value = value.to_string().chars().take(80).collect();
+        SettingsError::Invalid {
             path: self.path.into(),
             key: key.to_owned(),
-            is,
-            right: right.into(),
+            value,
+            expected: expected.into(),
         }
     }
 
@@ -360,14 +360,14 @@ impl Keys<'_> {
             None => HTTP_DEFAULT.ip(),
             Some(host) if keyword(host).as_deref() == Some("localhost") => HTTP_DEFAULT.ip(),
             Some(host) => keyword(host).and_then(|host| host.parse().ok()).ok_or_else(|| {
-                self.wrong(HOST, host, &format!("an IP address, or use http instead, {instead}"))
+                self.invalid(HOST, host, &format!("an IP address, or use http instead, {instead}"))
             })?,
         };
         let port = match self.get(PORT) {
             None => HTTP_DEFAULT.port(),
             Some(port) => {
                 whole_number(port).and_then(|port| port.try_into().ok()).ok_or_else(|| {
-                    self.wrong(PORT, port, &format!("0 to 65535, or use http instead, {instead}"))
+                    self.invalid(PORT, port, &format!("0 to 65535, or use http instead, {instead}"))
                 })?
             }
         };
@@ -376,23 +376,23 @@ impl Keys<'_> {
 
     /// Returns a warning about keys that have no effect.
     fn warning(&self) -> Option<String> {
-        let mut idle: Vec<&str> =
+        let mut ignored: Vec<&str> =
             IGNORED_KEYS.iter().copied().filter(|key| self.get(key).is_some()).collect();
         if self.get("http").is_some() {
-            idle.extend([HOST, PORT].into_iter().filter(|key| self.get(key).is_some()));
+            ignored.extend([HOST, PORT].into_iter().filter(|key| self.get(key).is_some()));
         }
-        (!idle.is_empty()).then(|| {
-            let (path, idle) = (self.path.display(), idle.join(", "));
-            format!("settings {path}: {idle} of n2n-nexus has no effect here and can be removed")
+        (!ignored.is_empty()).then(|| {
+            let (path, ignored) = (self.path.display(), ignored.join(", "));
+            format!("settings {path}: {ignored} of n2n-nexus has no effect here and can be removed")
         })
     }
 
     fn cluster(&self) -> Result<Option<SocketAddr>, SettingsError> {
-        let right = "\"ADDRESS:PORT\", such as \"192.168.1.5:5689\"";
-        let given: Option<SocketAddr> = self.parsed("cluster", right)?;
+        let expected = "\"ADDRESS:PORT\", such as \"192.168.1.5:5689\"";
+        let given: Option<SocketAddr> = self.parsed("cluster", expected)?;
         let Some(address) = given else { return Ok(None) };
         let shown = || Value::from(address.to_string());
-        check_cluster(address).map_err(|right| self.against("cluster", &shown(), right))?;
+        check_cluster(address).map_err(|expected| self.rejected("cluster", &shown(), expected))?;
         Ok(Some(address))
     }
 
@@ -400,16 +400,16 @@ impl Keys<'_> {
         let is_plain =
             |token: &&str| !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic());
         let token = self.get("busToken").map(|given| {
-            let right = "a text of ASCII letters, digits and signs, without spaces";
-            let wrong = || self.wrong("busToken", &Value::from("…"), right);
-            given.as_str().filter(is_plain).map(str::to_owned).ok_or_else(wrong)
+            let expected = "a text of ASCII letters, digits and signs, without spaces";
+            let invalid = || self.invalid("busToken", &Value::from("…"), expected);
+            given.as_str().filter(is_plain).map(str::to_owned).ok_or_else(invalid)
         });
         let token = token.transpose()?;
-        let right = "\"ADDRESS:PORT\", such as \"127.0.0.1:9876\"";
-        let Some(address) = self.parsed::<SocketAddr>("bus", right)? else { return Ok(None) };
+        let expected = "\"ADDRESS:PORT\", such as \"127.0.0.1:9876\"";
+        let Some(address) = self.parsed::<SocketAddr>("bus", expected)? else { return Ok(None) };
         if token.is_none() && !address.ip().is_loopback() {
-            let right = "anybody on the network could call it; set busToken, or give 127.0.0.1";
-            return Err(self.against("bus", &Value::from(address.to_string()), right));
+            let expected = "anybody on the network could call it; set busToken, or give 127.0.0.1";
+            return Err(self.rejected("bus", &Value::from(address.to_string()), expected));
         }
         Ok(Some(Bus { address, token }))
     }
@@ -417,39 +417,40 @@ impl Keys<'_> {
     fn name(&self) -> Result<Option<String>, SettingsError> {
         let Some(name) = self.trimmed("name")? else { return Ok(None) };
         let shown = || Value::from(name.as_str());
-        check_name(&name).map_err(|right| self.against("name", &shown(), right))?;
+        check_name(&name).map_err(|expected| self.rejected("name", &shown(), expected))?;
         Ok(Some(name))
     }
 
     fn host_id(&self) -> Result<Option<String>, SettingsError> {
         let Some(id) = self.text("hostId")? else { return Ok(None) };
         if id.len() > limits::HOST_BYTES_MAX || id.contains(char::is_control) {
-            let right = format!("give one line of text, at most {} bytes", limits::HOST_BYTES_MAX);
-            return Err(self.against("hostId", &Value::from(id), right));
+            let expected =
+                format!("give one line of text, at most {} bytes", limits::HOST_BYTES_MAX);
+            return Err(self.rejected("hostId", &Value::from(id), expected));
         }
         Ok(Some(id))
     }
 
     /// Reads the allowed host names. They are matched exactly, so wildcards and ports are refused.
     fn allowed_hosts(&self) -> Result<Vec<String>, SettingsError> {
-        const RIGHT: &str = "a list of host names without a port, such as [\"desk.lan\"]";
-        let hosts = self.texts("allowedHosts", RIGHT)?;
+        const EXPECTED: &str = "a list of host names without a port, such as [\"desk.lan\"]";
+        let hosts = self.texts("allowedHosts", EXPECTED)?;
         for (at, host) in hosts.iter().enumerate() {
             let key = format!("allowedHosts[{at}]");
             let shown = Value::from(host.as_str());
             if host.contains('*') {
-                let right = format!(
+                let expected = format!(
                     "every name would be let in, and so would any web page that points a name of \
-                     its own at this machine (DNS rebinding); give {RIGHT}"
+                     its own at this machine (DNS rebinding); give {EXPECTED}"
                 );
-                return Err(self.against(&key, &shown, right));
+                return Err(self.rejected(&key, &shown, expected));
             }
             let is_label = |label: &str| {
                 (1..=63).contains(&label.len())
                     && label.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
             };
             if host.parse::<IpAddr>().is_err() && !host.split('.').all(is_label) {
-                return Err(self.wrong(&key, &shown, RIGHT));
+                return Err(self.invalid(&key, &shown, EXPECTED));
             }
         }
         Ok(hosts)
@@ -461,8 +462,8 @@ impl Keys<'_> {
         for (at, text) in texts.iter().enumerate() {
             let key = format!("seeds[{at}]");
             let seed = text.parse().map_err(|_what_is_wrong| {
-                let right = "\"HOST\", \"HOST:PORT\" or \"[IPV6]:PORT\"";
-                self.wrong(&key, &Value::from(text.as_str()), right)
+                let expected = "\"HOST\", \"HOST:PORT\" or \"[IPV6]:PORT\"";
+                self.invalid(&key, &Value::from(text.as_str()), expected)
             })?;
             seeds.push(GivenSeed { seed, field: format!("{key} of the settings") });
         }
@@ -472,12 +473,12 @@ impl Keys<'_> {
     fn parsed<T: std::str::FromStr>(
         &self,
         key: &str,
-        right: &str,
+        expected: &str,
     ) -> Result<Option<T>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
         match value.as_str().and_then(|text| text.trim().parse().ok()) {
             Some(parsed) => Ok(Some(parsed)),
-            None => Err(self.wrong(key, value, right)),
+            None => Err(self.invalid(key, value, expected)),
         }
     }
 
@@ -485,7 +486,7 @@ impl Keys<'_> {
         let Some(value) = self.get(key) else { return Ok(None) };
         match value.as_str().filter(|text| !text.trim().is_empty()) {
             Some(text) => Ok(Some(text.to_owned())),
-            None => Err(self.wrong(key, value, "a text")),
+            None => Err(self.invalid(key, value, "a text")),
         }
     }
 
@@ -493,7 +494,7 @@ impl Keys<'_> {
         Ok(self.text(key)?.map(|text| text.trim().to_owned()))
     }
 
-    fn texts(&self, key: &str, right: &str) -> Result<Vec<String>, SettingsError> {
+    fn texts(&self, key: &str, expected: &str) -> Result<Vec<String>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
         let texts = value.as_array().and_then(|items| {
             items
@@ -501,31 +502,31 @@ impl Keys<'_> {
                 .map(|item| Some(item.as_str()?.trim().to_owned()))
                 .collect::<Option<Vec<_>>>()
         });
-        texts.ok_or_else(|| self.wrong(key, value, right))
+        texts.ok_or_else(|| self.invalid(key, value, expected))
     }
 
     fn switch(&self, key: &str) -> Result<Option<bool>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let switch = value.as_bool().or_else(|| keyword(value)?.parse().ok());
-        switch.map(Some).ok_or_else(|| self.wrong(key, value, "true or false"))
+        switch.map(Some).ok_or_else(|| self.invalid(key, value, "true or false"))
     }
 
     fn reminder(&self) -> Result<Option<u32>, SettingsError> {
-        const MOST: u32 = limits::REMINDER_MINUTES_MAX;
-        let right = format!("a whole number of minutes from 0 (no reminders) to {MOST}");
-        self.number("stanceReminderMinutes", 0..=MOST, &right)
+        const MAX: u32 = limits::REMINDER_MINUTES_MAX;
+        let expected = format!("a whole number of minutes from 0 (no reminders) to {MAX}");
+        self.number("stanceReminderMinutes", 0..=MAX, &expected)
     }
 
     fn number(
         &self,
         key: &str,
         range: RangeInclusive<u32>,
-        right: &str,
+        expected: &str,
     ) -> Result<Option<u32>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
         match whole_number(value).filter(|number| range.contains(number)) {
             Some(number) => Ok(Some(number)),
-            None => Err(self.wrong(key, value, right)),
+            None => Err(self.invalid(key, value, expected)),
         }
     }
 
@@ -534,14 +535,14 @@ impl Keys<'_> {
         match keyword(value).as_deref() {
             Some("open") => Ok(LocalTrust::Open),
             Some("token") => Ok(LocalTrust::Token),
-            _ => Err(self.wrong("localTrust", value, "\"open\" or \"token\"")),
+            _ => Err(self.invalid("localTrust", value, "\"open\" or \"token\"")),
         }
     }
 
     fn tools(&self) -> Result<ToolSet, SettingsError> {
         let Some(value) = self.get("tools") else { return Ok(ToolSet::default()) };
         let set = keyword(value).as_deref().and_then(ToolSet::from_name);
-        set.ok_or_else(|| self.wrong("tools", value, "\"all\" or \"core\""))
+        set.ok_or_else(|| self.invalid("tools", value, "\"all\" or \"core\""))
     }
 
     fn keeps_votes(&self) -> Result<bool, SettingsError> {
@@ -549,7 +550,7 @@ impl Keys<'_> {
         match keyword(value).as_deref() {
             Some("prefer") => Ok(false),
             Some("keep") => Ok(true),
-            _ => Err(self.wrong("availability", value, "\"prefer\" or \"keep\"")),
+            _ => Err(self.invalid("availability", value, "\"prefer\" or \"keep\"")),
         }
     }
 
@@ -560,12 +561,12 @@ impl Keys<'_> {
             Some("wired") => Ok(Some(Timing::Wired)),
             Some("relaxed") => Ok(Some(Timing::Relaxed)),
             Some("auto") => Ok(None),
-            _ => Err(self.wrong("timing", value, "one of auto, wired, wifi, relaxed")),
+            _ => Err(self.invalid("timing", value, "one of auto, wired, wifi, relaxed")),
         }
     }
 
     fn advertise(&self) -> Result<Vec<Advertised>, SettingsError> {
-        const RIGHT: &str = "\"ADDRESS\" or \"ADDRESS:PORT\"";
+        const EXPECTED: &str = "\"ADDRESS\" or \"ADDRESS:PORT\"";
         let texts = self.texts("advertise", "a list of \"ADDRESS\" or \"ADDRESS:PORT\"")?;
         let parse = |text: &String| {
             if let Ok(whole) = text.parse::<SocketAddr>() {
@@ -574,17 +575,17 @@ impl Keys<'_> {
             text.parse::<IpAddr>().ok().map(|ip| Advertised { ip, port: None })
         };
         if texts.len() > limits::ADDRESSES_MAX {
-            let right = format!("give at most {} of them", limits::ADDRESSES_MAX);
-            return Err(self.against("advertise", &Value::from(texts), right));
+            let expected = format!("give at most {} of them", limits::ADDRESSES_MAX);
+            return Err(self.rejected("advertise", &Value::from(texts), expected));
         }
         let mut advertised = Vec::new();
         for (at, text) in texts.iter().enumerate() {
             let key = format!("advertise[{at}]");
             let shown = || Value::from(text.as_str());
-            let parsed = parse(text).ok_or_else(|| self.wrong(&key, &shown(), RIGHT))?;
+            let parsed = parse(text).ok_or_else(|| self.invalid(&key, &shown(), EXPECTED))?;
             if parsed.ip.is_unspecified() || parsed.ip.is_multicast() || parsed.port == Some(0) {
-                let right = "nobody can be reached there; give an address of this machine";
-                return Err(self.against(&key, &shown(), right));
+                let expected = "nobody can be reached there; give an address of this machine";
+                return Err(self.rejected(&key, &shown(), expected));
             }
             advertised.push(parsed);
         }

@@ -6,21 +6,21 @@ use super::*;
 use crate::folder::replace_file;
 
 fn folder(settings: &str) -> (tempfile::TempDir, Folder) {
-    let place = tempfile::tempdir().unwrap();
-    let folder = Folder::find(Some(place.path())).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(temp.path())).unwrap();
     std::fs::write(folder.settings(), settings).unwrap();
-    (place, folder)
+    (temp, folder)
 }
 
-fn refused(settings: &str) -> String {
-    let (_place, folder) = folder(settings);
+fn load_error(settings: &str) -> String {
+    let (_temp, folder) = folder(settings);
     nexus_rt::error_chain(&Config::load(folder, Flags::default()).unwrap_err())
 }
 
 #[test]
 fn default_config_binds_loopback() {
-    let place = tempfile::tempdir().unwrap();
-    let folder = Folder::find(Some(&place.path().join("new"))).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(&temp.path().join("new"))).unwrap();
     let config = Config::load(folder, Flags::default()).unwrap();
     assert_eq!((config.http, config.cluster_bind), (HTTP_DEFAULT, ClusterBind::Loopback));
     assert!(config.cluster_bind.bind().ip().is_loopback() && !config.cluster_bind.is_open());
@@ -28,7 +28,7 @@ fn default_config_binds_loopback() {
     assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (10, 0));
     assert_eq!(config.local_trust, LocalTrust::Token);
     assert!(!config.name.is_empty() && !config.name_given && !config.host.is_empty());
-    assert!(!place.path().join("new").exists(), "reading makes nothing");
+    assert!(!temp.path().join("new").exists(), "reading makes nothing");
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn every_setting_is_read_and_flags_win() {
         "rateLimit": 0, "rateBurst": 5, "stanceReminderMinutes": 43200, "maxAutoTurns": 7,
         "tools": "core", "availability": "keep",
         "seeds": ["10.0.0.3"]}"#;
-    let (_place, folder) = folder(text);
+    let (_temp, folder) = folder(text);
     let config = Config::load(folder.clone(), Flags::default()).unwrap();
     assert_eq!(config.http.to_string(), "127.0.0.1:1");
     assert_eq!(config.cluster_bind, ClusterBind::Explicit("10.0.0.1:2".parse().unwrap()));
@@ -64,12 +64,12 @@ fn every_setting_is_read_and_flags_win() {
     let config = Config::load(folder, flags).unwrap();
     assert_eq!((config.name.as_str(), config.http.port()), ("other", 0));
     assert_eq!(config.cluster_bind, ClusterBind::Explicit("127.0.0.1:0".parse().unwrap()));
-    assert!(!config.cluster_bind.is_open(), "loopback is heard by nobody");
+    assert!(!config.cluster_bind.is_open(), "loopback is not reachable from the LAN");
 }
 
 #[test]
 fn n2n_nexus_settings_are_imported() {
-    for (settings, http, idle) in [
+    for (settings, http, ignored) in [
         (r#"{"host": "0.0.0.0", "port": 7000}"#, "0.0.0.0:7000", ""),
         (r#"{"host": "localhost"}"#, "127.0.0.1:5688", ""),
         (r#"{"host": "::1", "discoveryPort": 5688}"#, "[::1]:5688", "discoveryPort"),
@@ -77,20 +77,20 @@ fn n2n_nexus_settings_are_imported() {
         (r#"{"http": "127.0.0.1:1", "port": 2, "host": null}"#, "127.0.0.1:1", "port"),
         (r#"{"http": "[::1]:1", "port": 2, "discoveryPort": 3}"#, "[::1]:1", "discoveryPort, port"),
     ] {
-        let (_place, folder) = folder(settings);
+        let (_temp, folder) = folder(settings);
         let config = Config::load(folder, Flags::default()).unwrap();
         assert_eq!(config.http.to_string(), http, "{settings}");
         let named =
-            config.warnings.iter().filter(|text| text.contains(&format!(": {idle} of n2n")));
+            config.warnings.iter().filter(|text| text.contains(&format!(": {ignored} of n2n")));
         assert_eq!(named.count(), config.warnings.len(), "{:?}", config.warnings);
-        assert_eq!(config.warnings.len(), usize::from(!idle.is_empty()), "{settings}");
+        assert_eq!(config.warnings.len(), usize::from(!ignored.is_empty()), "{settings}");
     }
 }
 
 #[test]
 fn n2n_nexus_database_causes_a_warning() {
-    let (place, folder) = folder("{}");
-    std::fs::write(place.path().join("nexus.db"), "").unwrap();
+    let (temp, folder) = folder("{}");
+    std::fs::write(temp.path().join("nexus.db"), "").unwrap();
     let config = Config::load(folder, Flags::default()).unwrap();
     let [warning] = config.warnings.as_slice() else { panic!("{:?}", config.warnings) };
     for word in ["nexus.db", "n2n-nexus", "sync_project_assets", "sync_global_doc"] {
@@ -100,7 +100,7 @@ fn n2n_nexus_database_causes_a_warning() {
 
 #[test]
 fn an_opened_lan_stays_open() {
-    let (_place, folder) = folder(r#"{"lan": true}"#);
+    let (_temp, folder) = folder(r#"{"lan": true}"#);
     let config = Config::load(folder, Flags::default()).unwrap();
     assert_eq!(config.cluster_bind, ClusterBind::Lan);
     assert!(config.cluster_bind.bind().ip().is_unspecified());
@@ -109,7 +109,7 @@ fn an_opened_lan_stays_open() {
 
 #[test]
 fn invalid_setting_error_names_valid_values() {
-    for (settings, right) in [
+    for (settings, expected) in [
         (r#"{"htp": "127.0.0.1:1"}"#, "did you mean \"http\"?"),
         (r#"{"rate_limit": 1}"#, "did you mean \"rateLimit\"?"),
         (r#"{"zzz": 1}"#, "the settings are http, cluster,"),
@@ -157,14 +157,14 @@ fn invalid_setting_error_names_valid_values() {
             "settings.json has the key \"seeds\" twice at line 1 column 40: give each key once",
         ),
     ] {
-        let text = refused(settings);
-        assert!(text.contains(right), "{settings}: {text}");
+        let text = load_error(settings);
+        assert!(text.contains(expected), "{settings}: {text}");
     }
 }
 
 #[test]
 fn malformed_invite_code_is_rejected() {
-    let (_place, folder) = folder("{}");
+    let (_temp, folder) = folder("{}");
     let flags = Flags { join: Some("nexus1.voter.abc".to_owned()), ..Flags::default() };
     let error = Config::load(folder, flags).unwrap_err();
     assert!(error.is_usage());
@@ -177,7 +177,7 @@ fn malformed_invite_code_is_rejected() {
 
 #[test]
 fn changing_settings_keeps_other_keys() {
-    let (_place, folder) = folder(r#"{"http": "127.0.0.1:1", "clusterId": "old"}"#);
+    let (_temp, folder) = folder(r#"{"http": "127.0.0.1:1", "clusterId": "old"}"#);
     let path = folder.settings();
     let changes = [("lan", true.into()), ("clusterId", "new".into())];
     Settings::change(&path, &changes).unwrap();
@@ -190,7 +190,7 @@ fn changing_settings_keeps_other_keys() {
 
 #[test]
 fn folder_lock_is_exclusive_and_names_its_holder() {
-    let (_place, folder) = folder("{}");
+    let (_temp, folder) = folder("{}");
     assert!(folder.holder().is_none());
     let mut lock = folder.lock(1_700_000_000_000).unwrap();
     let held = folder.lock(0).unwrap_err().to_string();
@@ -206,7 +206,7 @@ fn folder_lock_is_exclusive_and_names_its_holder() {
 
 #[test]
 fn token_is_created_once_and_private() {
-    let (_place, folder) = folder("{}");
+    let (_temp, folder) = folder("{}");
     let token = folder.token().unwrap();
     assert_eq!(token.len(), 64);
     assert_eq!(folder.token().unwrap(), token);
@@ -217,8 +217,8 @@ fn token_is_created_once_and_private() {
 
 #[test]
 fn set_aside_keeps_data_and_copies_settings_and_token() {
-    let place = tempfile::tempdir().unwrap();
-    let folder = Folder::find(Some(&place.path().join("data"))).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(&temp.path().join("data"))).unwrap();
     folder.create().unwrap();
     let token = folder.token().unwrap();
     std::fs::write(folder.settings(), "{}").unwrap();
@@ -232,8 +232,8 @@ fn set_aside_keeps_data_and_copies_settings_and_token() {
 
 #[test]
 fn write_error_includes_its_cause() {
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("file");
+    let temp = tempfile::tempdir().unwrap();
+    let file = temp.path().join("file");
     std::fs::write(&file, "").unwrap();
     let folder = Folder::find(Some(&file.join("below"))).unwrap();
     let text = folder.create().unwrap_err().to_string();
@@ -264,13 +264,13 @@ fn invite_code_is_extracted_from_pasted_text() {
 fn agent_settings_are_validated() {
     let text = r#"{"runMinutes": 20, "runSilenceMinutes": 3, "confirmOrders": true,
         "agentRights": [{"who": "Laptop", "rights": ["send"], "folders": ["/not/yet"]}]}"#;
-    let (_place, given) = folder(text);
+    let (_temp, given) = folder(text);
     let rules = Config::load(given, Flags::default()).unwrap().agents;
     let limits = rules.limits();
     assert_eq!((limits.whole.as_secs(), limits.silence.as_secs()), (1_200, 180));
     let rights: Vec<_> = rules.rights.iter().map(|(who, may)| format!("{who}: {may}")).collect();
     assert_eq!((rules.confirms_runs, rights), (true, vec!["laptop: send in /not/yet".into()]));
-    assert!(refused(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
+    assert!(load_error(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
     for (entry, remedy) in [
         (r#""rights": ["steer"]"#, "nexus agents allow"),
         (r#""rights": ["full"]"#, "give send"),
@@ -279,15 +279,15 @@ fn agent_settings_are_validated() {
         (r#""rights": ["read"], "folder": "/srv""#, "is no field"),
         (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "whole path"),
     ] {
-        let said = refused(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));
-        assert!(said.contains("agentRights[0]") && said.contains(remedy), "{said}");
+        let error = load_error(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));
+        assert!(error.contains("agentRights[0]") && error.contains(remedy), "{error}");
     }
 }
 
 #[test]
 fn durations_are_validated() {
-    for (text, right) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
-        assert_eq!(value::seconds(text), Ok(right));
+    for (text, expected) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
+        assert_eq!(value::seconds(text), Ok(expected));
     }
     for text in ["", "1", "h", "0h", "-1h", "1.5h", "1w", "99999999999999999999d", "1é"] {
         assert!(value::seconds(text).is_err(), "{text}");

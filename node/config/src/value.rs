@@ -159,5 +159,5 @@ pub(crate) fn invite_code(text: &str) -> &str {
     let begin = (0..text.len()).find(starts).unwrap_or(0);
     let code = text.get(begin..).unwrap_or(text);
     let code = code.split(" --").next().unwrap_or(code);
-    code.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric())
+    code.trim_end_matches(|character: char| !character.is_ascii_alphanumeric())
 }

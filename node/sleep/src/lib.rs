@@ -1,7 +1,7 @@
-//! What macOS and Windows say of the machine's sleep, for which they wait a moment.
+//! Sleep and wake notifications of macOS and Windows, which delay the sleep until they are handled.
 //!
-//! Both are told in C whom to call, so this crate may have `unsafe` code, and does nothing else. On
-//! Linux nobody uses it: there, systemd-logind speaks over D-Bus.
+//! Both systems take a C callback, so this crate may have `unsafe` code, and does nothing else.
+//! Linux does not use it: there, the notifications come from systemd-logind over D-Bus.
 
 use std::io;
 
@@ -10,33 +10,33 @@ mod macos;
 #[cfg(windows)]
 mod windows;
 
-/// What the system says of the machine.
+/// A change of the machine's power state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SleepEvent {
-    /// It is about to sleep.
+    /// The machine is about to sleep.
     WillSleep,
-    /// It is awake again. This may be said twice.
+    /// The machine has woken. This may be reported twice.
     Woke,
 }
 
-/// What to call with each notice, on a thread that waits for it.
-type Tell = Box<dyn Fn(SleepEvent) + Send + Sync>;
+/// The handler of events. It is called on a thread that may block.
+type Callback = Box<dyn Fn(SleepEvent) + Send + Sync>;
 
-/// Calls `tell` with each notice until the process ends. The machine sleeps once `tell` has
+/// Calls `callback` with each event until the process ends. The machine sleeps once `callback` has
 /// returned; Windows waits for two seconds at most, and macOS for thirty.
 ///
-/// A system that gives no notice drops `tell` at once.
+/// On other systems, `callback` is dropped at once.
 ///
 /// # Errors
 ///
 /// If the system refuses.
-pub fn subscribe(tell: impl Fn(SleepEvent) + Send + Sync + 'static) -> io::Result<()> {
-    let tell: Tell = Box::new(tell);
+pub fn subscribe(callback: impl Fn(SleepEvent) + Send + Sync + 'static) -> io::Result<()> {
+    let callback: Callback = Box::new(callback);
     #[cfg(target_os = "macos")]
-    macos::subscribe(tell)?;
+    macos::subscribe(callback)?;
     #[cfg(windows)]
-    windows::subscribe(tell)?;
+    windows::subscribe(callback)?;
     #[cfg(not(any(target_os = "macos", windows)))]
-    drop(tell);
+    drop(callback);
     Ok(())
 }

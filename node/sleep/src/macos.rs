@@ -1,4 +1,4 @@
-//! The notices of macOS: `IOKit` sends them to the run loop of a thread.
+//! Sleep notifications on macOS: `IOKit` sends them to the run loop of a thread.
 //!
 //! Untested: only the compiler has checked it.
 
@@ -13,7 +13,7 @@ use objc2_io_kit::{
     IOAllowPowerChange, IONotificationPort, IORegisterForSystemPower, io_connect_t, io_service_t,
 };
 
-use crate::{SleepEvent, Tell};
+use crate::{Callback, SleepEvent};
 
 /// `kIOMessageCanSystemSleep`: the machine has been idle, and asks whether it may sleep.
 const CAN_SLEEP: u32 = 0xe000_0270;
@@ -22,18 +22,19 @@ const WILL_SLEEP: u32 = 0xe000_0280;
 /// `kIOMessageSystemHasPoweredOn`: it is awake, with all its devices.
 const HAS_POWERED_ON: u32 = 0xe000_0300;
 
-struct Follower {
-    tell: Tell,
-    /// Where to allow a sleep. It is known before the run loop begins, and so before any message.
+struct Subscription {
+    callback: Callback,
+    /// The connection on which a sleep is acknowledged. It is set before the run loop starts, and
+    /// so before any message.
     power: OnceLock<io_connect_t>,
 }
 
-pub(crate) fn subscribe(tell: Tell) -> io::Result<()> {
+pub(crate) fn subscribe(callback: Callback) -> io::Result<()> {
     let (answer, answered) = mpsc::channel();
     thread::Builder::new().name("nexus-sleep".to_owned()).spawn(move || {
-        let registered = register(tell);
-        let follows = registered.is_ok();
-        if answer.send(registered).is_ok() && follows {
+        let registered = register(callback);
+        let is_registered = registered.is_ok();
+        if answer.send(registered).is_ok() && is_registered {
             CFRunLoop::run();
         }
     })?;
@@ -41,22 +42,22 @@ pub(crate) fn subscribe(tell: Tell) -> io::Result<()> {
     answered.recv().map_err(io::Error::other)?
 }
 
-/// Has `IOKit` send its messages to this thread's run loop.
-fn register(tell: Tell) -> io::Result<()> {
+/// Registers for `IOKit`'s power messages on this thread's run loop.
+fn register(callback: Callback) -> io::Result<()> {
     // IOKit may call until the process ends, so this is never freed.
-    let follower: &'static Follower =
-        Box::leak(Box::new(Follower { tell, power: OnceLock::new() }));
-    let context = ptr::from_ref(follower).cast_mut().cast();
+    let subscription: &'static Subscription =
+        Box::leak(Box::new(Subscription { callback, power: OnceLock::new() }));
+    let context = ptr::from_ref(subscription).cast_mut().cast();
     let mut port = ptr::null_mut();
     let mut notifier = 0;
-    // SAFETY: `on_message` takes the context for what it is, and the other two are written to only
-    // during the call.
+    // SAFETY: `on_message` casts the context back to its type, and the two out-pointers are written
+    // only during the call.
     let power =
         unsafe { IORegisterForSystemPower(context, &mut port, Some(on_message), &mut notifier) };
     if power == 0 {
         return Err(io::Error::other("IOKit does not say when the machine sleeps"));
     }
-    follower.power.get_or_init(|| power);
+    subscription.power.get_or_init(|| power);
     // SAFETY: the port was made by the call above, and is never destroyed.
     let source = unsafe { IONotificationPort::run_loop_source(port) };
     let run_loop = CFRunLoop::current();
@@ -69,7 +70,7 @@ fn register(tell: Tell) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes a message. The machine waits until `CAN_SLEEP` and `WILL_SLEEP` are answered.
+/// Handles a message. The machine waits until `CAN_SLEEP` and `WILL_SLEEP` are acknowledged.
 unsafe extern "C-unwind" fn on_message(
     context: *mut c_void,
     _service: io_service_t,
@@ -77,13 +78,13 @@ unsafe extern "C-unwind" fn on_message(
     argument: *mut c_void,
 ) {
     // SAFETY: `register` gave this context, which is never freed or changed.
-    let follower = unsafe { &*context.cast_const().cast::<Follower>() };
+    let subscription = unsafe { &*context.cast_const().cast::<Subscription>() };
     match message {
-        WILL_SLEEP => (follower.tell)(SleepEvent::WillSleep),
-        HAS_POWERED_ON => (follower.tell)(SleepEvent::Woke),
+        WILL_SLEEP => (subscription.callback)(SleepEvent::WillSleep),
+        HAS_POWERED_ON => (subscription.callback)(SleepEvent::Woke),
         _ => {}
     }
-    if let (CAN_SLEEP | WILL_SLEEP, Some(power)) = (message, follower.power.get()) {
+    if let (CAN_SLEEP | WILL_SLEEP, Some(power)) = (message, subscription.power.get()) {
         // If this fails, the machine sleeps all the same, after half a minute.
         IOAllowPowerChange(*power, argument as isize);
     }

@@ -1,4 +1,4 @@
-//! The notices of Windows, which calls a function on a thread of its own.
+//! Sleep notifications on Windows, which calls a function on a thread of its own.
 //!
 //! Untested: only the compiler has checked it.
 
@@ -14,22 +14,22 @@ use windows_sys::Win32::UI::WindowsAndMessaging::{
     DEVICE_NOTIFY_CALLBACK, PBT_APMRESUMEAUTOMATIC, PBT_APMRESUMESUSPEND, PBT_APMSUSPEND,
 };
 
-use crate::{SleepEvent, Tell};
+use crate::{Callback, SleepEvent};
 
-pub(crate) fn subscribe(tell: Tell) -> io::Result<()> {
+pub(crate) fn subscribe(callback: Callback) -> io::Result<()> {
     // Windows may call until the process ends, so this is never freed.
-    let tell: &'static Tell = Box::leak(Box::new(tell));
-    let mut whom = DEVICE_NOTIFY_SUBSCRIBE_PARAMETERS {
+    let callback: &'static Callback = Box::leak(Box::new(callback));
+    let mut parameters = DEVICE_NOTIFY_SUBSCRIBE_PARAMETERS {
         Callback: Some(on_event),
-        Context: ptr::from_ref(tell).cast_mut().cast(),
+        Context: ptr::from_ref(callback).cast_mut().cast(),
     };
     let mut registration = ptr::null_mut();
-    // SAFETY: `on_event` takes the context for what it is, and the other two are used only during
-    // the call.
+    // SAFETY: `on_event` casts the context back to its type, and the other two pointers are used
+    // only during the call.
     let code = unsafe {
         PowerRegisterSuspendResumeNotification(
             DEVICE_NOTIFY_CALLBACK,
-            ptr::from_mut(&mut whom).cast(),
+            ptr::from_mut(&mut parameters).cast(),
             &mut registration,
         )
     };
@@ -46,11 +46,11 @@ unsafe extern "system" fn on_event(
     _setting: *const c_void,
 ) -> u32 {
     // SAFETY: `subscribe` gave this context, which is never freed or changed.
-    let tell = unsafe { &*context.cast::<Tell>() };
+    let callback = unsafe { &*context.cast::<Callback>() };
     match event {
-        PBT_APMSUSPEND => tell(SleepEvent::WillSleep),
-        // The second one follows when somebody uses the machine.
-        PBT_APMRESUMEAUTOMATIC | PBT_APMRESUMESUSPEND => tell(SleepEvent::Woke),
+        PBT_APMSUSPEND => callback(SleepEvent::WillSleep),
+        // The second event follows when a user becomes active.
+        PBT_APMRESUMEAUTOMATIC | PBT_APMRESUMESUSPEND => callback(SleepEvent::Woke),
         _ => {}
     }
     ERROR_SUCCESS

@@ -15,7 +15,7 @@ const RECOVERIES_MAX: usize = 64;
 
 /// Copies the outbox if the new cluster continues the old one. An unrelated cluster must not get
 /// the messages, so they then stay in the old folder, and the user is told where.
-pub(super) async fn take_along(
+pub(super) async fn carry_over(
     cluster: &Cluster,
     before: &str,
     aside: &Path,
@@ -27,7 +27,7 @@ pub(super) async fn take_along(
         return;
     }
     let count = left.iter().filter(|message| message.is_queued()).count();
-    if goes_on_from(cluster, before).await {
+    if continues(cluster, before).await {
         // Finished messages are copied too: their senders may not have been notified yet.
         match outbox::copy(aside, data) {
             Ok(()) if count == 0 => {}
@@ -49,7 +49,7 @@ pub(super) async fn take_along(
 }
 
 /// Returns whether a cluster is the one with this id, or was founded with its data.
-async fn goes_on_from(cluster: &Cluster, before: &str) -> bool {
+async fn continues(cluster: &Cluster, before: &str) -> bool {
     if cluster.cluster_id() == before {
         return true;
     }

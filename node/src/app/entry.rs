@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_discovery::{Discovery, Hint as Wanted};
+use nexus_discovery::{Discovery, Hint as SearchTarget};
 use nexus_domain::command::Room;
 use nexus_domain::{chat, cluster};
 use nexus_node_cli::out::Out;
@@ -18,13 +18,13 @@ use nexus_node_config::{ClusterBind, Config, FolderError, Settings, SettingsErro
 use nexus_node_format::time::file_timestamp;
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
-use nexus_raft::{Cluster, Folder as Held, InviteCode, OpenError, Start, Status};
+use nexus_raft::{Cluster, Folder as FolderState, InviteCode, OpenError, Start, Status};
 use nexus_rt::{Clock, Jobs};
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::carried_messages::take_along;
+use super::carried_messages::carry_over;
 use super::{port, raft_config};
 
 /// The time to search for the inviting node before printing troubleshooting advice.
@@ -40,7 +40,7 @@ const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
 /// The poll interval during those waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The note for a join that was undone.
-const TAKEN_BACK: &str = "this attempt was undone; `nexus up` works as before";
+const UNDONE_HINT: &str = "this attempt was undone; `nexus up` works as before";
 
 /// An error in creating, resuming or joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -49,34 +49,34 @@ pub(crate) enum EntryError {
         "data folder {} is empty, but its settings expect cluster {cluster}: was it moved or lost?",
         path.display()
     )]
-    Lost { path: PathBuf, cluster: String },
+    MissingData { path: PathBuf, cluster: String },
     #[error(
         "data folder {} belongs to cluster {found}, but its settings expect cluster {expected}",
         path.display()
     )]
-    Other { path: PathBuf, found: String, expected: String },
+    WrongCluster { path: PathBuf, found: String, expected: String },
     #[error("data folder {} has a restore that was not finished", .0.display())]
-    Unfinished(PathBuf),
+    UnfinishedRestore(PathBuf),
     #[error("data folder {} already belongs to another cluster: {why}", path.display())]
-    Taken { path: PathBuf, why: String, command: String },
+    AlreadyMember { path: PathBuf, why: String, command: String },
     #[error("the node in {} cannot start", path.display())]
     Open { path: PathBuf, address: SocketAddr, source: Box<OpenError> },
     #[error("the cluster cannot be joined")]
     Join {
         /// Set if the folder was restored to its earlier state.
-        taken_back: bool,
+        was_undone: bool,
         source: OpenError,
     },
     #[error("the cluster was not joined: told to stop before this machine was let in")]
     Stopped {
         /// Set if the folder was restored to its earlier state.
-        taken_back: bool,
+        was_undone: bool,
     },
     #[error(
         "--join has nowhere to look for a member: multicast DNS is off ({off}), and no --seed is \
          given"
     )]
-    Nowhere { off: &'static str },
+    NoDiscovery { off: &'static str },
     #[error("local state cannot be read")]
     Read(#[source] nexus_raft::ReadError),
     #[error(transparent)]
@@ -89,26 +89,26 @@ impl EntryError {
     /// Returns a hint on how to fix the error, if there is one.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
-            Self::Lost { cluster, .. } => Some(format!(
+            Self::MissingData { cluster, .. } => Some(format!(
                 "if it was moved: say where it is with --data, or move it back; to join cluster \
                  {cluster} again without it: `nexus invite` on a member, then `nexus up --join \
                  CODE` here; to create a new cluster: `nexus up --new`"
             )),
-            Self::Unfinished(path) => Some(format!(
+            Self::UnfinishedRestore(path) => Some(format!(
                 "run `nexus restore FILE` again; or, to start without it, delete {}",
                 path.join(REBUILD_FOLDER).display()
             )),
-            Self::Other { .. } => Some(
+            Self::WrongCluster { .. } => Some(
                 "give that cluster's folder with --data; or, if this folder is the right one, \
                  remove clusterId from settings.json"
                     .to_owned(),
             ),
-            Self::Taken { command, .. } => Some(format!(
+            Self::AlreadyMember { command, .. } => Some(format!(
                 "to leave that cluster (its data is kept next to the data folder): {command}"
             )),
-            Self::Join { taken_back, .. } => {
-                let then = if *taken_back {
-                    TAKEN_BACK
+            Self::Join { was_undone, .. } => {
+                let then = if *was_undone {
+                    UNDONE_HINT
                 } else {
                     "this join is still open: go on with `nexus up --join` and the new code"
                 };
@@ -117,13 +117,13 @@ impl EntryError {
                      invite` on a member; {then}"
                 ))
             }
-            Self::Stopped { taken_back: true } => Some(TAKEN_BACK.to_owned()),
-            Self::Stopped { taken_back: false } => Some(
+            Self::Stopped { was_undone: true } => Some(UNDONE_HINT.to_owned()),
+            Self::Stopped { was_undone: false } => Some(
                 "a member was asked, and may have let this machine in: to go on, run the same \
                  command again"
                     .to_owned(),
             ),
-            Self::Nowhere { .. } => Some(
+            Self::NoDiscovery { .. } => Some(
                 "add --seed ADDRESS:PORT, as in the second command that `nexus invite` printed, \
                  or turn multicast DNS on"
                     .to_owned(),
@@ -161,7 +161,7 @@ async fn refusal(cluster: &Cluster, limit: Duration) -> Option<Status> {
     None
 }
 
-fn not_opened(path: &Path, address: SocketAddr, source: OpenError) -> EntryError {
+fn open_error(path: &Path, address: SocketAddr, source: OpenError) -> EntryError {
     EntryError::Open { path: path.to_owned(), address, source: Box::new(source) }
 }
 
@@ -170,7 +170,7 @@ fn port_hint(address: SocketAddr, kind: ErrorKind) -> String {
     if kind == ErrorKind::AddrNotAvailable {
         return format!(
             "{}; give one of them with --cluster ADDRESS:PORT, or [::]:{} for all of them",
-            port::foreign(address),
+            port::not_local(address),
             address.port()
         );
     }
@@ -211,7 +211,7 @@ fn full_hint(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 #[derive(Debug, PartialEq, Eq)]
 enum Plan {
     /// Create a cluster of one.
-    Found,
+    Create,
     /// Resume as a member.
     Resume,
     /// Join with the code.
@@ -221,21 +221,23 @@ enum Plan {
 }
 
 /// Compares the folder, the settings and the command line.
-fn plan(held: &Held, config: &Config) -> Result<Plan, EntryError> {
+fn plan(state: &FolderState, config: &Config) -> Result<Plan, EntryError> {
     let path = || config.folder.path().to_owned();
-    match held {
-        Held::Empty => match (&config.join, &config.expected) {
+    match state {
+        FolderState::Empty => match (&config.join, &config.expected) {
             (Some(_), _) => Ok(Plan::Join),
             (None, Some(cluster)) if !config.new => {
-                Err(EntryError::Lost { path: path(), cluster: cluster.clone() })
+                Err(EntryError::MissingData { path: path(), cluster: cluster.clone() })
             }
-            (None, _) => Ok(Plan::Found),
+            (None, _) => Ok(Plan::Create),
         },
         // The folder keeps the key and the code of a join that was begun.
-        Held::Joining { .. } => Ok(if config.join.is_some() { Plan::Join } else { Plan::Resume }),
-        Held::Member { cluster, .. } => match (&config.join, &config.expected) {
+        FolderState::Joining { .. } => {
+            Ok(if config.join.is_some() { Plan::Join } else { Plan::Resume })
+        }
+        FolderState::Member { cluster, .. } => match (&config.join, &config.expected) {
             (Some(_), _) => Ok(Plan::ResumeOrJoin),
-            (None, Some(expected)) if expected != cluster => Err(EntryError::Other {
+            (None, Some(expected)) if expected != cluster => Err(EntryError::WrongCluster {
                 path: path(),
                 found: cluster.clone(),
                 expected: expected.clone(),
@@ -245,7 +247,7 @@ fn plan(held: &Held, config: &Config) -> Result<Plan, EntryError> {
     }
 }
 
-/// The cluster, and the folder that it is in.
+/// The opened cluster, and the lock on its folder.
 #[derive(Debug)]
 pub(super) struct Entered {
     pub(super) cluster: Cluster,
@@ -262,7 +264,7 @@ pub(super) struct Parts<'a> {
     pub(super) stop: &'a CancellationToken,
 }
 
-/// Enters the cluster that the plan names.
+/// Creates, resumes or joins the cluster, according to the plan.
 pub(super) async fn enter(
     parts: &Parts<'_>,
     lock: Lock,
@@ -271,12 +273,12 @@ pub(super) async fn enter(
     let config = parts.config;
     let path = config.folder.path();
     let address = config.cluster_bind.bind();
-    let held = nexus_raft::inspect(path).map_err(|source| not_opened(path, address, source))?;
-    match (plan(&held, config)?, &config.join) {
-        (Plan::Found, _) if path.join(REBUILD_FOLDER).exists() => {
-            Err(EntryError::Unfinished(path.to_owned()))
+    let state = nexus_raft::inspect(path).map_err(|source| open_error(path, address, source))?;
+    match (plan(&state, config)?, &config.join) {
+        (Plan::Create, _) if path.join(REBUILD_FOLDER).exists() => {
+            Err(EntryError::UnfinishedRestore(path.to_owned()))
         }
-        (Plan::Found, _) => {
+        (Plan::Create, _) => {
             if config.new {
                 Settings::change(&config.folder.settings(), &[("clusterId", Value::Null)])?;
             }
@@ -304,7 +306,7 @@ impl Parts<'_> {
 
     async fn open(&self, start: Start) -> Result<Cluster, EntryError> {
         let (path, address) = (self.config.folder.path(), self.config.cluster_bind.bind());
-        Cluster::open(self.raft(), start).await.map_err(|source| not_opened(path, address, source))
+        Cluster::open(self.raft(), start).await.map_err(|source| open_error(path, address, source))
     }
 
     /// Joins with the code. That may never succeed, so it is given up when the node must stop.
@@ -312,28 +314,28 @@ impl Parts<'_> {
         let joined = self.stop.run_until_cancelled(self.ask_to_join(code, out)).await;
         joined.unwrap_or_else(|| {
             let given_up = nexus_raft::abandon_join(self.config.folder.path());
-            let taken_back = given_up.unwrap_or_else(|error| {
+            let was_undone = given_up.unwrap_or_else(|error| {
                 tracing::warn!("the join could not be undone: {}", nexus_rt::error_chain(&error));
                 false
             });
-            Err(EntryError::Stopped { taken_back })
+            Err(EntryError::Stopped { was_undone })
         })
     }
 
     /// Searches for a member that knows the code, and retries until one admits this machine.
     async fn ask_to_join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
-        let wanted = code.id().parse().map(Wanted::Invite).map_err(|error| {
+        let target = code.id().parse().map(SearchTarget::Invite).map_err(|error| {
             tracing::debug!(%error, "invite id cannot be searched for");
         });
-        can_look(self.config)?;
+        check_discovery(self.config)?;
         out.note("Looking for a member of the cluster that lets this machine in ...");
-        let mut search = wanted.ok().map(|wanted| self.discovery.search(wanted));
+        let mut search = target.ok().map(|target| self.discovery.search(target));
         let since = Instant::now();
-        let mut words = Words::default();
+        let mut throttle = NoteThrottle::default();
         loop {
             let found = match &mut search {
                 Some(search) => {
-                    let limit = if words.is_silent() { SEARCH_TIMEOUT } else { RETRY_DELAY };
+                    let limit = if throttle.is_silent() { SEARCH_TIMEOUT } else { RETRY_DELAY };
                     let first = search.next(limit).await;
                     if first.is_none() {
                         search.restart();
@@ -343,7 +345,7 @@ impl Parts<'_> {
                 None => Vec::new(),
             };
             let mut seeds: Vec<SocketAddr> = Vec::new();
-            for address in found.into_iter().flat_map(|place| place.addresses) {
+            for address in found.into_iter().flat_map(|candidate| candidate.addresses) {
                 if !seeds.contains(&address) {
                     seeds.push(address);
                 }
@@ -355,30 +357,30 @@ impl Parts<'_> {
                         self.remember(&cluster)?;
                         return Ok(cluster);
                     }
-                    Err(error) if self.may_pass(&error) => {
+                    Err(error) if self.is_transient(&error) => {
                         tracing::info!("not joined yet: {}", nexus_rt::error_chain(&error));
                     }
                     Err(source @ OpenError::Transport(_)) => {
                         let (path, address) =
                             (self.config.folder.path(), self.config.cluster_bind.bind());
-                        return Err(not_opened(path, address, source));
+                        return Err(open_error(path, address, source));
                     }
                     Err(source) => {
                         let left = nexus_raft::inspect(self.config.folder.path());
-                        let taken_back = matches!(left, Ok(Held::Empty));
-                        return Err(EntryError::Join { taken_back, source });
+                        let was_undone = matches!(left, Ok(FolderState::Empty));
+                        return Err(EntryError::Join { was_undone, source });
                     }
                 }
             }
-            let looked = since.elapsed();
-            if words.are_due(looked) {
-                out.note(&self.nobody_yet(&seeds, looked));
+            let elapsed = since.elapsed();
+            if throttle.is_due(elapsed) {
+                out.note(&self.search_progress(&seeds, elapsed));
             }
         }
     }
 
     /// Returns whether another attempt may succeed.
-    fn may_pass(&self, error: &OpenError) -> bool {
+    fn is_transient(&self, error: &OpenError) -> bool {
         match error {
             // The seed belongs to another cluster, so the code or the address is wrong.
             OpenError::Unreachable(JoinError::WrongAuthority { .. }) => {
@@ -397,9 +399,9 @@ impl Parts<'_> {
     }
 
     /// Describes the progress of the search, with troubleshooting advice.
-    fn nobody_yet(&self, tried: &[SocketAddr], looked: Duration) -> String {
+    fn search_progress(&self, tried: &[SocketAddr], elapsed: Duration) -> String {
         let status = self.discovery.status();
-        let seconds = looked.as_secs();
+        let seconds = elapsed.as_secs();
         let mut text = if !tried.is_empty() {
             let tried: Vec<String> = tried.iter().map(ToString::to_string).collect();
             format!(
@@ -427,7 +429,7 @@ impl Parts<'_> {
         text
     }
 
-    /// Writes down which cluster this folder belongs to, and that the LAN is open.
+    /// Saves the cluster's id in the settings, and that the LAN is open.
     fn remember(&self, cluster: &Cluster) -> Result<(), EntryError> {
         let mut changes = vec![("clusterId", Value::from(cluster.cluster_id()))];
         if self.config.cluster_bind == ClusterBind::Lan {
@@ -446,24 +448,24 @@ impl Parts<'_> {
         out: &mut Out,
     ) -> Result<Entered, EntryError> {
         let cluster = self.open(Start::Resume).await?;
-        let is_of_code = || -> Result<bool, EntryError> {
+        let code_is_from_this_cluster = || -> Result<bool, EntryError> {
             let info = cluster.read_local(|view| cluster::info(view)).map_err(EntryError::Read)?;
             let authority = info.map(|info| info.authority).unwrap_or_default();
             let own = Fingerprint::of_certificate(&authority.as_slice().into()).ok();
             Ok(own == Some(code.authority()))
         };
-        let look = cluster.read_local(|view| {
+        let counts = cluster.read_local(|view| {
             Ok((cluster::members(view)?.len(), chat::last_id(view, &Room::Global)?))
         });
-        let (members, messages) = look.map_err(EntryError::Read)?;
+        let (members, messages) = counts.map_err(EntryError::Read)?;
         // With others, the cluster may have replaced its authority while this machine was away.
-        let refusal = if members > 1 || is_of_code()? {
+        let refusal = if members > 1 || code_is_from_this_cluster()? {
             let limit = if self.config.discard { REFUSAL_WAIT } else { REFUSAL_WAIT_SHORT };
             refusal(&cluster, limit).await
         } else {
             None
         };
-        let is_own = is_of_code()?;
+        let is_own = code_is_from_this_cluster()?;
         let was_removed = refusal.is_some_and(|status| is_own || status.is_removed);
         if was_removed {
             out.note("This node was removed from its cluster, and joins with the code.");
@@ -495,9 +497,9 @@ impl Parts<'_> {
             }
             let code = code.encode();
             let command = format!("nexus up --data '{data}' --join {code}{more} --discard");
-            return Err(EntryError::Taken { path: folder.path().into(), why, command });
+            return Err(EntryError::AlreadyMember { path: folder.path().into(), why, command });
         }
-        can_look(self.config)?;
+        check_discovery(self.config)?;
         let stamp = file_timestamp(self.clock.wall_millis());
         let aside = folder.set_aside("join", &stamp)?;
         drop(lock);
@@ -507,7 +509,7 @@ impl Parts<'_> {
         let lock = folder.lock(self.clock.wall_millis())?;
         match self.join(code, out).await {
             Ok(cluster) => {
-                take_along(&cluster, &id, &aside, folder.path(), out).await;
+                carry_over(&cluster, &id, &aside, folder.path(), out).await;
                 Ok(Entered { cluster, lock })
             }
             Err(error) => {
@@ -521,7 +523,7 @@ impl Parts<'_> {
     /// stays, because its key is needed.
     fn put_back(&self, aside: &Path, out: &mut Out) {
         let folder = &self.config.folder;
-        if !matches!(nexus_raft::inspect(folder.path()), Ok(Held::Empty)) {
+        if !matches!(nexus_raft::inspect(folder.path()), Ok(FolderState::Empty)) {
             return;
         }
         match folder.put_back(aside) {
@@ -534,31 +536,31 @@ impl Parts<'_> {
     }
 }
 
-/// Checks that there is somewhere to look for a member.
-fn can_look(config: &Config) -> Result<(), EntryError> {
+/// Checks that multicast DNS or a seed is available to find a member.
+fn check_discovery(config: &Config) -> Result<(), EntryError> {
     if config.mdns || !config.seeds.is_empty() {
         return Ok(());
     }
     let off = if config.no_mdns { "--no-mdns" } else { "\"mdns\": false in settings.json" };
-    Err(EntryError::Nowhere { off })
+    Err(EntryError::NoDiscovery { off })
 }
 
 /// Throttles the progress notes of a join.
 #[derive(Debug, Default)]
-struct Words {
+struct NoteThrottle {
     last: Option<Duration>,
 }
 
-impl Words {
+impl NoteThrottle {
     fn is_silent(&self) -> bool {
         self.last.is_none()
     }
 
-    /// Returns whether a note is due after searching for `looked`, and records it if so.
-    fn are_due(&mut self, looked: Duration) -> bool {
-        let due = self.last.is_none_or(|last| looked.saturating_sub(last) >= NOTE_INTERVAL);
+    /// Returns whether a note is due after searching for `elapsed`, and records it if so.
+    fn is_due(&mut self, elapsed: Duration) -> bool {
+        let due = self.last.is_none_or(|last| elapsed.saturating_sub(last) >= NOTE_INTERVAL);
         if due {
-            self.last = Some(looked);
+            self.last = Some(elapsed);
         }
         due
     }

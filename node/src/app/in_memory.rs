@@ -18,7 +18,7 @@ use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
 use super::entry::Entered;
-use super::{Bound, Running, raft_config};
+use super::{Prepared, Running, raft_config};
 
 /// A running node on the in-memory network. Dropping it cancels its jobs.
 #[derive(Debug)]
@@ -41,8 +41,8 @@ impl InMemoryNode {
         home: &Path,
         invite: Option<(&Self, Role)>,
     ) -> anyhow::Result<Self> {
-        let (bound, lock) = Bound::new(load_config(name, data, home)?).await?;
-        let Bound { config, clock, jobs, .. } = &bound;
+        let (prepared, lock) = Prepared::new(load_config(name, data, home)?).await?;
+        let Prepared { config, clock, jobs, .. } = &prepared;
         let discovery = lan::start_discovery(config, clock, jobs);
         let raft = raft_config(config, clock, jobs);
         let net = match invite {
@@ -54,7 +54,7 @@ impl InMemoryNode {
         };
         let entered = Entered { cluster: Cluster::open_in_memory(&net, raft).await?, lock };
         let metrics = PrometheusBuilder::new().build_recorder().handle();
-        let app = bound.assemble(entered, discovery, metrics, CancellationToken::new()).await?;
+        let app = prepared.assemble(entered, discovery, metrics, CancellationToken::new()).await?;
         Ok(Self { running: app.spawn()?, net })
     }
 

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 /// The timeout for identifying the process on a port.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of local addresses in an error. A host with containers has hundreds.
-const NAMED_MAX: usize = 12;
+const LISTED_ADDRESSES_MAX: usize = 12;
 
 /// An error in binding the HTTP port.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ impl PortError {
                 "only root may use ports below 1024: give --http 127.0.0.1:5688".to_owned()
             }
             Self::Failed { address, source } if source.kind() == ErrorKind::AddrNotAvailable => {
-                format!("{}; for clients of this machine give 127.0.0.1:5688", foreign(*address))
+                format!("{}; for clients of this machine give 127.0.0.1:5688", not_local(*address))
             }
             Self::Failed { .. } => {
                 "give an address of this machine, such as --http 127.0.0.1:5688".to_owned()
@@ -78,20 +78,20 @@ impl PortError {
 }
 
 /// Explains that an address is not local, and lists the local ones.
-pub(super) fn foreign(address: SocketAddr) -> String {
+pub(super) fn not_local(address: SocketAddr) -> String {
     let own = interfaces::list().unwrap_or_else(|error| {
         tracing::debug!(%error, "this machine's addresses cannot be listed");
         Vec::new()
     });
-    foreign_to(address.ip(), own)
+    describe_not_local(address.ip(), own)
 }
 
-fn foreign_to(ip: IpAddr, mut own: Vec<Interface>) -> String {
+fn describe_not_local(ip: IpAddr, mut own: Vec<Interface>) -> String {
     // A link-local address only works with its interface's number, which nobody types.
     own.retain(|interface| !interfaces::is_link_local(&interface.address));
     own.sort_by_key(|interface| (interface.medium, interface.address.is_ipv6()));
-    let more = own.len().saturating_sub(NAMED_MAX);
-    let named = own.iter().take(NAMED_MAX);
+    let more = own.len().saturating_sub(LISTED_ADDRESSES_MAX);
+    let named = own.iter().take(LISTED_ADDRESSES_MAX);
     let mut named: Vec<String> = named.map(|it| format!("{} ({})", it.address, it.name)).collect();
     if more > 0 {
         named.push(format!("{more} more"));
@@ -107,7 +107,7 @@ pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, PortError> 
     match TcpListener::bind(address).await {
         Ok(listener) => Ok(listener),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
-            let holder = who_answers(address).await;
+            let holder = identify_holder(address).await;
             Err(PortError::Taken { address, holder })
         }
         Err(source) => Err(PortError::Failed { address, source }),
@@ -120,7 +120,7 @@ pub(crate) fn address(listener: &TcpListener, asked: SocketAddr) -> Result<Socke
 }
 
 /// Identifies the process on a port: nexus by `/health`, n2n-nexus by its tools.
-async fn who_answers(address: SocketAddr) -> Holder {
+async fn identify_holder(address: SocketAddr) -> Holder {
     let client = nexus_rt::http::plain_client().timeout(PROBE_TIMEOUT).build();
     let Ok(client) = client else { return Holder::Other };
     let ask = async |path: &str| {
@@ -191,7 +191,7 @@ mod tests {
             own("eth0", "10.0.0.5", Medium::Wired),
         ];
         assert_eq!(
-            foreign_to(ip, all.clone()),
+            describe_not_local(ip, all.clone()),
             format!(
                 "{bare}, which has 10.0.0.5 (eth0), 2001:db8::5 (eth0), 172.17.0.1 (docker0), \
                  127.0.0.1 (lo)"
@@ -200,9 +200,9 @@ mod tests {
         for number in 0..20 {
             all.push(own("veth", &format!("172.18.0.{number}"), Medium::Virtual));
         }
-        let text = foreign_to(ip, all);
+        let text = describe_not_local(ip, all);
         assert!(text.ends_with(", 12 more") && text.contains("10.0.0.5 (eth0)"), "{text}");
-        assert_eq!(foreign_to(ip, Vec::new()), bare);
+        assert_eq!(describe_not_local(ip, Vec::new()), bare);
     }
 
     #[tokio::test]

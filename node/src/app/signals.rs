@@ -53,7 +53,7 @@ async fn received(kind: &mut Option<Signal>) {
 
 /// Ends the process at once, without an orderly stop.
 #[expect(clippy::exit, reason = "the user asked a second time, and does not want to wait")]
-pub(crate) fn at_once() -> ! {
+pub(crate) fn exit_immediately() -> ! {
     tracing::warn!("second signal: stopping at once");
     nexus_rt::console::stderr().finish();
     std::process::exit(130);

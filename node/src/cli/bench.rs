@@ -178,9 +178,9 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
     options.messages = args.messages;
     options.idle = Duration::from_secs(args.idle);
     if args.tools {
-        let place = args.local.source()?.resolve().map_err(anyhow::Error::new)?;
-        let token = place.token.unwrap_or_default();
-        options.tools = Some(ToolCalls { url: place.url, token });
+        let endpoint = args.local.source()?.resolve().map_err(anyhow::Error::new)?;
+        let token = endpoint.token.unwrap_or_default();
+        options.tools = Some(ToolCalls { url: endpoint.url, token });
     }
     Ok(options)
 }

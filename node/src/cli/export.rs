@@ -38,7 +38,7 @@ pub(crate) struct ExportArgs {
 /// The result of an export.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Written {
+struct ExportResult {
     folder: PathBuf,
     #[serde(flatten)]
     exported: ExportCounts,
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         let text = "an export is a folder: give its name; nexus backup - writes to standard output";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let is_taken = match std::fs::read_dir(folder) {
+    let has_entries = match std::fs::read_dir(folder) {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
         Err(error) => {
@@ -72,7 +72,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
             return Err(anyhow::Error::new(error).context(text).into());
         }
     };
-    if is_taken {
+    if has_entries {
         let text = format!("{} is not empty: give a new folder", folder.display());
         return Err(Failure::Usage(text));
     }
@@ -94,16 +94,16 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
     let (unpacked, target) = (scratch.path().join("state"), folder.clone());
     let jobs = Jobs::new();
     let work = jobs.blocking("export", move || {
-        let tell = |done, total| {
+        let on_progress = |done, total| {
             sender.send_replace((done, total));
         };
-        let state = nexus_raft::open_backup(&file, &unpacked, &tell)?;
+        let state = nexus_raft::open_backup(&file, &unpacked, &on_progress)?;
         anyhow::Ok(export::write(&state, &target)?)
     });
     let exported = progress::follow(out, "export", &seen, work).await?;
     let exported = exported.context("the export broke off")??;
     if out.is_json() {
-        out.value(&Written { folder: folder.clone(), exported, stale, as_of });
+        out.value(&ExportResult { folder: folder.clone(), exported, stale, as_of });
         return Ok(Exit::Done);
     }
     let counts = [

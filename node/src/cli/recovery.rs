@@ -10,7 +10,9 @@ use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
 use nexus_node_format::time::{self, file_timestamp, local_time};
-use nexus_raft::{Folder as Held, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered};
+use nexus_raft::{
+    Folder as FolderState, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered,
+};
 use nexus_rt::{Clock as _, Jobs, SystemClock};
 use serde::Serialize;
 use serde_json::Value;
@@ -19,9 +21,9 @@ use tokio::sync::watch;
 /// The file that lists entries that may never have been acknowledged.
 const TAIL_FILE: &str = "recovered-tail.txt";
 
-/// Where the folder is, and how to answer.
+/// The options that `restore` and `recover` share.
 #[derive(Debug, clap::Args)]
-struct Here {
+struct FolderArgs {
     /// The data folder [default: n2n-nexus in the platform's data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
@@ -46,7 +48,7 @@ pub(crate) struct RestoreArgs {
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
-    here: Here,
+    target: FolderArgs,
 }
 
 const RECOVER_HELP: &str = "\
@@ -68,20 +70,20 @@ pub(crate) struct RecoverArgs {
     #[arg(long)]
     drop_tail: bool,
     #[command(flatten)]
-    here: Here,
+    target: FolderArgs,
 }
 
 impl RestoreArgs {
     /// Returns whether the answer is JSON.
     pub(crate) fn json(&self) -> bool {
-        self.here.json
+        self.target.json
     }
 }
 
 impl RecoverArgs {
     /// Returns whether the answer is JSON.
     pub(crate) fn json(&self) -> bool {
-        self.here.json
+        self.target.json
     }
 }
 
@@ -143,8 +145,8 @@ struct LockedFolder {
 
 impl LockedFolder {
     /// Locks the folder. `running` is the hint for a folder in which a node runs.
-    fn open(here: &Here, running: &str) -> Result<Self, Failure> {
-        let folder = Folder::find(here.data.as_deref())?;
+    fn open(target: &FolderArgs, running: &str) -> Result<Self, Failure> {
+        let folder = Folder::find(target.data.as_deref())?;
         folder.create()?;
         let lock = folder.lock(SystemClock.wall_millis()).map_err(|error| {
             if matches!(error, FolderError::Held { .. }) {
@@ -152,14 +154,15 @@ impl LockedFolder {
             }
             error.into()
         })?;
-        let flags = Flags { name: here.name.clone(), ..Flags::default() };
+        let flags = Flags { name: target.name.clone(), ..Flags::default() };
         let config = Config::load(folder.clone(), flags).context("the settings cannot be used")?;
         let name_given = config.name_given;
         Ok(Self { folder, lock, name: config.name, name_given, host: config.host })
     }
 
-    /// Returns where to begin, in a new folder inside this one.
-    fn beginning(&self) -> Result<RebuildTarget, Failure> {
+    /// Creates the staging folder inside the data folder, and returns the parameters of the
+    /// rebuild.
+    fn staging(&self) -> Result<RebuildTarget, Failure> {
         let data = self.folder.path().join(REBUILD_FOLDER);
         self.clear()?;
         std::fs::create_dir(&data).with_context(|| format!("{} cannot be made", data.display()))?;
@@ -185,7 +188,7 @@ impl LockedFolder {
     }
 
     /// Runs `work`, and deletes the staging folder if it fails or is interrupted.
-    async fn make<T>(
+    async fn build<T>(
         &self,
         out: &mut Out,
         what: &str,
@@ -211,8 +214,8 @@ impl LockedFolder {
     }
 
     /// Returns the command that starts a node in this folder.
-    fn up(&self, here: &Here) -> String {
-        match &here.data {
+    fn up(&self, target: &FolderArgs) -> String {
+        match &target.data {
             Some(_) => format!("nexus up --data '{}'", self.folder.path().display()),
             None => "nexus up".to_owned(),
         }
@@ -225,27 +228,27 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     std::fs::metadata(&args.file)
         .with_context(|| format!("{} cannot be read", args.file.display()))?;
     let running = "a backup becomes a cluster of its own: give another --data DIR";
-    let site = LockedFolder::open(&args.here, running)?;
-    let path = site.folder.path();
-    let held = nexus_raft::inspect(path).map_err(anyhow::Error::new)?;
-    if held != Held::Empty {
+    let locked = LockedFolder::open(&args.target, running)?;
+    let path = locked.folder.path();
+    let state = nexus_raft::inspect(path).map_err(anyhow::Error::new)?;
+    if state != FolderState::Empty {
         let path = path.display();
         return Err(Failure::Usage(format!(
             "data folder {path} is in use by a cluster, and a backup becomes one of its own: give \
              another --data DIR, or move the folder away"
         )));
     }
-    let beginning = site.beginning()?;
+    let staging = locked.staging()?;
     let (sender, seen) = watch::channel((0, 0));
-    let tell = move |done, total| {
+    let on_progress = move |done, total| {
         sender.send_replace((done, total));
     };
-    let work = nexus_raft::restore(&beginning, &args.file, tell);
-    let made = site.make(out, "restore", &seen, work).await?;
-    site.adopt(&beginning.data, &made.cluster)?;
-    site.clear()?;
-    let up = site.up(&args.here);
-    drop(site.lock);
+    let work = nexus_raft::restore(&staging, &args.file, on_progress);
+    let made = locked.build(out, "restore", &seen, work).await?;
+    locked.adopt(&staging.data, &made.cluster)?;
+    locked.clear()?;
+    let up = locked.up(&args.target);
+    drop(locked.lock);
     if out.is_json() {
         out.value(&NewCluster::new(&made));
         return Ok(Exit::Done);
@@ -256,16 +259,16 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         made.before,
         local_time(made.at_millis)
     ));
-    say_next(out, &up, &made.members);
+    print_next_steps(out, &up, &made.members);
     Ok(Exit::Done)
 }
 
 /// Runs `nexus recover`.
 pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let mut site = LockedFolder::open(&args.here, "stop it first, with nexus down")?;
+    let mut locked = LockedFolder::open(&args.target, "stop it first, with nexus down")?;
     let survey =
-        nexus_raft::summarize_folder(site.folder.path()).await.map_err(anyhow::Error::new)?;
-    let up = site.up(&args.here);
+        nexus_raft::summarize_folder(locked.folder.path()).await.map_err(anyhow::Error::new)?;
+    let up = locked.up(&args.target);
     if survey.is_sole_voter() {
         return Err(Failure::Usage(format!(
             "this machine alone decides in cluster {}, so there is nothing to recover: start it \
@@ -287,20 +290,20 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         }
         return Ok(Exit::Done);
     }
-    if !site.name_given {
-        site.name.clone_from(&survey.name);
+    if !locked.name_given {
+        locked.name.clone_from(&survey.name);
     }
-    let beginning = site.beginning()?;
+    let staging = locked.staging()?;
     let (_sender, seen) = watch::channel((0, 0));
-    let work = nexus_raft::recover(&beginning, site.folder.path(), args.drop_tail);
-    let recovered = site.make(out, "recover", &seen, work).await?;
-    write_tail(&beginning.data.join(TAIL_FILE), &recovered)?;
+    let work = nexus_raft::recover(&staging, locked.folder.path(), args.drop_tail);
+    let recovered = locked.build(out, "recover", &seen, work).await?;
+    write_tail(&staging.data.join(TAIL_FILE), &recovered)?;
     // Queued messages are sent in the new cluster.
-    outbox::copy(site.folder.path(), &beginning.data).context("queued messages are not kept")?;
+    outbox::copy(locked.folder.path(), &staging.data).context("queued messages are not kept")?;
     let stamp = file_timestamp(SystemClock.wall_millis());
-    let aside = site.folder.set_aside("recover", &stamp)?;
+    let aside = locked.folder.set_aside("recover", &stamp)?;
     let made = &recovered.cluster;
-    site.adopt(&aside.join(REBUILD_FOLDER), &made.cluster)?;
+    locked.adopt(&aside.join(REBUILD_FOLDER), &made.cluster)?;
     if out.is_json() {
         out.value(&NewCluster {
             complete: Some(recovered.is_complete),
@@ -311,16 +314,16 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         });
         return Ok(Exit::Done);
     }
-    say_what_was_saved(out, &recovered, (!args.drop_tail).then_some(site.folder.path()));
+    print_recovered(out, &recovered, (!args.drop_tail).then_some(locked.folder.path()));
     out.line(&format!("the old folder is kept: {}", aside.display()));
     let others = made.members.iter().filter(|name| **name != survey.name);
-    say_next(out, &up, &others.cloned().collect::<Vec<_>>());
+    print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
     Ok(Exit::Done)
 }
 
 /// Reports how much of the old cluster was recovered. `folder` holds the list of entries that may
 /// never have been acknowledged.
-fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
+fn print_recovered(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
     let made = &recovered.cluster;
     out.line(&format!(
         "cluster {} goes on with everything that this machine had of cluster {}, up to {}",
@@ -348,7 +351,7 @@ fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path
     }
 }
 
-/// Says what recovering would do.
+/// Describes what a recovery would do.
 fn plan(survey: &FolderSummary) -> String {
     let FolderSummary { cluster, voters, .. } = survey;
     let others = survey.others().join(", ");
@@ -381,7 +384,7 @@ fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
     Ok(())
 }
 
-fn say_next(out: &mut Out, up: &str, others: &[String]) {
+fn print_next_steps(out: &mut Out, up: &str, others: &[String]) {
     out.hint(&format!("start it with: {up}"));
     if !others.is_empty() {
         out.hint(&format!(

@@ -46,7 +46,7 @@ fn help_of_every_command_matches_its_snapshot() {
 }
 
 #[test]
-fn every_documented_form_is_read() {
+fn documented_command_lines_parse() {
     for line in [
         "nexus up",
         "nexus up --data /x --name desk --http 127.0.0.1:0 --cluster 127.0.0.1:0 --no-mdns",
@@ -113,7 +113,7 @@ fn invalid_command_lines_are_rejected() {
 
 #[test]
 fn invalid_value_errors_name_valid_values() {
-    for (line, right) in [
+    for (line, expected) in [
         ("nexus status --wait soon", "'--wait <INDEX>': give a whole number, 0 or more"),
         ("nexus status --wait -1", "'--wait <INDEX>': give a whole number, 0 or more"),
         ("nexus bench --rounds -1", "'--rounds <N>': give a whole number"),
@@ -137,7 +137,7 @@ fn invalid_value_errors_name_valid_values() {
         ("nexus status --endpoint a/b", "give http://ADDRESS:PORT"),
     ] {
         let error = parse(line).expect_err(line).to_string();
-        assert!(error.contains(right), "{line}: {error}");
+        assert!(error.contains(expected), "{line}: {error}");
         for word in ["u64", "usize", "invalid digit", "socket address syntax"] {
             assert!(!error.contains(word), "{line}: {error}");
         }
@@ -224,7 +224,7 @@ fn codes_decide_the_exit_code() {
 }
 
 #[test]
-fn a_name_is_one_segment_of_a_path() {
+fn percent_encoding_escapes_path_separators() {
     assert_eq!(percent_encoded("desk-2"), "desk-2");
     assert_eq!(percent_encoded("a/b c#@ü"), "a%2Fb%20c%23%40%C3%BC");
 }

@@ -11,7 +11,7 @@ use nexus_node_config::{Config, Flags, Folder, predecessor};
 use nexus_rt::console;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::{App, Ended, Signals, at_once};
+use crate::app::{App, Signals, StopReason, exit_immediately};
 use crate::telemetry::LogFormat;
 
 const AFTER_HELP: &str = "\
@@ -78,7 +78,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
                 tracing::info!("stopping once the node has started; a second signal stops at once");
                 tokio::select! {
                     built = &mut build => built,
-                    () = signals.next() => at_once(),
+                    () = signals.next() => exit_immediately(),
                 }
             }
         }
@@ -100,9 +100,9 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&running.ready_line());
     }
     match running.wait(&mut signals).await {
-        Ended::Asked => Ok(Exit::Done),
-        Ended::Again => Err(start_again()?.into()),
-        Ended::Fatal(message) => {
+        StopReason::Requested => Ok(Exit::Done),
+        StopReason::Restart => Err(restart()?.into()),
+        StopReason::Fatal(message) => {
             out.error(&message);
             Ok(Exit::Failed)
         }
@@ -111,11 +111,11 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Replaces this process with the installed binary, keeping the process id for supervisors such as
 /// systemd. Returns only on failure.
-fn start_again() -> Result<anyhow::Error, Failure> {
+fn restart() -> Result<anyhow::Error, Failure> {
     let program = binaries::own_path().map_err(anyhow::Error::new)?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let mut command = Command::new(program);
-    command.args(without_entry(arguments));
+    command.args(without_first_start_flags(arguments));
     console::stdout().finish();
     console::stderr().finish();
     let error = std::os::unix::process::CommandExt::exec(&mut command);
@@ -124,7 +124,7 @@ fn start_again() -> Result<anyhow::Error, Failure> {
 }
 
 /// Removes `--join`, `--discard` and `--new`, which a restart must not repeat.
-fn without_entry(arguments: Vec<OsString>) -> Vec<OsString> {
+fn without_first_start_flags(arguments: Vec<OsString>) -> Vec<OsString> {
     let mut kept = Vec::new();
     let mut arguments = arguments.into_iter();
     while let Some(argument) = arguments.next() {
@@ -150,7 +150,7 @@ mod tests {
             ("up --join=CODE --data /new --new", "up --data /new"),
             ("up --name joined", "up --name joined"),
         ] {
-            assert_eq!(without_entry(words(before)), words(after));
+            assert_eq!(without_first_start_flags(words(before)), words(after));
         }
     }
 }

@@ -6,7 +6,7 @@ use futures::StreamExt as _;
 use nexus_raft::Cluster;
 use zbus::OwnedFd;
 
-use super::LIMIT;
+use super::HANDOVER_TIMEOUT;
 
 /// The delay before reconnecting to D-Bus or logind, for example after their upgrade.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -29,7 +29,7 @@ trait Manager {
 pub(super) async fn follow(cluster: &Cluster) {
     loop {
         if let Err(error) = hand_over_before_sleep(cluster).await {
-            tracing::debug!("nobody announces when this machine sleeps: {error}");
+            tracing::debug!("sleep notifications are unavailable: {error}");
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
@@ -39,18 +39,18 @@ async fn hand_over_before_sleep(cluster: &Cluster) -> zbus::Result<()> {
     let bus = zbus::Connection::system().await?;
     let logind = ManagerProxy::new(&bus).await?;
     let mut sleeps = logind.receive_prepare_for_sleep().await?;
-    let wait = || logind.inhibit("sleep", "nexus", "lets other machines go on", "delay");
-    let mut waits = Some(wait().await?);
+    let inhibit = || logind.inhibit("sleep", "nexus", "lets other machines go on", "delay");
+    let mut inhibitor = Some(inhibit().await?);
     while let Some(sleep) = sleeps.next().await {
         if sleep.args()?.start {
-            tracing::info!("this machine goes to sleep: the others go on");
-            cluster.prepare_for_sleep(LIMIT).await;
+            tracing::info!("this machine is going to sleep: handing over");
+            cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
             // The machine sleeps as soon as the file is closed.
-            drop(waits.take());
+            drop(inhibitor.take());
         } else {
             tracing::info!("this machine is awake again");
             cluster.wake_up();
-            waits = Some(wait().await?);
+            inhibitor = Some(inhibit().await?);
         }
     }
     Ok(())

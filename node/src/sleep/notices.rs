@@ -9,7 +9,7 @@ use nexus_raft::Cluster;
 use nexus_sleep::SleepEvent;
 use tokio::sync::mpsc;
 
-use super::LIMIT;
+use super::HANDOVER_TIMEOUT;
 
 /// The maximum number of queued notices. They come one at a time, so a backlog means that the node
 /// hangs. The clock comparison makes up for lost ones.
@@ -19,24 +19,24 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Follows the system's notices, if it gives any.
 pub(super) async fn follow(cluster: &Cluster) {
-    let (tell, mut notices) = mpsc::channel(NOTICES_MAX);
+    let (sender, mut notices) = mpsc::channel(NOTICES_MAX);
     let followed = nexus_sleep::subscribe(move |notice| {
         let (done, wait) = channel::<()>();
         // After the node has stopped, the send fails, and `done` is dropped at once.
-        let taken = tell.try_send((notice, done)).is_ok();
+        let taken = sender.try_send((notice, done)).is_ok();
         if taken && wait.recv_timeout(WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
-            tracing::warn!("the machine did not wait until the others can go on");
+            tracing::warn!("the handover did not finish before the sleep");
         }
     });
     if let Err(error) = followed {
-        tracing::debug!("nobody announces when this machine sleeps: {error}");
+        tracing::debug!("sleep notifications are unavailable: {error}");
         return;
     }
     while let Some((notice, done)) = notices.recv().await {
         match notice {
             SleepEvent::WillSleep => {
-                tracing::info!("this machine goes to sleep: the others go on");
-                cluster.prepare_for_sleep(LIMIT).await;
+                tracing::info!("this machine is going to sleep: handing over");
+                cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
             }
             SleepEvent::Woke => {
                 tracing::info!("this machine is awake again");

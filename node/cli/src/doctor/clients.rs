@@ -10,13 +10,13 @@ use nexus_vendors::install::{self, Duplicate, Setup};
 
 use crate::install::connected_folders;
 
-/// Looks at a client, wherever it is connected. `project` is the folder that its user is in.
-pub(super) fn look(client: VendorRef, setup: &Setup, project: &Path) -> Vec<Finding> {
+/// Checks a client in each folder where it is connected. `project` is the user's working directory.
+pub(super) fn check(client: VendorRef, setup: &Setup, project: &Path) -> Vec<Finding> {
     let folders = folders(client, setup).into_iter();
-    folders.flat_map(|folder| look_in(client, &folder, setup, project)).collect()
+    folders.flat_map(|folder| check_folder(client, &folder, setup, project)).collect()
 }
 
-/// Returns the folders that a client is used with, as far as anybody knows.
+/// Returns the known configuration folders of a client.
 fn folders(client: VendorRef, setup: &Setup) -> Vec<PathBuf> {
     if let Some(chosen) = nexus_node_config::client_folder(client) {
         return vec![chosen];
@@ -34,14 +34,16 @@ fn has_any(client: VendorRef, folder: &Path, setup: &Setup) -> bool {
     install::uninstall(client, folder, &setup.home).map_or(true, |plan| !plan.steps.is_empty())
 }
 
-fn look_in(client: VendorRef, folder: &Path, setup: &Setup, project: &Path) -> Vec<Finding> {
+fn check_folder(client: VendorRef, folder: &Path, setup: &Setup, project: &Path) -> Vec<Finding> {
     let mut found = doctor::client(client, folder, setup);
-    let doubled = install::duplicates(client, folder, setup, project).unwrap_or_default();
-    let (of_project, of_user): (Vec<Duplicate>, Vec<Duplicate>) =
-        doubled.into_iter().partition(|doubled| doubled.is_of_project);
-    let missing = missing(client, folder, setup, of_user);
+    let duplicates = install::duplicates(client, folder, setup, project).unwrap_or_default();
+    let (in_project, in_user_config): (Vec<Duplicate>, Vec<Duplicate>) =
+        duplicates.into_iter().partition(|duplicate| duplicate.is_of_project);
+    let missing = missing(client, folder, setup, in_user_config);
     found.splice(..0, missing.into_iter().flatten());
-    found.extend(of_project.into_iter().map(|doubled| Finding::warning(doubled.what, doubled.fix)));
+    found.extend(
+        in_project.into_iter().map(|duplicate| Finding::warning(duplicate.what, duplicate.fix)),
+    );
     found.extend(install::leftovers(client, folder, project).into_iter().map(|leftover| {
         let fix = if leftover.is_removable {
             command(client, folder, setup)
@@ -58,16 +60,16 @@ fn missing(
     client: VendorRef,
     folder: &Path,
     setup: &Setup,
-    doubled: Vec<Duplicate>,
+    duplicates: Vec<Duplicate>,
 ) -> Option<Vec<Finding>> {
     let plan = install::install(client, folder, setup).ok()?;
     if plan.steps.is_empty() {
         return None;
     }
     let command = command(client, folder, setup);
-    if !doubled.is_empty() {
-        let doubled = doubled.into_iter();
-        return Some(doubled.map(|doubled| Finding::bad(doubled.what, &command)).collect());
+    if !duplicates.is_empty() {
+        let duplicates = duplicates.into_iter();
+        return Some(duplicates.map(|duplicate| Finding::bad(duplicate.what, &command)).collect());
     }
     let title = client.name();
     let text = if has_any(client, folder, setup) {
@@ -96,26 +98,26 @@ fn command(client: VendorRef, folder: &Path, setup: &Setup) -> String {
 
 /// Reports how each conversation can be woken.
 pub(super) fn conversations(status: &HookStatus, setup: &Setup) -> Vec<Finding> {
-    status.conversations.iter().map(|heard| conversation(heard, setup)).collect()
+    status.conversations.iter().map(|one| conversation(one, setup)).collect()
 }
 
-fn conversation(heard: &ConversationHookStatus, setup: &Setup) -> Finding {
-    let id = &heard.id;
-    match heard.waits {
+fn conversation(status: &ConversationHookStatus, setup: &Setup) -> Finding {
+    let id = &status.id;
+    match status.waits {
         Some(WaitKind::Monitor) => Finding::good(format!("{id} is woken by its monitor")),
         Some(WaitKind::Idle) => Finding::good(format!("{id} is woken by its hook")),
         Some(WaitKind::Listen) => Finding::good(format!("{id} listens")),
-        None if heard.is_working => {
+        None if status.is_working => {
             Finding::good(format!("{id} is working, and hears of news at its next step"))
         }
         None => {
             let text = format!("nothing wakes {id}: it hears of news at its next prompt");
-            Finding::warning(text, wake_fix(heard.client, setup))
+            Finding::warning(text, wake_fix(status.client, setup))
         }
     }
 }
 
-/// Returns what has a conversation be woken again.
+/// Returns the fix for a conversation that nothing wakes.
 fn wake_fix(agent: AgentKind, setup: &Setup) -> String {
     let Some((client, hooks)) = nexus_vendors::of(agent).zip(nexus_vendors::hooks_of(agent)) else {
         return "type something there".to_owned();

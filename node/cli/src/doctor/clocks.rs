@@ -11,13 +11,13 @@ use nexus_contract::http::{ClusterView, MemberState, MemberView};
 /// it follows a clock.
 const SKEW_MILLIS_MAX: u64 = 60_000;
 /// The command that enables time synchronization.
-const CURE: &str = "timedatectl set-ntp true";
+const SYNC_COMMAND: &str = "timedatectl set-ntp true";
 
 /// A member's machine, and by how many milliseconds its clock is ahead of the leader's.
 type ClockOffset<'a> = (&'a MemberView, i64);
 
 /// Checks the known clocks. A wrong local clock is a failure; a wrong remote one is a warning.
-pub(super) fn look(view: &ClusterView) -> Vec<Finding> {
+pub(super) fn check(view: &ClusterView) -> Vec<Finding> {
     let up = view.members.iter().filter(|member| member.state == MemberState::Up);
     let clocks: Vec<ClockOffset<'_>> =
         up.filter_map(|member| Some((member, member.clock_ahead_millis?))).collect();
@@ -26,11 +26,11 @@ pub(super) fn look(view: &ClusterView) -> Vec<Finding> {
         agree.count().saturating_mul(2) > clocks.len()
     };
     let Some((_, right)) = clocks.iter().find(|clock| is_right(clock)) else {
-        return nobody_is_right(&clocks).into_iter().chain(behind(view)).collect();
+        return no_majority(&clocks).into_iter().chain(behind(view)).collect();
     };
     let wrong = clocks.iter().filter(|clock| !is_right(clock));
     let mut found: Vec<Finding> =
-        wrong.map(|(member, ahead)| off(member, ahead.saturating_sub(*right), view)).collect();
+        wrong.map(|(member, ahead)| skewed(member, ahead.saturating_sub(*right), view)).collect();
     if found.is_empty() {
         found.extend(behind(view));
     }
@@ -41,19 +41,19 @@ pub(super) fn look(view: &ClusterView) -> Vec<Finding> {
 }
 
 /// Reports a clock that differs from the majority.
-fn off(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
+fn skewed(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
     let span = span(ahead.unsigned_abs());
-    let way = if ahead < 0 { "behind" } else { "ahead of" };
+    let direction = if ahead < 0 { "behind" } else { "ahead of" };
     if member.name == view.node {
-        let text = format!("the clock of this machine is {span} {way} those of the others");
-        return Finding::bad(text, CURE);
+        let text = format!("the clock of this machine is {span} {direction} those of the others");
+        return Finding::bad(text, SYNC_COMMAND);
     }
-    let text = format!("the clock of {} is {span} {way} those of the others", member.name);
-    Finding::warning(text, format!("{CURE} there"))
+    let text = format!("the clock of {} is {span} {direction} those of the others", member.name);
+    Finding::warning(text, format!("{SYNC_COMMAND} there"))
 }
 
 /// Reports a skew when no majority of clocks agrees, as with two machines.
-fn nobody_is_right(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
+fn no_majority(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
     let (first, last) = (
         clocks.iter().min_by_key(|(_, ahead)| *ahead)?,
         clocks.iter().max_by_key(|(_, ahead)| *ahead)?,
@@ -64,7 +64,7 @@ fn nobody_is_right(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
         span(last.1.abs_diff(first.1)),
         first.0.name
     );
-    Some(Finding::bad(text, format!("{CURE} on both")))
+    Some(Finding::bad(text, format!("{SYNC_COMMAND} on both")))
 }
 
 /// Reports if the cluster's time is ahead of this machine's clock, although the clocks agree.
@@ -76,7 +76,8 @@ fn behind(view: &ClusterView) -> Option<Finding> {
              go back: it is wrong now, or a clock was wrong before",
             span(ahead)
         );
-        let fix = format!("{CURE}; if it is right, the times come closer by 6 minutes an hour");
+        let fix =
+            format!("{SYNC_COMMAND}; if it is right, the times come closer by 6 minutes an hour");
         Finding::warning(text, fix)
     })
 }
@@ -116,7 +117,7 @@ mod tests {
 
     /// Returns the findings on `desk` for these clocks and this offset of the cluster's time.
     fn found(clocks: &[(&str, Option<i64>)], time_ahead_millis: u64) -> Vec<Finding> {
-        look(&ClusterView {
+        check(&ClusterView {
             cluster: String::new(),
             node: "desk".to_owned(),
             leader: None,
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_that_differs_from_most_is_named() {
+    fn clock_that_differs_from_the_majority_is_reported() {
         let (all, minute) = ([("desk", Some(0)), ("box", Some(900)), ("lap", None)], 60_000);
         for (clocks, behind, severity, words) in [
             (&all[..], 0, Severity::Good, "agrees with the cluster"),
@@ -168,8 +169,8 @@ mod tests {
             let [only] = found.as_slice() else { panic!("{words}: {found:?}") };
             assert_eq!(only.severity, severity, "{only:?}");
             assert!(only.text.contains(words), "{words}: {only:?}");
-            let fix = only.fix.as_deref().unwrap_or(CURE);
-            assert!(fix.starts_with(CURE), "{only:?}");
+            let fix = only.fix.as_deref().unwrap_or(SYNC_COMMAND);
+            assert!(fix.starts_with(SYNC_COMMAND), "{only:?}");
         }
         assert_eq!(found(&[("desk", None), ("box", None)], 0), [], "nothing is known");
     }

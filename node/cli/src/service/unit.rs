@@ -139,13 +139,13 @@ pub(super) const LABEL: &str = "nexus";
 /// Quotes one argument for systemd, which gives `%` and `$` special meanings.
 fn quoted(word: &str) -> String {
     let mut quoted = String::from('"');
-    for letter in word.chars() {
-        match letter {
+    for character in word.chars() {
+        match character {
             '"' | '\\' => quoted.push('\\'),
-            '%' | '$' => quoted.push(letter),
+            '%' | '$' => quoted.push(character),
             _ => {}
         }
-        quoted.push(letter);
+        quoted.push(character);
     }
     quoted.push('"');
     quoted

@@ -16,8 +16,8 @@ const MINUTES_MAX: u32 = 10_080;
 impl Keys<'_> {
     pub(super) fn agents(&self) -> Result<AgentRules, SettingsError> {
         let minutes = |key| {
-            let right = format!("a whole number of minutes from 1 to {MINUTES_MAX}");
-            let given = self.number(key, 1..=MINUTES_MAX, &right)?;
+            let expected = format!("a whole number of minutes from 1 to {MINUTES_MAX}");
+            let given = self.number(key, 1..=MINUTES_MAX, &expected)?;
             Ok(given.map(|minutes| Duration::from_secs(u64::from(minutes) * 60)))
         };
         Ok(AgentRules {
@@ -31,10 +31,10 @@ impl Keys<'_> {
     fn agent_rights(&self) -> Result<Vec<(String, Terms)>, SettingsError> {
         const KEY: &str = "agentRights";
         let Some(value) = self.get(KEY) else { return Ok(Vec::new()) };
-        let right = format!("a list of such as {}", RightsRequest::EXAMPLE);
-        let all = value.as_array().ok_or_else(|| self.wrong(KEY, value, &right))?;
+        let expected = format!("a list of such as {}", RightsRequest::EXAMPLE);
+        let all = value.as_array().ok_or_else(|| self.invalid(KEY, value, &expected))?;
         let read = |(at, one)| {
-            rights(one).map_err(|right| self.against(&format!("{KEY}[{at}]"), one, right))
+            rights(one).map_err(|expected| self.rejected(&format!("{KEY}[{at}]"), one, expected))
         };
         all.iter().enumerate().map(read).collect()
     }

@@ -40,8 +40,8 @@ pub(super) struct AllowArgs {
     /// A machine, person:NAME@MACHINE, person:NAME, or all
     who: String,
     /// What they may do: read, steer, or single rights with commas between them
-    #[arg(required = true, value_parser = rights)]
-    rights: Vec<Chosen>,
+    #[arg(required = true, value_parser = parse_permissions)]
+    rights: Vec<Permissions>,
     /// Only with claude, codex or cursor; can be given several times
     #[arg(long = "agent", value_name = "AGENT", value_delimiter = ',')]
     agents: Vec<AgentKind>,
@@ -66,16 +66,17 @@ pub(super) struct DenyArgs {
 
 /// The permissions in one command-line argument.
 #[derive(Debug, Clone)]
-struct Chosen(Vec<Access>);
+struct Permissions(Vec<Access>);
 
 /// Grants permissions.
 pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let whole = |folder: String| if args.machine.on.is_none() { whole(folder) } else { folder };
+    let absolute =
+        |folder: String| if args.machine.on.is_none() { absolute(folder) } else { folder };
     let request = RightsRequest {
         who: args.who,
-        rights: args.rights.into_iter().flat_map(|chosen| chosen.0).collect(),
+        rights: args.rights.into_iter().flat_map(|permissions| permissions.0).collect(),
         agents: args.agents,
-        folders: args.folders.into_iter().map(whole).collect(),
+        folders: args.folders.into_iter().map(absolute).collect(),
         seconds: args.seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
         ..RightsRequest::default()
     };
@@ -87,8 +88,8 @@ pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure>
     grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
 }
 
-/// Shows a machine's grants and access requests. `place` is `here`, or names the machine.
-pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
+/// Shows a machine's grants and access requests. `location` is `here`, or names the machine.
+pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
     for grant in &list.grants {
         let end = match &grant.until {
             Some(until) => format!(", until {}", local_text(until)),
@@ -96,8 +97,8 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
             None => String::new(),
         };
         out.line(&match grant.terms.is_limited() {
-            true => format!("{} may {place}: {}{end}", grant.who, grant.describe()),
-            false => format!("{} may {} {place}{end}", grant.who, grant.describe()),
+            true => format!("{} may {location}: {}{end}", grant.who, grant.describe()),
+            false => format!("{} may {} {location}{end}", grant.who, grant.describe()),
         });
     }
     for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
@@ -106,7 +107,7 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
              person:NAME@MACHINE with the name of a machine"
         ));
     }
-    for question in list.requests.iter().filter(|_| place == "here") {
+    for question in list.requests.iter().filter(|_| location == "here") {
         let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
         out.hint(&format!(
             "{by} at {machine} wants to {word} the agents of this machine: \
@@ -116,7 +117,7 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
 }
 
 /// Warns of permissions in the settings that name an unknown machine or a missing folder.
-pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
+pub(super) fn warn_ineffective(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
     for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
         let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
         if !is_known && who != "all" && !who.starts_with(PERSON) {
@@ -132,12 +133,12 @@ pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mu
 
 /// Shows the user's permissions on other machines, and the access requests there.
 pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
-    for there in machines.iter().filter(|machine| !machine.is_this) {
-        let name = &there.name;
-        for terms in &there.may {
+    for remote in machines.iter().filter(|machine| !machine.is_this) {
+        let name = &remote.name;
+        for terms in &remote.may {
             out.line(&format!("on {name} you may {terms}"));
         }
-        for question in &there.requests {
+        for question in &remote.requests {
             let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
             out.hint(&format!(
                 "{by} at {machine} wants to {word} the agents of {name}: \
@@ -159,15 +160,15 @@ async fn grant(
     // A node that has not restarted since an upgrade only has the older route.
     let list: GrantList = match RightsRequest::from(plain.clone()) == request {
         true => node.post(PATH_GRANTS, &plain).await?,
-        false => node.post(PATH_RIGHTS, &request).await.map_err(too_old)?,
+        false => node.post(PATH_RIGHTS, &request).await.map_err(hint_restart_if_outdated)?,
     };
     if out.is_json() {
         out.value(&list);
     } else if list.grants.is_empty() {
         out.line("only the people of this machine may see and steer its agents");
     } else {
-        let place = machine.on.as_ref().map(|name| format!("on {name}"));
-        show(&list, place.as_deref().unwrap_or("here"), out);
+        let location = machine.on.as_ref().map(|name| format!("on {name}"));
+        show(&list, location.as_deref().unwrap_or("here"), out);
         let stays = |it: &Grant| it.in_settings && it.who.eq_ignore_ascii_case(request.who.trim());
         if list.grants.iter().any(stays) {
             out.warning("what agentRights gives stays: change settings.json, then `nexus restart`");
@@ -177,14 +178,14 @@ async fn grant(
 }
 
 /// Returns the absolute path of a local folder, expanding a `~` that the shell left quoted.
-fn whole(folder: String) -> String {
+fn absolute(folder: String) -> String {
     let in_home = Path::new(&folder).strip_prefix("~").ok().zip(nexus_node_config::home().ok());
     let path = in_home.map_or_else(|| PathBuf::from(&folder), |(below, home)| home.join(below));
     std::path::absolute(path).map_or(folder, |path| path.display().to_string())
 }
 
 /// Adds a hint to restart if the node does not have the route.
-fn too_old(error: ClientError) -> Failure {
+fn hint_restart_if_outdated(error: ClientError) -> Failure {
     let error = error.into_api_error(None);
     if !error.is(Reason::UnknownRoute) {
         return error.into();
@@ -193,7 +194,7 @@ fn too_old(error: ClientError) -> Failure {
     outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 
-fn rights(word: &str) -> Result<Chosen, String> {
+fn parse_permissions(word: &str) -> Result<Permissions, String> {
     let rights = word.trim().trim_end_matches(',').split(',').map(str::parse);
-    rights.collect::<Result<_, _>>().map(Chosen)
+    rights.collect::<Result<_, _>>().map(Permissions)
 }
