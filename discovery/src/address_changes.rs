@@ -39,5 +39,5 @@ impl AddressChanges {
 }
 
 fn unwatched(error: &std::io::Error) {
-    tracing::warn!(%error, "changes of this machine's addresses are noticed late");
+    tracing::warn!(%error, "cannot watch for address changes; detection is delayed");
 }

@@ -85,7 +85,7 @@ pub(crate) async fn run(
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
     // Restart after a panic, or the node would have no mDNS until its next start.
     while let Err(_panic) = AssertUnwindSafe(driver.follow(&token)).catch_unwind().await {
-        driver.sink.report_problem("the mDNS driver panicked and starts again".to_owned());
+        driver.sink.report_problem("the mDNS driver panicked and is restarting".to_owned());
         driver.live = None;
         let pause = backoff.next();
         if token.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
@@ -243,12 +243,12 @@ impl Driver {
         daemon.disable_interface(others).map_err(MdnsError::Start)?;
         let monitor = daemon.monitor().map_err(MdnsError::Start)?;
         self.sink.refresh_interfaces();
-        tracing::info!(interfaces = names.join(" "), port, "mDNS speaks on the LAN");
+        tracing::info!(interfaces = names.join(" "), port, "mDNS started");
         self.sink.report(|status| {
             status.activity = Activity::Live;
             status.problem = None;
             if names.is_empty() {
-                status.problem = Some("no interface leads to a LAN".to_owned());
+                status.problem = Some("no network interface is connected to a LAN".to_owned());
             }
             status.interfaces = names;
         });
@@ -368,7 +368,7 @@ impl Driver {
                 self.sink.remove_announcement(&name);
             }
             // The record may come in a later packet; if not, this is not a node of ours.
-            Err(error) => tracing::debug!(instance = name, %error, "no record of ours"),
+            Err(error) => tracing::debug!(instance = name, %error, "not a nexus record"),
         }
     }
 

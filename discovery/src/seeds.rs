@@ -30,7 +30,9 @@ pub enum SeedError {
         wrong: &'static str,
     },
     /// An IPv6 scope names an interface that this machine does not have.
-    #[error("seed {seed} names interface {scope:?}, which is not here: it should be one of {here}")]
+    #[error(
+        "seed {seed} names interface {scope:?}, which does not exist: it should be one of {here}"
+    )]
     NoInterface {
         /// The seed.
         seed: Seed,

@@ -415,9 +415,9 @@ impl Cluster {
             core.log.flusher().all_on_disk().await
         };
         match tokio::time::timeout(timeout, ready).await {
-            Ok(Ok(())) => tracing::info!(took = ?begun.elapsed(), "the others can go on"),
+            Ok(Ok(())) => tracing::info!(took = ?begun.elapsed(), "ready for sleep"),
             Ok(Err(error)) => tracing::error!("log: {error}"),
-            Err(_elapsed) => tracing::warn!("there was no time to let the others go on"),
+            Err(_elapsed) => tracing::warn!("handover before sleep timed out"),
         }
     }
 
@@ -480,7 +480,7 @@ impl Cluster {
         match tokio::time::timeout(CLOSE_TIMEOUT, core.log.flusher().all_on_disk()).await {
             Ok(Ok(())) => core.save_freshness().await,
             Ok(Err(error)) => tracing::error!("log: {error}"),
-            Err(_elapsed) => tracing::error!("log: the disk does not answer"),
+            Err(_elapsed) => tracing::error!("log: the disk is not responding"),
         }
         core.transport.close(code::SHUTDOWN, "node stops").await;
     }

@@ -126,8 +126,8 @@ impl Progress {
 /// Returns why the node must stop, with the remedy where it is known.
 fn fatal_text(error: &str) -> String {
     if is_disk_full(error) {
-        return "the disk is full: free space under the data folder, then start the node again; \
-                nothing that was answered is lost"
+        return "the disk is full: free space under the data folder, then start the node again; no \
+                acknowledged write is lost"
             .to_owned();
     }
     error.to_owned()

@@ -240,7 +240,7 @@ impl Core {
     fn snapshot_fits(&self, manifest: &Manifest, vote: WireVote) -> Result<(), String> {
         let Some(last) = manifest.meta.last else { return Ok(()) };
         if (last.term, last.node) > (vote.term, vote.node) {
-            return Err("snapshot: comes from beyond the leadership of its sender".to_owned());
+            return Err("snapshot: is newer than its sender's term".to_owned());
         }
         let metrics = self.raft().metrics();
         let committed = metrics.borrow_watched().local_committed;
@@ -275,18 +275,18 @@ impl Core {
         self.reconnects.record_contact(from);
         match call {
             Call::Propose(bytes) => self.propose_forwarded(from, &bytes).await,
-            Call::ReadIndex if !self.leads() => failed("this node does not lead"),
+            Call::ReadIndex if !self.leads() => failed("this node is not the leader"),
             // Joins this node's own rounds, so that many followers cost only one confirmation.
             Call::ReadIndex => match self.join_round().await {
                 Ok(round) => {
                     self.notices.send_now(from);
                     Answer::ReadIndex { index: round.index }
                 }
-                Err(()) => failed("no quorum confirms that this node leads"),
+                Err(()) => failed("no quorum has confirmed this leader"),
             },
             Call::Status => match self.leader_status() {
                 Some(status) => Answer::Status(status),
-                None => failed("this node does not lead"),
+                None => failed("this node is not the leader"),
             },
             Call::Admit(request) => Answer::Joined(self.admit_machine(request).await),
             Call::Addresses => Answer::Addresses(self.peers.member_addresses()),

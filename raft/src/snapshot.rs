@@ -202,7 +202,7 @@ impl Snapshots {
                     let (applied, membership) = generation.position()?;
                     if applied != meta.last_log_id || membership != meta.last_membership {
                         return Err(io::Error::other(
-                            "snapshot: its state is not the one that its metadata names",
+                            "snapshot: its state does not match its metadata",
                         ));
                     }
                     Ok(())
@@ -229,7 +229,7 @@ pub(crate) fn verify(folder: &Path, manifest: &Manifest) -> io::Result<Option<St
     let meta = manifest.meta()?;
     let (applied, membership) = crate::store::state::position(&db)?;
     if applied != meta.last_log_id || membership != meta.last_membership {
-        return Err(io::Error::other("snapshot: its state is not the one that its metadata names"));
+        return Err(io::Error::other("snapshot: its state does not match its metadata"));
     }
     match nexus_domain::system::known_version(&Direct(&db)) {
         Ok(_known) => Ok(None),

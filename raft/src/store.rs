@@ -42,8 +42,8 @@ pub enum StoreError {
     },
     /// The folder was made by another version of the format.
     #[error(
-        "{}: has data format {found}, this program knows format {known}; use the program that \
-         wrote it, or another --data folder (nothing was touched)",
+        "{}: has data format {found}, but this version supports format {known}; use the version \
+         that wrote it, or another --data folder (nothing was touched)",
         path.display()
     )]
     Format {

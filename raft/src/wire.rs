@@ -249,10 +249,10 @@ pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String
         return Err("too short".into());
     };
     if *version != SEAL_VERSION {
-        return Err(format!("format version {version}, this program reads {SEAL_VERSION}"));
+        return Err(format!("format version {version}, but this nexus reads {SEAL_VERSION}"));
     }
     if crc32c::crc32c(body).to_be_bytes() != checksum {
-        return Err("checksum differs: the bytes were damaged".into());
+        return Err("checksum mismatch: the data is damaged".into());
     }
     minicbor::decode(body).map_err(|error| error.to_string())
 }

@@ -449,8 +449,8 @@ mod tests {
         };
         assert_eq!(certificate_warning(&life(3, None), "alpha"), None);
         assert_eq!(certificate_warning(&life(91, Some("no signer")), "alpha"), None);
-        let text = certificate_warning(&life(90, Some("no signer is awake")), "alpha").unwrap();
-        for expected_text in ["alpha", "90 days", "no signer is awake", "authority.key"] {
+        let text = certificate_warning(&life(90, Some("no signer is online")), "alpha").unwrap();
+        for expected_text in ["alpha", "90 days", "no signer is online", "authority.key"] {
             assert!(text.contains(expected_text), "{expected_text}: {text}");
         }
     }

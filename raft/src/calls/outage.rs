@@ -8,8 +8,8 @@ impl Core {
     /// Returns why there is no leader with a quorum, and what to do about it.
     pub(crate) fn outage_reason(&self) -> String {
         if *self.disk_hangs.borrow() {
-            return "the disk under this node's data folder does not answer: look after it, or \
-                    call another node"
+            return "the disk of this node's data folder is not responding: check the disk, or use \
+                    another node"
                 .to_owned();
         }
         if let Some(refusal) = self.refused() {
@@ -43,7 +43,8 @@ impl Core {
         }
         if let ([_], [decides]) = (voters.as_slice(), others.as_slice()) {
             return format!(
-                "no leader is reachable: {decides} decides alone, so wake it or check the network"
+                "no leader is reachable: {decides} is the only voter, so wake it or check the \
+                 network"
             );
         }
         format!(
@@ -60,7 +61,7 @@ impl Core {
 #[must_use]
 pub fn rejoin_instructions(name: &str) -> String {
     format!(
-        "to follow it, type `nexus invite` on {name}; then, here, `nexus down`, and the command \
-         that it has printed, with --discard added"
+        "to join it, run `nexus invite` on {name}; then run `nexus down` here, followed by the \
+         printed command with --discard added"
     )
 }

@@ -86,8 +86,8 @@ pub enum ProposeError {
     },
     /// The write may or may not have been applied.
     #[error(
-        "outcome unknown: no answer came; it may have been done: repeat the call with request id \
-         {request} to learn it, nothing is done twice{}",
+        "outcome unknown: no response, but the write may have been applied: retry with request id \
+         {request}, which never applies it twice{}",
         missing.as_deref().map(missing_text).unwrap_or_default()
     )]
     Unknown {
@@ -113,7 +113,7 @@ pub enum ProposeError {
         text: String,
     },
     /// The node is stopping, or its machine is about to sleep.
-    #[error("node: is about to stop or to sleep; ask another node, or this one when it is back")]
+    #[error("node: is about to stop or to sleep; use another node, or retry when this one is back")]
     Stopping,
     /// The disk is full, and the node stops. The outcome of this write is unknown.
     #[error(
@@ -131,16 +131,16 @@ pub enum ProposeError {
 }
 
 fn missing_text(missing: &str) -> String {
-    format!("; but now {missing}")
+    format!("; currently {missing}")
 }
 
 /// Returns advice on retrying a call after its node has restarted. Node-generated ids expire with
 /// the boot, so only a caller-supplied id can be retried then.
 fn after_restart(request: &str) -> String {
     if parse_request_id(request).is_some() {
-        format!("look whether the call (request id {request}) was done before you repeat it")
+        format!("check whether the call (request id {request}) was applied before you retry it")
     } else {
-        format!("repeat the call with request id {request}, nothing is done twice")
+        format!("retry with request id {request}, which never applies it twice")
     }
 }
 

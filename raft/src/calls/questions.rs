@@ -35,7 +35,7 @@ impl Core {
             Ok(Answer::AskReply(answer)) => Ok(answer),
             Ok(other) => Err(to_error(other)),
             Err(CallError::Refused { code: code::MALFORMED, .. }) => {
-                let text = "it runs an older nexus, which does not know this question";
+                let text = "it runs an older nexus, which does not support this request";
                 Err(AskError::Unsupported(text.to_owned()))
             }
             Err(error) => Err(AskError::Failed(nexus_rt::error_chain(&error))),
@@ -54,7 +54,7 @@ fn to_answer(error: AskError) -> Answer {
 
 fn to_error(answer: Answer) -> AskError {
     let Answer::Failed { text, is_unsupported, .. } = answer else {
-        return AskError::Failed(format!("the answer is of another kind: {answer:?}"));
+        return AskError::Failed(format!("unexpected response: {answer:?}"));
     };
     if is_unsupported.unwrap_or_else(|| legacy::is_unknown_question(&text)) {
         AskError::Unsupported(text)

@@ -28,7 +28,7 @@ const ATTEMPTS_MAX: usize = 4;
 /// The timeout for a member to confirm that it is not about to leave.
 const LEAVING_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The reason given when a call is abandoned because the leader changed.
-const REPLACED: &str = "another member leads now";
+const REPLACED: &str = "the leader has changed";
 
 /// The lifetime of a received refusal. It covers several rounds of `seek` and the longest wait of a
 /// write, so that the write's error can still give the reason.
@@ -56,7 +56,7 @@ impl Core {
     ) -> Result<Answer, CallError> {
         if node == self.node {
             // This node would refuse itself, which would look like a refusal by another member.
-            let cause = "it is this node itself".to_owned();
+            let cause = "it is the local node".to_owned();
             return Err(CallError::Unreachable { node, cause });
         }
         let answered = self.transport.call(node, Lane::Rpc, encode(call), timeout).await;
@@ -96,7 +96,7 @@ impl Core {
         for _ in 0..ATTEMPTS_MAX {
             let leader = match self.find_leader(suggested.take()).await {
                 None => return Err(last),
-                Some(Leader::ThisNode) => return Err("this node leads itself".to_owned()),
+                Some(Leader::ThisNode) => return Err("this node is the leader".to_owned()),
                 Some(Leader::Other(leader)) => leader,
             };
             match self.ask_leader_at(leader, call, timeout).await {

@@ -140,11 +140,12 @@ impl Core {
     fn staleness(&self) -> Stale {
         let as_of = self.freshness.as_of();
         let note = match as_of {
-            Some(_) => "not confirmed by a leader; this is what this node knew then".to_owned(),
+            Some(_) => "not confirmed by a leader; this is the local state at that time".to_owned(),
             None => {
                 let at = self.progress.applied.borrow().clock.at;
                 format!(
-                    "a time before this node's start; its last entry is of {at} (ms since 1970)"
+                    "a time before this node's start; its last entry was written at {at} (ms \
+                     since 1970)"
                 )
             }
         };

@@ -129,8 +129,8 @@ impl Core {
                 let names = members.iter().filter(|member| silent.contains(&member.id));
                 let names: Vec<&str> = names.map(|member| member.name.as_str()).collect();
                 let what = format!(
-                    "node {node}: has a vote that is needed while other voters do not answer ({}); \
-                     wake them first, or remove those that are gone for good",
+                    "node {node}: its vote is needed while other voters are offline ({}); bring \
+                     them online first, or remove those that are permanently lost",
                     names.join(", ")
                 );
                 Rejection::Conflict { what }

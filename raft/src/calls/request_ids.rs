@@ -27,12 +27,12 @@ pub(crate) fn parse_request_id(text: &str) -> Option<RequestId> {
 pub(crate) fn expired_id_message(text: &str, node: NodeId, own: NodeId) -> String {
     if node == own {
         return format!(
-            "{text} was made by this node, which has been started again since, or more than an \
-             hour ago, and no longer knows it: check whether the call was done"
+            "{text} has expired, because this node has restarted or the id is more than an hour \
+             old: check whether the call was applied"
         );
     }
     format!(
-        "{text} was made by node {node} for a call whose outcome it did not know; repeat the call \
-         there within an hour, or check whether it was done"
+        "{text} was issued by node {node} for a call with an unknown outcome; retry on that node \
+         within an hour, or check whether the call was applied"
     )
 }

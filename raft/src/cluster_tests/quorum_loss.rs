@@ -83,7 +83,7 @@ async fn refusal_comes_from_another_member_and_expires() {
 #[test]
 fn a_full_disk_names_the_request() {
     let text = |request: &str| ProposeError::DiskFull { request: request.to_owned() }.to_string();
-    assert!(text("mine-7").ends_with("request id mine-7, nothing is done twice"));
+    assert!(text("mine-7").ends_with("request id mine-7, which never applies it twice"));
     // After the restart, that id is no longer accepted.
-    assert!(text("n1.2.3").contains("look whether the call (request id n1.2.3) was done"));
+    assert!(text("n1.2.3").contains("check whether the call (request id n1.2.3) was applied"));
 }

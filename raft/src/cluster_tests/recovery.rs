@@ -104,8 +104,8 @@ async fn damaged_backup_is_reported() {
     let middle = whole.len() / 2;
     let mut flipped = whole.clone();
     flipped[middle] ^= 1;
-    let short = "is cut short in";
-    let other = "is not a backup of nexus";
+    let short = "is truncated in";
+    let other = "is not a nexus backup";
     for (bytes, said) in [
         (&whole[..middle], short),
         (&whole[..600], short),

@@ -53,7 +53,7 @@ pub(crate) async fn run(
             let now = core.clock.boot_millis();
             if warned.is_none_or(|last| now.saturating_sub(last) >= DAY_MILLIS) {
                 warned = Some(now);
-                tracing::warn!(days_left, "certificate: is due, and cannot be renewed: {text}");
+                tracing::warn!(days_left, "certificate: renewal failed: {text}");
             }
         }
         *lock(&core.certificate) = CertificateStatus { days_left, renewal_error };
@@ -118,7 +118,9 @@ fn renewed_identity(
         return Err(format!("the signer named node {} of {}", after.node, after.cluster));
     }
     if is_same && after.not_after <= before.not_after {
-        return Err("the signer's clock is behind: its certificate ends no later".to_owned());
+        return Err(
+            "the signer's clock is behind: the new certificate would not expire later".to_owned()
+        );
     }
     Ok(renewed)
 }

@@ -48,7 +48,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let now_allowed = matches!(campaigns, Campaigns::Always | Campaigns::Now);
         if now_allowed != allowed {
             allowed = now_allowed;
-            tracing::debug!(allowed, "leadership: whether this node campaigns has changed");
+            tracing::debug!(allowed, "leadership: elections enabled or disabled");
             core.raft().runtime_config().elect(allowed);
         }
         let again = async {

@@ -12,7 +12,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     loop {
         let back = core.reconnects.next().await;
         if let Err(error) = core.raft().trigger().reset_backoff(back).await {
-            tracing::debug!("members are back, and raft is not told: {error}");
+            tracing::debug!("replication backoff cannot be reset: {error}");
             return;
         }
     }

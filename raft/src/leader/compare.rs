@@ -172,7 +172,7 @@ impl Core {
             Ok(Answer::Digest { kept }) => kept.map(Into::into),
             Ok(_) => None,
             Err(error) => {
-                tracing::debug!(node, index, "digest: not shown: {error}");
+                tracing::debug!(node, index, "digest: request failed: {error}");
                 None
             }
         }
@@ -240,7 +240,7 @@ impl Core {
                 tracing::error!("state: {text}");
                 self.progress.stop_node(&text);
             }
-            None => tracing::warn!(index, "digests: said to differ, and do not"),
+            None => tracing::warn!(index, "digests: reported divergence is not confirmed locally"),
         }
     }
 

@@ -29,9 +29,9 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
         let changed =
             core.disk_hangs.send_if_modified(|hung| std::mem::replace(hung, hangs) != hangs);
         if changed && hangs {
-            tracing::error!("log: the disk has not answered for {} ms", timeout.as_millis());
+            tracing::error!("log: the disk has not responded for {} ms", timeout.as_millis());
         } else if changed {
-            tracing::info!("log: the disk answers again");
+            tracing::info!("log: the disk responds again");
         }
         if hangs
             && core.leads()

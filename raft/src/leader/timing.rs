@@ -52,7 +52,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if timing == now {
             continue;
         }
-        tracing::info!(late_percent, ?timing, "heartbeats: another timing fits");
+        tracing::info!(late_percent, ?timing, "heartbeats: switching timing profile");
         let command = Command::Cluster(ClusterCommand::SetTiming { timing });
         let request = Request { actor: Actor::Node, id: None, command };
         if let Err(error) = core.propose(request).await {

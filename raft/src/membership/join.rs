@@ -81,8 +81,8 @@ impl Core {
             Ok(Some(invite)) => invite,
             Ok(None) => {
                 return JoinAnswer::Refused(
-                    "invite code: is not known to this cluster (withdrawn, expired long ago, or of \
-                     another cluster); ask for a new one with `nexus invite`"
+                    "invite code: is not known to this cluster (revoked, long expired, or from \
+                     another cluster); create a new one with `nexus invite`"
                         .to_owned(),
                 );
             }
@@ -120,7 +120,7 @@ impl Core {
             *count = count.saturating_add(1);
             *count
         };
-        tracing::warn!(invite, wrong, "a wrong secret was shown for an invite");
+        tracing::warn!(invite, wrong, "wrong secret for an invite");
         if wrong >= WRONG_SECRETS_MAX {
             let command = Command::Cluster(ClusterCommand::Burn { id: invite.to_owned() });
             let burned = self.propose(Request { actor: Actor::Node, id: None, command }).await;
@@ -191,7 +191,7 @@ impl Core {
             tried.push(member.name.as_str());
         }
         Err(format!(
-            "no signer is awake: a machine that holds the cluster's key must be up (asked: {})",
+            "no signer is online: start a machine that holds the cluster's key (asked: {})",
             tried.join(", ")
         ))
     }

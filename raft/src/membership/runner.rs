@@ -65,7 +65,7 @@ impl Core {
         // The plan must take into account a removal that is being written.
         let guard = tokio::time::timeout(CHANGE_TIMEOUT, self.membership.lock()).await;
         let Ok(_guard) = guard else {
-            tracing::warn!("membership: a removal is still under way, looking again");
+            tracing::warn!("membership: a removal is still under way, replanning");
             return Ok(());
         };
         let view = match self.planner_view() {
@@ -83,7 +83,7 @@ impl Core {
                 tracing::warn!(?step, "membership: {text}");
                 return Err(Failed);
             }
-            Err(_elapsed) => tracing::warn!(?step, "membership: still under way, looking again"),
+            Err(_elapsed) => tracing::warn!(?step, "membership: still under way, replanning"),
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ impl Core {
                 return Ok(());
             }
         }
-        Err("none of the new voters says that it stays".to_owned())
+        Err("none of the new voters has confirmed that it stays online".to_owned())
     }
 
     async fn take_step(&self, step: &Step) -> Result<(), String> {

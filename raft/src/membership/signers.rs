@@ -169,7 +169,7 @@ impl Core {
         info: &ClusterInfo,
         signers: &Signers,
     ) -> Result<Authority, String> {
-        let mut last_error = "nobody who has the key is known".to_owned();
+        let mut last_error = "no known member holds the key".to_owned();
         for node in signers.holders.iter().copied().filter(|node| *node != self.node) {
             match self.ask(node, &Call::Key, KEY_FETCH_TIMEOUT).await {
                 Ok(Answer::Key(key)) => {
@@ -195,12 +195,12 @@ impl Core {
         let appointed =
             known.is_ok_and(|known| known.is_some_and(|(_, it)| it.appointed.contains(&node)));
         if !appointed {
-            let text = format!("node {node} is no signer, as far as this node knows");
+            let text = format!("node {node} is not a signer, as far as this node knows");
             return failed(text);
         }
         match self.signing_authority() {
             Ok(authority) => {
-                tracing::info!(node, "signers: gets the key that lets machines join");
+                tracing::info!(node, "signers: sending the authority's key");
                 Answer::Key(AuthorityKey {
                     key_pem: authority.key_pem().to_owned(),
                     certificate: authority.certificate().to_vec(),
@@ -232,7 +232,7 @@ impl Core {
         let (authority, link) = (next.certificate().to_vec(), link.to_vec());
         let replace = ClusterCommand::ReplaceAuthority { generation, authority, link };
         self.propose_for_signers(replace).await?;
-        tracing::info!("signers: a signer was removed, so the cluster's key is a new one");
+        tracing::info!("signers: a signer was removed, so the authority was replaced");
         self.adopt_authority(next, data).await
     }
 

@@ -282,11 +282,11 @@ fn parse(addresses: &[String]) -> Vec<SocketAddr> {
 fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
     let (boot, before) = (peer.boot, seen.boot);
     if boot < before {
-        return Err(format!("its boot number is {boot}, but it has shown {before} before"));
+        return Err(format!("its boot number is {boot}, but it reported {before} earlier"));
     }
     // A copy may be started any number of times: its nonce for that boot number still differs.
     if peer.nonce_of(before).is_some_and(|nonce| nonce != seen.nonce) {
-        return Err(format!("it has shown boot {before} with another nonce before"));
+        return Err(format!("it reported boot {before} with another nonce earlier"));
     }
     if peer.last_log < seen.acknowledged {
         return Err("its log ends before entries that it has acknowledged".to_owned());

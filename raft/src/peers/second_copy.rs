@@ -173,7 +173,7 @@ impl SecondCopy {
             match (before, *copy_status) {
                 (CopyStatus::Included, CopyStatus::Excluded(..)) => log_exclusion(node),
                 (CopyStatus::Excluded(..), CopyStatus::Included) => {
-                    tracing::info!(node, "answers wait for its copy again");
+                    tracing::info!(node, "second copy: writes wait for this member again");
                 }
                 (CopyStatus::New | CopyStatus::Included | CopyStatus::Excluded(..), _) => {}
             }
@@ -196,7 +196,7 @@ impl SecondCopy {
 fn log_exclusion(node: NodeId) {
     tracing::warn!(
         node,
-        "does not store what is written: answers do not wait for its copy any more"
+        "second copy: the member is not keeping up, so writes stop waiting for it"
     );
 }
 

@@ -53,7 +53,7 @@ pub enum BackupError {
     )]
     NoSnapshot,
     /// The file is not a backup.
-    #[error("{}: is not a backup of nexus", .0.display())]
+    #[error("{}: is not a nexus backup", .0.display())]
     NotABackup(PathBuf),
     /// A newer binary made the backup.
     #[error("{}: was made by a newer nexus ({text}): restore it with that version", path.display())]
@@ -64,7 +64,7 @@ pub enum BackupError {
         text: String,
     },
     /// The backup is truncated.
-    #[error("{}: is cut short in {name}: copy it again, or take another one", path.display())]
+    #[error("{}: is truncated in {name}: copy it again, or use another backup", path.display())]
     Truncated {
         /// The backup file.
         path: PathBuf,
@@ -72,7 +72,7 @@ pub enum BackupError {
         name: String,
     },
     /// The backup is corrupt.
-    #[error("{}: is damaged in {name}: copy it again, or take another one", path.display())]
+    #[error("{}: is damaged in {name}: copy it again, or use another backup", path.display())]
     Damaged {
         /// The backup file.
         path: PathBuf,

@@ -187,7 +187,12 @@ fn voters(log: &LogStore, state: &Generation) -> io::Result<BTreeSet<NodeId>> {
 
 /// Returns the folder's member file.
 fn member_at(data: &Path) -> Result<MemberFile, RebuildError> {
-    let nobody = || RebuildError::Refused(format!("{}: is no member's folder", data.display()));
+    let nobody = || {
+        RebuildError::Refused(format!(
+            "{}: is not the data folder of a cluster member",
+            data.display()
+        ))
+    };
     member_of(data)?.ok_or_else(nobody)
 }
 
@@ -314,7 +319,7 @@ async fn rebuild(
     let generation = state.current();
     let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
     let (applied, _members) = generation.position().map_err(unusable)?;
-    let nothing = || RebuildError::Refused("there is no state to go on with".to_owned());
+    let nothing = || RebuildError::Refused("there is no cluster state to rebuild from".to_owned());
     let applied = applied.ok_or_else(nothing)?;
     let before = cluster::info(&*generation).map_err(fault)?.ok_or_else(nothing)?;
     let members = cluster::members(&*generation).map_err(fault)?;
@@ -378,7 +383,7 @@ async fn keep_snapshot(state: StateStore, id: LogId, jobs: &Jobs) -> io::Result<
     let snapshots = Arc::new(Snapshots::open(&state, jobs.clone())?);
     let built = snapshots.checkpoint(state.current()).build_snapshot().await?;
     if built.meta.last_log_id != Some(id) {
-        return Err(io::Error::other("the disk made no snapshot of the state"));
+        return Err(io::Error::other("the state snapshot could not be created"));
     }
     Ok(())
 }

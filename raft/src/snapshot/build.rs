@@ -111,7 +111,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let folder = match self.build().await {
             Ok(folder) => folder,
             Err(error) => {
-                tracing::warn!("snapshot: could not be made, and is put off: {error}");
+                tracing::warn!("snapshot: could not be built, and is postponed: {error}");
                 self.snapshots.newest_folder().unwrap_or_else(SnapshotFolder::none)
             }
         };

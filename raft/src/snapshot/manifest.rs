@@ -110,20 +110,20 @@ impl Manifest {
     /// Returns a description of the first problem.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.format != FORMAT {
-            return Err(format!("snapshot format {}: this program reads {FORMAT}", self.format));
+            return Err(format!("snapshot format {}: this version reads {FORMAT}", self.format));
         }
         if self.files.len() > FILES_MAX {
             return Err(format!("snapshot: {} files, at most {FILES_MAX}", self.files.len()));
         }
         if self.meta.last.is_none() {
-            return Err("snapshot: has no place in the log".into());
+            return Err("snapshot: has no log position".into());
         }
         self.meta.to_meta().map_err(|text| format!("snapshot membership: {text}"))?;
         let mut names = BTreeSet::new();
         let mut total = 0_u64;
         for FileEntry { name, bytes, sha256 } in &self.files {
             if !is_plain(name) {
-                return Err(format!("snapshot: file name {name:?} is not a plain one"));
+                return Err(format!("snapshot: file name {name:?} is not a plain file name"));
             }
             if !names.insert(name.to_ascii_lowercase()) {
                 return Err(format!("snapshot: file {name} is named twice"));

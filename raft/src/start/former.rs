@@ -11,7 +11,7 @@ use crate::identity::{IdentityError, NodeIdentity};
 pub(crate) const FORMER_FOLDER: &str = "former";
 /// The consequence of losing that key and certificate.
 pub(crate) const MISSING_IDENTITY_EFFECT: &str =
-    "members of the old cluster cannot be told of the new one";
+    "members of the old cluster cannot be notified of the new one";
 
 /// Returns the folder's identity in the cluster that it was recovered from, if any. Without a
 /// usable key, the only consequence is that the old members are not notified.

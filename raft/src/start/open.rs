@@ -124,7 +124,7 @@ pub enum OpenError {
     #[error("join: no member was reached")]
     Unreachable(#[source] JoinError),
     /// A member answered that joining is not possible now: try again.
-    #[error("join: not now: {0}")]
+    #[error("join: temporarily unavailable: {0}")]
     Later(String),
     /// The cluster refused.
     #[error("join: refused: {0}")]
@@ -246,10 +246,10 @@ pub(crate) async fn prepare(
         }
         (Start::Found | Start::Resume, Folder::Joining { .. }) => Err(OpenError::Folder {
             path: config.data.clone(),
-            text: "a join was begun here and not finished; repeat `nexus up --join CODE`; or, to \
-                   give it up: if that start moved a folder aside (its name is this one's with \
-                   .before-join-TIME), move this one away and that one back, else delete the \
-                   files joining and node.key here; then plain `nexus up` starts"
+            text: "a join was started here and not finished; repeat `nexus up --join CODE` to \
+                   resume it. To abandon it: if a folder with this name plus .before-join-TIME \
+                   exists, move this folder away and that one back; otherwise delete the files \
+                   joining and node.key here. Then run `nexus up`"
                 .into(),
         }),
         (Start::Resume, Folder::Empty) => Err(OpenError::Folder {

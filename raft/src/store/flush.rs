@@ -254,7 +254,7 @@ impl Drop for Flusher {
         drop(lock(&self.order).jobs.take());
         for thread in self.threads.drain(..) {
             if !thread.join(JOIN_TIMEOUT) {
-                tracing::error!("log: the disk does not answer, the log stays open");
+                tracing::error!("log: the disk is not responding, the log stays open");
                 // The other thread ends after this one.
                 return;
             }

@@ -46,9 +46,9 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
     };
     swap(path, &copy, &torn).map_err(StoreError::io(path))?;
     tracing::warn!(
-        "{}: kept everything up to entry {reaches}, dropped what came after it; up to entry {} the \
- log was known to be on disk, so nothing that was answered is missing; the torn log is \
- kept as {}",
+        "{}: kept everything up to entry {reaches}, dropped what came after it; up to entry {} \
+         the log was known to be on disk, so no acknowledged write is missing; the torn log is \
+         kept as {}",
         path.display(),
         mark.index,
         torn.display()
@@ -74,12 +74,15 @@ fn check_mark(db: &DB, path: &Path, mark: Mark) -> Result<u64, StoreError> {
     let purged = purged_index(db).map_err(|text| damaged(path, text))?;
     let reaches = last.max(purged).unwrap_or(0);
     if reaches < mark.index {
-        let text = format!("entries reach to {reaches}, {} was on disk before", mark.index);
+        let text = format!("the log ends at entry {reaches}, but entry {} was on disk", mark.index);
         return Err(damaged(path, text));
     }
     let vote = voted(db).map_err(|text| damaged(path, text))?;
     if vote < mark.vote {
-        let text = format!("the vote is of term {}, one of term {} was given", vote.0, mark.vote.0);
+        let text = format!(
+            "the stored vote is for term {}, but a vote was cast in term {}",
+            vote.0, mark.vote.0
+        );
         return Err(damaged(path, text));
     }
     Ok(reaches)

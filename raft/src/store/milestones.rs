@@ -49,7 +49,7 @@ impl Milestones {
         for row in rows {
             let (key, value) = row.map_err(rocksdb::Error::into_string)?;
             let index = key.get(1..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes);
-            let index = index.ok_or("the count of its bytes has a damaged key")?;
+            let index = index.ok_or("a log size record has a damaged key")?;
             found.rows.insert(index, unseal(&value)?);
         }
         found.recount(db)?;

@@ -317,7 +317,7 @@ fn named_generation(root: &Path, file: &Path) -> Result<Option<u64>, StoreError>
                 if number_of(&found.to_string_lossy())
                     .is_some_and(|number| number != FIRST_GENERATION)
                 {
-                    return damaged("is missing, and generations are there");
+                    return damaged("is missing, but generations exist");
                 }
             }
             Ok(None)

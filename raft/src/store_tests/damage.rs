@@ -172,7 +172,7 @@ async fn a_vote_that_was_on_disk_is_not_forgotten() {
             Ok(last) => assert!(fits && last == 59, "{vote:?}: reaches to {last}"),
             Err(error) => {
                 assert!(!fits, "{vote:?}: {error}");
-                assert!(error.to_string().contains("one of term 3 was given"), "{error}");
+                assert!(error.to_string().contains("a vote was cast in term 3"), "{error}");
             }
         }
     }
@@ -263,7 +263,7 @@ async fn another_format_is_refused_and_nothing_is_touched() {
             panic!("{text:?}: {error}");
         };
         let said = error.to_string();
-        assert!(said.contains("this program knows format 1"), "{said}");
+        assert!(said.contains("this version supports format 1"), "{said}");
         assert!(said.contains("nothing was touched") && said.len() < 500, "{said}");
         assert_eq!(contents(data.path()), before, "{text:?}");
     }
@@ -293,7 +293,7 @@ async fn a_lost_state_is_never_created_again() {
     let state = data.path().join("state");
     fs::rename(state.join("g-000001"), state.join("g-000004")).unwrap();
     fs::remove_file(state.join("CURRENT")).unwrap();
-    assert!(refusal(&data).contains("is missing, and generations are there"));
+    assert!(refusal(&data).contains("is missing, but generations exist"));
     assert!(state.join("g-000004").exists(), "what is there stays for whoever repairs it");
 
     // The log was purged, and the state is empty.

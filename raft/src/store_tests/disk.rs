@@ -314,7 +314,7 @@ async fn hostile_offers_are_refused_and_leave_nothing() {
         let mut manifest = good.clone();
         manifest.files[0].name = name.into();
         let text = refusal(receiver.begin(manifest, None));
-        assert!(text.contains("is not a plain one"), "{name:?}: {text}");
+        assert!(text.contains("is not a plain file name"), "{name:?}: {text}");
     }
     let with = |change: &dyn Fn(&mut Manifest)| {
         let mut manifest = good.clone();
@@ -326,7 +326,7 @@ async fn hostile_offers_are_refused_and_leave_nothing() {
     assert!(with(&|bad| bad.files = vec![one.clone(); 10_001]).contains("10001 files"));
     assert!(with(&|bad| bad.files.push(one.clone())).contains("named twice"));
     assert!(with(&|bad| bad.files[0].sha256 = vec![1; 31]).contains("no SHA-256"));
-    assert!(with(&|bad| bad.meta.last = None).contains("no place in the log"));
+    assert!(with(&|bad| bad.meta.last = None).contains("no log position"));
     let huge = |bad: &mut Manifest| {
         bad.files[0].bytes = u64::MAX;
         bad.files[1].bytes = u64::MAX;

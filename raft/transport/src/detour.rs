@@ -163,7 +163,7 @@ fn is_silence(error: &CallError) -> bool {
 
 /// The error of a direct call that was still waiting when a detour began.
 fn switched_to_relay(node: NodeId, sent: bool) -> CallError {
-    CallError::Broken { node, sent, cause: "calls go through a relay from now on".to_owned() }
+    CallError::Broken { node, sent, cause: "the route switched to a relay".to_owned() }
 }
 
 fn silent_for(at: Option<Instant>, limit: Duration) -> bool {
@@ -284,7 +284,7 @@ impl Shared {
             route.failed.insert(by, Instant::now());
             route.suspect = true;
             drop(routes);
-            tracing::debug!(node, by, "nothing comes through this relay");
+            tracing::debug!(node, by, "no response through this relay");
             self.circuits.notify();
         }
     }

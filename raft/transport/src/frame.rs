@@ -35,13 +35,13 @@ pub enum StreamError {
         limit: usize,
     },
     /// A frame does not match its checksum.
-    #[error("frame is damaged: its checksum differs")]
+    #[error("frame is damaged: checksum mismatch")]
     Damaged,
     /// The stream ended within a frame.
     #[error("stream ended within a frame")]
     Truncated,
     /// An earlier send was abandoned half-way, so what follows would be read as part of it.
-    #[error("stream is not usable: a send was given up half-way")]
+    #[error("stream is not usable: a send was cancelled partway")]
     HalfSent,
 }
 

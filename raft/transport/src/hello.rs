@@ -140,7 +140,7 @@ pub(crate) fn check(ours: &Hello, peer: &Hello, proved: NodeId) -> Result<(), Re
     }
     if peer.node != proved {
         let text = format!(
-            "node {} came with the certificate of node {proved}: each needs its own",
+            "node {} presented the certificate of node {proved}: each needs its own",
             peer.node
         );
         return Err(Refusal::new(code::NODE, text));

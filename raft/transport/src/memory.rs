@@ -272,7 +272,10 @@ impl MemoryTransport {
             return Err(Self::unreachable(to, "this node is stopping"));
         };
         let Some(theirs) = theirs.filter(|node| node.handler.is_some()) else {
-            return Err(Self::unreachable(to, format!("nobody is at {}", MemoryNet::address(to))));
+            return Err(Self::unreachable(
+                to,
+                format!("no node listens at {}", MemoryNet::address(to)),
+            ));
         };
         if let Some(connection) = known {
             return Ok((connection, theirs));

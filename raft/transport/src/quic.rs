@@ -289,7 +289,7 @@ impl Transport for QuicTransport {
         self.shared.stop.cancel();
         async move {
             if timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.is_err() {
-                tracing::debug!("not every peer was told that this node closes");
+                tracing::debug!("not every peer was notified of the shutdown");
             }
         }
         .boxed()

@@ -232,7 +232,7 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     wait::until("a hint", LIMIT, async || {
         let warnings = one.status().await["warnings"].to_string();
         let says = warnings.contains("two has founded another cluster")
-            && warnings.contains("type `nexus invite` on two");
+            && warnings.contains("run `nexus invite` on two");
         if says { Ok(()) } else { Err(warnings) }
     })
     .await;

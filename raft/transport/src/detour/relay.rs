@@ -97,7 +97,7 @@ pub(super) async fn relay(shared: &Shared, from: NodeId, duplex: Duplex) {
     }
     let Some(((far, _permit), target)) = far else { return sender.finish() };
     metrics::counter!("nexus_detour_circuits_relayed_total").increment(1);
-    tracing::debug!(from, target, "carries packets between two members");
+    tracing::debug!(from, target, "relaying between two members");
     tokio::select! {
         biased;
         () = pass(receiver, far.sender) => {}
@@ -112,7 +112,7 @@ async fn far_end(
     target: NodeId,
 ) -> Result<(Duplex, tokio::sync::OwnedSemaphorePermit), String> {
     let Ok(permit) = Arc::clone(&shared.relaying).try_acquire_owned() else {
-        return Err("carries too much already".to_owned());
+        return Err("is at its relay limit".to_owned());
     };
     if target == from || shared.is_on_detour(target) {
         return Err(format!("does not reach node {target} directly either"));
@@ -135,7 +135,7 @@ async fn pass(mut receiver: FrameReceiver, mut sender: FrameSender) {
 pub(super) async fn relayed(shared: &Arc<Shared>, by: NodeId, duplex: Duplex) {
     let Duplex { mut sender, mut receiver } = duplex;
     let origin = match read_name(&mut receiver).await {
-        Ok(origin) if origin == shared.node => Err("that is this node itself".to_owned()),
+        Ok(origin) if origin == shared.node => Err("the origin is the local node".to_owned()),
         other => other,
     };
     let accepted = origin.as_ref().map(drop).map_err(Clone::clone);

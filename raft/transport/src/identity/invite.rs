@@ -27,22 +27,22 @@ const SECRET_LENGTH: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InviteError {
     /// The text does not have the prefix of an invite code.
-    #[error("invite code does not begin with {VERSION}., so it is not an invite code of nexus")]
+    #[error("invite code does not begin with {VERSION}., so it is not a nexus invite code")]
     Prefix,
     /// The code was made by another version.
-    #[error("invite code is of version {found}, this program reads {VERSION}: upgrade it")]
+    #[error("invite code has version {found}, but this nexus supports {VERSION}: upgrade nexus")]
     Version {
         /// The first part of the code.
         found: String,
     },
     /// The code has too few parts or too short ones.
-    #[error("invite code is cut off at its {part}: copy it again, to its last character")]
+    #[error("invite code is truncated at its {part}: copy the whole code")]
     Truncated {
         /// The part that is missing or too short.
         part: &'static str,
     },
     /// The code has too many parts, or one that is too long.
-    #[error("invite code has too much at its {part}: copy it again, without what follows it")]
+    #[error("invite code has extra characters in its {part}: copy only the code")]
     TooLong {
         /// The part that is too long.
         part: &'static str,
@@ -60,7 +60,7 @@ pub enum InviteError {
         part: &'static str,
     },
     /// The operating system gave no randomness.
-    #[error("the system gives no random numbers, so no invite code can be made")]
+    #[error("cannot generate an invite code: the system's random number generator failed")]
     Random,
 }
 

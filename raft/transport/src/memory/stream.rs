@@ -143,7 +143,7 @@ impl MemoryReceiver {
         if self.next.is_none() {
             match self.items.recv().await {
                 None => return Ok(None),
-                Some(Item::Abort) => return Err(broken("the other side broke it off")),
+                Some(Item::Abort) => return Err(broken("the peer aborted it")),
                 Some(Item::Frame(at, frame)) => self.next = Some((at, frame)),
             }
         }

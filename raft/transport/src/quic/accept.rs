@@ -83,7 +83,7 @@ impl Inbound {
         list.push(InboundConnection { connection: connection.clone(), from });
         if list.len() > CONNECTIONS_OF_LANE_MAX {
             let oldest = list.remove(0).connection;
-            close(&oldest, code::SUPERSEDED, "newer connections took its place");
+            close(&oldest, code::SUPERSEDED, "replaced by newer connections");
         }
     }
 
@@ -243,7 +243,7 @@ impl Acceptor {
     ) {
         let greeted = match timeout(HANDSHAKE_TIMEOUT, self.greet(&connection, from)).await {
             Ok(greeted) => greeted,
-            Err(_elapsed) => Err(Refusal::new(code::MALFORMED, "no hello came in time")),
+            Err(_elapsed) => Err(Refusal::new(code::MALFORMED, "timed out waiting for the hello")),
         };
         drop(permit);
         let (peer, lane, spki) = match greeted {
@@ -274,7 +274,7 @@ impl Acceptor {
         // Reject a peer without a certificate before reading from it.
         let subject = peer_subject(connection)?;
         if self.shared.tls.is_former(&subject) {
-            let text = "this machine has founded a new cluster: join that with a code from here";
+            let text = "this machine has founded a new cluster: join it with a new invite code";
             return Err(Refusal::new(code::MOVED_ON, text));
         }
         let broken = |error: StreamError| Refusal::new(code::MALFORMED, error.to_string());
@@ -394,7 +394,7 @@ impl Acceptor {
     /// Answers the one request of a machine that wants to join.
     async fn newcomer(&self, connection: Connection, from: SocketAddr) {
         let Ok(_permit) = self.joins.try_acquire() else {
-            close(&connection, code::BUSY, "too many machines join at once, try again");
+            close(&connection, code::BUSY, "too many machines are joining at once, try again");
             return;
         };
         let delay = {
@@ -402,8 +402,8 @@ impl Acceptor {
             rate.count(from.ip(), Instant::now())
         };
         let Some(delay) = delay else {
-            tracing::warn!(%from, "too many tries to join from one address, one is refused");
-            close(&connection, code::BUSY, "too many tries from this address, wait a minute");
+            tracing::warn!(%from, "too many attempts to join from one address, one is refused");
+            close(&connection, code::BUSY, "too many attempts from this address, wait a minute");
             return;
         };
         let exchange = async {
@@ -474,6 +474,6 @@ async fn with_timeout<T>(
 ) -> Result<T, StreamError> {
     match timeout(TRANSFER_TIMEOUT, exchange).await {
         Ok(result) => result,
-        Err(_elapsed) => Err(StreamError::Broken("the other side fell silent".to_owned())),
+        Err(_elapsed) => Err(StreamError::Broken("the peer stopped responding".to_owned())),
     }
 }

@@ -85,7 +85,7 @@ pub(super) fn refusal_of(error: &ConnectionError) -> Option<Refusal> {
         | ConnectionError::CidsExhausted => return None,
     };
     if number == NO_COMMON_PROTOCOL {
-        let text = "the other side speaks no protocol of ours, one of the two is too old";
+        let text = "no common protocol with the peer: upgrade the older node";
         return Some(Refusal::new(code::PROTOCOL, text));
     }
     CRYPTO_ERRORS.contains(&number).then(|| Refusal::new(code::CERTIFICATE, plain_text(&reason)))
@@ -105,7 +105,7 @@ pub(super) async fn dial(
         addresses
     };
     if addresses().is_empty() {
-        return Err(DialError::Failed("no address of it is known".to_owned()));
+        return Err(DialError::Failed("its address is not known".to_owned()));
     }
     let result =
         race(addresses, DIAL_TIMEOUT, |address| attempt(shared, node, lane, address)).await;
@@ -257,7 +257,8 @@ pub(super) fn peer_subject(connection: &Connection) -> Result<Subject, Refusal> 
         .peer_identity()
         .and_then(|identity| identity.downcast::<Vec<CertificateDer<'static>>>().ok());
     let Some(first) = identity.as_ref().and_then(|chain| chain.first()) else {
-        let text = "no client certificate: members show theirs, new machines join by a code";
+        let text =
+            "no client certificate: members must present one, and new machines need an invite code";
         return Err(Refusal::new(code::NO_CERTIFICATE, text));
     };
     Subject::read(first).map_err(|error| Refusal::new(code::CERTIFICATE, error.to_string()))

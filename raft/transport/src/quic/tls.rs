@@ -381,7 +381,7 @@ fn check_chain(
         ))
     } else if is_over {
         ChainError::Other(format!(
-            "certificate of node {node} ended more than 90 days ago and was not renewed, or a \
+            "certificate of node {node} expired more than 90 days ago and was not renewed, or a \
              clock is wrong: set the clock, or remove the node and join again"
         ))
     } else {
@@ -406,7 +406,7 @@ impl fmt::Debug for PlainText {
 
 /// No configuration of ours allows TLS 1.2, so no signature for it is trusted.
 fn refuse_tls12() -> Result<HandshakeSignatureValid, Error> {
-    Err(refuse("TLS 1.2 is not spoken here".to_owned()))
+    Err(refuse("TLS 1.2 is not supported".to_owned()))
 }
 
 #[derive(Debug)]

@@ -64,9 +64,9 @@ async fn codes_that_are_no_good_let_nobody_in() {
     let (good, _, _) = invite(&intact.node, &["--voter"]).await;
     let cut = &good[..good.len() - 5];
     let mut blank = Node::new("blank");
-    is_no_code(&mut blank, cut, &seed, &["--join", "cut off", "copy it again"]).await;
-    is_no_code(&mut blank, &format!("{good}abc"), &seed, &["--join", "too much"]).await;
-    is_no_code(&mut blank, "nonsense", &seed, &["--join", "not an invite code"]).await;
+    is_no_code(&mut blank, cut, &seed, &["--join", "truncated", "copy the whole code"]).await;
+    is_no_code(&mut blank, &format!("{good}abc"), &seed, &["--join", "extra characters"]).await;
+    is_no_code(&mut blank, "nonsense", &seed, &["--join", "not a nexus invite code"]).await;
     let mut wrong = good.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
     wrong.push(last);
@@ -294,7 +294,9 @@ async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
     first.kill();
     let mut alone = Node::found("alone").await;
     alone.terminate().await;
-    let ended = stopped_join(&mut alone, &code, &seed, "not joined yet: join: not now").await;
+    let ended =
+        stopped_join(&mut alone, &code, &seed, "not joined yet: join: temporarily unavailable")
+            .await;
     for words in ["may have let this machine in", "run the same command again"] {
         assert!(ended.stderr.contains(words), "{words}: {ended}");
     }
