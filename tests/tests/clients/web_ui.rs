@@ -398,7 +398,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     node.start(&[]).await;
     let port = async || {
         let log = node.log();
-        let served = log.lines().rev().find(|line| line.contains("served to phones"))?;
+        let served = log.lines().rev().find(|line| line.contains("web UI to phones"))?;
         served.split_once("port=")?.1.split(' ').next()?.parse::<u16>().ok()
     };
     let port = wait::until("the port", LIMIT, async || port().await.ok_or("none")).await;
