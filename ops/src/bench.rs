@@ -112,7 +112,7 @@ impl Options {
 /// Runs the benchmark.
 ///
 /// # Errors
-/// When a node does not start or fails, or the folder cannot be written.
+/// If a node does not start or fails, or the folder cannot be written.
 pub async fn run(options: Options) -> anyhow::Result<Report> {
     let mut report = Report::begin();
     if !options.clients.is_empty() {

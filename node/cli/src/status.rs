@@ -31,7 +31,8 @@ pub struct StatusArgs {
     #[arg(long)]
     digest: bool,
     /// Wait up to a minute, until this node has applied that index
-    #[arg(long, value_name = "INDEX", value_parser = value::whole_number, allow_negative_numbers = true)]
+    #[arg(long, value_name = "INDEX")]
+    #[arg(value_parser = value::whole_number, allow_negative_numbers = true)]
     wait: Option<u64>,
     /// Show terms, indexes and ids, too
     #[arg(long, short)]

@@ -29,7 +29,8 @@ pub struct UsageArgs {
     #[arg(long, value_name = "WHAT", default_value = "conversation")]
     by: Grouping,
     /// How many days, today included
-    #[arg(long, value_name = "COUNT", default_value_t = DAYS.into(), value_parser = value::whole_number)]
+    #[arg(long, value_name = "COUNT", default_value_t = DAYS.into())]
+    #[arg(value_parser = value::whole_number)]
     days: u64,
     #[command(flatten)]
     machine: MachineArgs,

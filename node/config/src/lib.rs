@@ -40,7 +40,7 @@ const REMINDER_DEFAULT: u32 = 10;
 /// The default number of daily backups to keep.
 const BACKUPS_DEFAULT: u32 = 7;
 
-/// What `nexus up` takes on its command line.
+/// The command-line flags of `nexus up`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Flags {
     /// The node's name [default: the host's]; a name that is taken gets a number, and a member that

@@ -74,7 +74,7 @@ pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
 
 async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let input = BoardInput::default();
-    let (mut found, workshops) =
+    let (mut found, workers) =
         tokio::try_join!(visit.query::<Board>(&input), visit.node().agents.worker.settings.list())?;
     Ok(html! {
         div.board {
@@ -92,7 +92,7 @@ async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
             }
         }
         p.quiet { "Drag a card, or go to it with the arrow keys and move it with Shift and ← →." }
-        (machines(&workshops))
+        (machines(&workers))
     })
 }
 
@@ -124,20 +124,20 @@ async fn with_status(
     })
 }
 
-fn machines(workshops: &WorkerList) -> Markup {
+fn machines(workers: &WorkerList) -> Markup {
     html! {
-        @for workshop in &workshops.machines {
+        @for worker in &workers.machines {
             p.quiet {
-                b { (workshop.machine) }
-                @for offer in &workshop.offers {
+                b { (worker.machine) }
+                @for offer in &worker.offers {
                     " · starts " (offer.agent) " in " code { (offer.folder) } ", "
                     (offer.most) " at a time"
                 }
-                @if let Some(most) = workshop.tokens_a_day { " · " (most) " tokens a day" }
-                @if workshop.is_over_budget { " " (ui::badge("bad", "used up")) }
+                @if let Some(most) = worker.tokens_a_day { " · " (most) " tokens a day" }
+                @if worker.is_over_budget { " " (ui::badge("bad", "used up")) }
             }
         }
-        @if workshops.machines.iter().all(|workshop| workshop.offers.is_empty()) {
+        @if workers.machines.iter().all(|worker| worker.offers.is_empty()) {
             p.quiet {
                 "No machine starts agents for tasks. To allow it, type " code { "nexus task offer" }
                 " in a repository there."

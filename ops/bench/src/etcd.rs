@@ -105,7 +105,7 @@ impl Etcd {
     /// Runs one round of load.
     ///
     /// # Errors
-    /// When no member leads or a connection cannot be made.
+    /// If no member leads or a connection cannot be made.
     #[expect(clippy::cast_precision_loss, reason = "counts of a few seconds, far below 2^53")]
     pub(crate) async fn load(
         &mut self,

@@ -77,7 +77,7 @@ impl BenchCluster {
     /// Starts three nodes in new folders below `root`, and waits until all are voters.
     ///
     /// # Errors
-    /// When a node does not start, or they do not become three voters in time.
+    /// If a node does not start, or they do not become three voters in time.
     pub async fn start(program: &Program, root: &Path) -> anyhow::Result<Self> {
         let mut first = Process::start(program, &root.join("one"), "one", None).await?;
         let mut nodes = Vec::new();
@@ -148,7 +148,7 @@ impl BenchCluster {
     /// Runs one round of load.
     ///
     /// # Errors
-    /// When a node fails, or none leads.
+    /// If a node fails, or none leads.
     pub async fn load(&mut self, workload: Workload) -> anyhow::Result<Round> {
         self.leader_first().await?;
         let before = self.usage().await?;
@@ -167,7 +167,7 @@ impl BenchCluster {
     /// Stops the nodes.
     ///
     /// # Errors
-    /// When one does not stop.
+    /// If one does not stop.
     pub async fn stop(self) -> anyhow::Result<()> {
         for node in self.nodes.into_iter().rev() {
             node.stop().await?;

@@ -105,7 +105,7 @@ impl FileReport {
 /// Runs the benchmark.
 ///
 /// # Errors
-/// When a node does not start, refuses a call, or gives other bytes back.
+/// If a node does not start, refuses a call, or gives other bytes back.
 pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
     let root = options.folder.join(format!("nexus-bench-file-{}", std::process::id()));
     let mut report = FileReport {

@@ -31,7 +31,7 @@ impl FullNode {
     /// the value kills the node.
     ///
     /// # Errors
-    /// When it does not become ready.
+    /// If it does not become ready.
     pub(crate) async fn start(
         up: &Program,
         data: &Path,
@@ -68,7 +68,7 @@ impl FullNode {
     /// Starts a node in a new folder, without a rate limit or multicast DNS.
     ///
     /// # Errors
-    /// When the folder cannot be made, or the node does not become ready.
+    /// If the folder cannot be made, or the node does not become ready.
     pub(crate) async fn new(
         up: &Program,
         data: &Path,
@@ -83,7 +83,7 @@ impl FullNode {
     /// Returns its process id, while it runs.
     ///
     /// # Errors
-    /// When it has ended.
+    /// If it has ended.
     pub(crate) fn id(&self) -> anyhow::Result<u32> {
         self.child.id().context("node: has ended; run it by hand to see why")
     }
@@ -91,7 +91,7 @@ impl FullNode {
     /// Suspends the process, which simulates a sleep of its machine.
     ///
     /// # Errors
-    /// When it has ended.
+    /// If it has ended.
     pub(crate) fn suspend(&self) -> anyhow::Result<()> {
         self.signal(Signal::STOP)
     }
@@ -99,7 +99,7 @@ impl FullNode {
     /// Resumes the process.
     ///
     /// # Errors
-    /// When it has ended.
+    /// If it has ended.
     pub(crate) fn resume(&self) -> anyhow::Result<()> {
         self.signal(Signal::CONT)
     }
@@ -112,7 +112,7 @@ impl FullNode {
     /// Returns whether it still runs.
     ///
     /// # Errors
-    /// When the operating system does not report it.
+    /// If the operating system does not report it.
     pub(crate) fn is_running(&mut self) -> anyhow::Result<bool> {
         Ok(self.child.try_wait()?.is_none())
     }
@@ -128,7 +128,7 @@ impl FullNode {
     /// Returns an HTTP client for the node.
     ///
     /// # Errors
-    /// When its folder has no token.
+    /// If its folder has no token.
     pub(crate) fn caller(&self, data: &Path) -> anyhow::Result<Caller> {
         let path = data.join("token");
         let token = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -165,7 +165,7 @@ impl Caller {
     /// session.
     ///
     /// # Errors
-    /// When the login fails.
+    /// If the login fails.
     pub(crate) async fn sign_in(&self) -> anyhow::Result<WebSession> {
         let asked = self.request(reqwest::Method::POST, "/api/browsers");
         let link = asked.json(&json!({"person": "person:bench"})).send().await?;
@@ -185,7 +185,7 @@ impl Caller {
     /// Returns a page.
     ///
     /// # Errors
-    /// When it is refused or not answered.
+    /// If it is refused or not answered.
     pub(crate) async fn page(&self, path: &str, session: &WebSession) -> anyhow::Result<Bytes> {
         let WebSession { prefix, cookie } = session;
         let asked = self.http.get(format!("{}{prefix}{path}", self.url)).header("cookie", cookie);
@@ -195,7 +195,7 @@ impl Caller {
     /// Sends a prepared tool call, and returns the response body.
     ///
     /// # Errors
-    /// When the call is refused or not answered.
+    /// If the call is refused or not answered.
     pub(crate) async fn send(&self, body: &Bytes) -> anyhow::Result<Bytes> {
         let request = self
             .request(reqwest::Method::POST, "/api/tools/call")
@@ -214,7 +214,7 @@ impl Caller {
     /// Calls a tool as an instance; returns its result.
     ///
     /// # Errors
-    /// When the call is refused or not answered.
+    /// If the call is refused or not answered.
     pub(crate) async fn tool(
         &self,
         instance: &str,

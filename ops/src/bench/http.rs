@@ -22,7 +22,7 @@ pub struct ToolCalls {
 /// Sends messages by `POST /api/tools/call` and counts.
 ///
 /// # Errors
-/// When a call is not answered at all; refusals are counted.
+/// If a call is not answered at all; refusals are counted.
 pub(crate) async fn measure(
     tools: &ToolCalls,
     clients: usize,

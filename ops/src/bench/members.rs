@@ -30,7 +30,7 @@ pub(crate) struct Member {
 /// Starts one node, or several that become voters; the first one leads.
 ///
 /// # Errors
-/// When a node does not start, or does not become a voter.
+/// If a node does not start, or does not become a voter.
 pub(crate) async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Vec<Member>> {
     let port = ["--cluster", "127.0.0.1:0"].map(str::to_owned);
     let mut members = vec![member(up, root.join("one"), &port).await?];

@@ -23,7 +23,7 @@ const INVITE_TTL: Duration = Duration::from_secs(600);
 /// [`super::run`].
 ///
 /// # Errors
-/// When the node cannot start, or cannot answer.
+/// If the node cannot start, or cannot answer.
 pub async fn node_main(argument: &str) -> anyhow::Result<()> {
     let start: NodeStart = serde_json::from_str(argument).context("bench node: its argument")?;
     let metrics = PrometheusBuilder::new().install_recorder().context("bench node: metrics")?;

@@ -40,7 +40,7 @@ impl Process {
     /// Starts a node and waits until it is ready; it is killed when this is dropped.
     ///
     /// # Errors
-    /// When it does not become ready.
+    /// If it does not become ready.
     pub(crate) async fn start(
         program: &Program,
         data: &Path,
@@ -111,7 +111,7 @@ impl Process {
     /// Stops the node gracefully.
     ///
     /// # Errors
-    /// When it does not stop.
+    /// If it does not stop.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         self.ask(&Request::Stop, Duration::ZERO).await?;
         drop(self.requests);

@@ -120,7 +120,7 @@ impl FilledNode {
 /// Fills two nodes and measures the latency of calls on each.
 ///
 /// # Errors
-/// When a node does not start, refuses a call, or the folder cannot be written.
+/// If a node does not start, refuses a call, or the folder cannot be written.
 pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
     let root = options.folder.join(format!("nexus-bench-scale-{}", std::process::id()));
     let load_before = load_average();

@@ -25,7 +25,7 @@ const FILL_CLIENTS: usize = 256;
 /// Fills a folder, then starts a node on it as often as there are rounds.
 ///
 /// # Errors
-/// When a node does not start.
+/// If a node does not start.
 pub(crate) async fn measure(options: &Options) -> anyhow::Result<StartReport> {
     let data = options.folder.join(format!("nexus-bench-start-{}", std::process::id()));
     fill(options, &data).await?;

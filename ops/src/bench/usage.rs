@@ -11,7 +11,7 @@ use super::protocol::Usage;
 /// Returns this process's resource use since its start.
 ///
 /// # Errors
-/// When the operating system does not report it.
+/// If the operating system does not report it.
 pub(crate) fn usage(metrics: &PrometheusHandle) -> anyhow::Result<Usage> {
     metrics.run_upkeep();
     let text = metrics.render();
@@ -32,7 +32,7 @@ fn value(text: &str, name: &str) -> f64 {
 /// Returns the processor time of a process.
 ///
 /// # Errors
-/// When the operating system does not report it.
+/// If the operating system does not report it.
 pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
     Ok(process_usage(process)?.cpu_millis)
 }
@@ -40,7 +40,7 @@ pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
 /// Returns the resident memory of a process in bytes.
 ///
 /// # Errors
-/// When the operating system does not report it.
+/// If the operating system does not report it.
 pub(crate) fn resident_bytes(process: u32) -> anyhow::Result<u64> {
     Ok(process_usage(process)?.resident_bytes)
 }

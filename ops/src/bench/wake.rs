@@ -129,7 +129,7 @@ impl WakeReport {
 /// Runs the benchmark.
 ///
 /// # Errors
-/// When a node does not start or refuses a call, or a program does not end as it should.
+/// If a node does not start or refuses a call, or a program does not end as it should.
 pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     let root = options.folder.join(format!("nexus-bench-wake-{}", std::process::id()));
     let mut report = WakeReport { load_before: load_average(), ..WakeReport::default() };

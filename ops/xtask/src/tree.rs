@@ -28,7 +28,7 @@ impl Tree {
     ///
     /// # Errors
     ///
-    /// When a folder or a file cannot be read.
+    /// If a folder or a file cannot be read.
     pub fn read(root: &Path) -> anyhow::Result<Self> {
         let mut tree = Self::default();
         tree.read_folder(root, "")?;

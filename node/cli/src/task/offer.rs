@@ -45,14 +45,14 @@ pub(super) async fn change(
     if list.machines.is_empty() {
         out.line("no machine starts agents for tasks: nexus task offer, in a repository");
     }
-    for workshop in list.machines {
-        let machine = workshop.machine;
-        for Offer { folder, agent, most, free } in workshop.offers {
+    for worker in list.machines {
+        let machine = worker.machine;
+        for Offer { folder, agent, most, free } in worker.offers {
             let asks = if free { ", which asks for nothing" } else { "" };
             out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}"));
         }
-        if let Some(most) = workshop.tokens_a_day {
-            let today = if workshop.is_over_budget { "; today's are used up" } else { "" };
+        if let Some(most) = worker.tokens_a_day {
+            let today = if worker.is_over_budget { "; today's are used up" } else { "" };
             out.line(&format!("{machine} gets tasks until it has used {most} tokens a day{today}"));
         }
     }

@@ -116,7 +116,7 @@ fn unread(node: &Filled, target: Target) -> Call {
 /// Calls both nodes in turn.
 ///
 /// # Errors
-/// When a call is refused.
+/// If a call is refused.
 pub(super) async fn measure(
     options: &ScaleOptions,
     near_node: &FilledNode,

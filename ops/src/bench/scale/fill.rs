@@ -64,7 +64,7 @@ pub(super) fn session(number: u64) -> String {
 /// Fills a node.
 ///
 /// # Errors
-/// When a call is refused.
+/// If a call is refused.
 pub(super) async fn fill(
     caller: &Caller,
     amounts: Amounts,
