@@ -91,7 +91,7 @@ impl Worker {
         let mut hints = self.cluster.hints();
         loop {
             let here = self.cluster.read_local(|view| {
-                let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
+                let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::SCAN_MAX);
                 all.map(|task| self.assignments.assignment_of(view, task?))
                     .collect::<Result<Vec<_>, _>>()
             });

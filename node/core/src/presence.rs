@@ -159,7 +159,7 @@ impl Presence {
             title,
             arrived,
             // An unregistered conversation has no earlier process.
-            runs_anew: starts_run && is_known,
+            is_resumed: starts_run && is_known,
             ..PendingReport::new(activity)
         };
         inner.add_status(&id, report, awaited);

@@ -25,7 +25,7 @@ pub(crate) use crate::agents::temporary::expire_grant;
 pub(crate) use crate::agents::temporary::first_expiry;
 pub use crate::agents::temporary::{TemporaryGrant, temporary_grants};
 use crate::command::AgentCommand;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::people::{check_person, is_person};
 use crate::rejection::Rejection;
@@ -36,7 +36,7 @@ use crate::{limits, texts};
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &AgentCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         AgentCommand::Allow { who, level } => permissions::allow(context, who, *level),
         AgentCommand::Permit { who, terms } => permissions::permit(context, who, terms),

@@ -5,7 +5,7 @@
 use crate::clock::Clock;
 use crate::command::DueKind;
 use crate::command::board::TimeSpec;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::limits::team;
 use crate::rejection::Rejection;
@@ -37,7 +37,7 @@ impl Alarm {
 }
 
 /// Returns a moment in milliseconds since 1970, or the refusal if it is too far ahead.
-pub(crate) fn moment(now: Clock, when: TimeSpec) -> Result<u64, Rejection> {
+pub(crate) fn resolve_time(now: Clock, when: TimeSpec) -> Result<u64, Rejection> {
     let at = if when.is_from_now { now.at.saturating_add(when.millis) } else { when.millis };
     if at.saturating_sub(now.at) > team::AHEAD_MILLIS_MAX {
         return Err(Rejection::invalid("at", "must be within ten years"));
@@ -78,12 +78,12 @@ pub(crate) fn arm_timer(context: &mut Context<'_, impl Store>) -> Result<(), Fau
 }
 
 /// Handles the first alarm, if its time has come.
-pub(crate) fn ring(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
+pub(crate) fn fire(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
     let due = first(context.state)?.filter(|(at, ..)| *at <= context.now.at);
     if let Some(key @ (_, kind, id)) = due {
         ALARMS.delete(context.state, key)?;
         if kind == Alarm::Reminder.number() {
-            reminders::ring(context, id)?;
+            reminders::deliver(context, id)?;
         } else if kind == Alarm::Grant.number() {
             agents::expire_grant(context, id)?;
         } else {

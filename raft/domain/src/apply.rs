@@ -23,14 +23,14 @@ use alloc::vec::Vec;
 use crate::clock::{self, Clock};
 use crate::codec;
 use crate::command::{ClusterCommand, Command, ConversationCommand, Origin};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::entry::{Actor, Entry, RequestId};
 use crate::event::Event;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::requests::{self, Floor, Known, Outcome, Record};
+use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
     agents, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
@@ -56,31 +56,31 @@ pub fn apply(
     if needs > version {
         return Ok(Err(Rejection::VersionTooNew { needs, has: version }));
     }
-    if let Err(refusal) = well_formed(entry) {
-        return Ok(Err(refusal.cut()));
+    if let Err(refusal) = check_ids(entry) {
+        return Ok(Err(refusal.truncated()));
     }
-    if let Some(refusal) = system::past_start(store, entry)? {
+    if let Some(refusal) = system::refuse_stale_start(store, entry)? {
         return Ok(Err(refusal));
     }
     let hash = codec::call_hash(&entry.proposal.actor, &entry.proposal.command);
-    let mut floor = requests::floor(store, entry.stamp.node)?;
-    let before = floor.clone();
-    let outcome = match requests::look_up(store, entry, hash, floor.as_ref())? {
-        Known::Answered(outcome) => outcome,
-        Known::Refused(refusal) => Err(refusal),
-        Known::New => run_new(store, entry, now, hash, &mut floor, events)?,
+    let mut watermark = requests::watermark(store, entry.stamp.node)?;
+    let before = watermark.clone();
+    let outcome = match requests::look_up(store, entry, hash, watermark.as_ref())? {
+        Lookup::Answered(outcome) => outcome,
+        Lookup::Refused(refusal) => Err(refusal),
+        Lookup::New => run_new(store, entry, now, hash, &mut watermark, events)?,
     };
-    if let Some(floor) = &mut floor {
-        requests::settle(store, entry.stamp.node, entry.proposal.answered, floor)?;
-        if before.as_ref() != Some(&*floor) {
-            crate::tables::FLOORS.put(store, entry.stamp.node, floor)?;
+    if let Some(watermark) = &mut watermark {
+        requests::advance_watermark(store, entry.stamp.node, entry.proposal.answered, watermark)?;
+        if before.as_ref() != Some(&*watermark) {
+            crate::tables::WATERMARKS.put(store, entry.stamp.node, watermark)?;
         }
     }
     Ok(outcome)
 }
 
 /// Checks ids before they become parts of keys.
-fn well_formed(entry: &Entry) -> Result<(), Rejection> {
+fn check_ids(entry: &Entry) -> Result<(), Rejection> {
     if let Actor::Caller(id) = &entry.proposal.actor {
         conversations::check_id(id)?;
     }
@@ -101,17 +101,17 @@ fn run_new(
     entry: &Entry,
     now: Clock,
     hash: [u8; 16],
-    floor: &mut Option<Floor>,
+    watermark: &mut Option<Watermark>,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
     let late = entry.proposal.not_after < now.tick;
-    let caller = match authorize(store, entry, floor.as_ref())? {
+    let caller = match authorize(store, entry, watermark.as_ref())? {
         Ok(caller) => caller,
         // A late entry stays late, so it needs no record if none can be made.
         Err(_) if late => return Ok(Err(Rejection::TooLate)),
-        Err(refusal) => return Ok(Err(refusal.cut())),
+        Err(refusal) => return Ok(Err(refusal.truncated())),
     };
-    if let Some(refusal) = requests::full(store, entry, floor.as_ref())? {
+    if let Some(refusal) = requests::check_capacity(store, entry, watermark.as_ref())? {
         return Ok(Err(if late { Rejection::TooLate } else { refusal }));
     }
     let outcome = if late {
@@ -120,17 +120,17 @@ fn run_new(
         let outcome = run_command(store, entry, now, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
             // These may have changed the floor: by a boot, a removal, or the first node.
-            *floor = requests::floor(store, entry.stamp.node)?;
+            *watermark = requests::watermark(store, entry.stamp.node)?;
         }
-        outcome.map_err(Rejection::cut)
+        outcome.map_err(Rejection::truncated)
     };
-    if floor.is_some() && !matches!(outcome, Err(Rejection::Busy { .. })) {
+    if watermark.is_some() && !matches!(outcome, Err(Rejection::Busy { .. })) {
         let kept = match &outcome {
             Ok(reply) => Outcome::Done(reply.clone()),
             Err(refusal) => Outcome::Refused(refusal.clone()),
         };
         let record = Record { hash, outcome: kept };
-        requests::remember(store, entry, now, &record, floor, events)?;
+        requests::remember(store, entry, now, &record, watermark, events)?;
     }
     Ok(outcome)
 }
@@ -140,12 +140,12 @@ fn run_new(
 fn authorize(
     store: &impl Store,
     entry: &Entry,
-    floor: Option<&Floor>,
+    watermark: Option<&Watermark>,
 ) -> Result<Result<Option<CallerRow>, Rejection>, Fault> {
     let node = entry.stamp.node;
     let command = &entry.proposal.command;
     let founds = matches!(command, Command::Cluster(ClusterCommand::Found { .. }));
-    if !founds && floor.is_none_or(|floor| floor.retired) {
+    if !founds && watermark.is_none_or(|watermark| watermark.retired) {
         let what = format!("node {node}: is not a member of this cluster; join it first");
         return Ok(Err(Rejection::forbidden(what)));
     }
@@ -219,7 +219,7 @@ fn run_command(
             events.append(&mut caused);
             Ok(Ok(reply))
         }
-        Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
-        Err(Stop::Fault(fault)) => Err(fault),
+        Err(CommandError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(CommandError::Fault(fault)) => Err(fault),
     }
 }

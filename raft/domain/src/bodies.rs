@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::projects::Content;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read, Store};
 use crate::{limits, tables};
@@ -147,10 +147,10 @@ pub fn read(
     let mut found = Vec::new();
     let mut at = offset;
     while at < end {
-        let place = at.checked_div(limits::CHUNK_BYTES).unwrap_or_default();
-        let begin = place.saturating_mul(limits::CHUNK_BYTES);
+        let index = at.checked_div(limits::CHUNK_BYTES).unwrap_or_default();
+        let begin = index.saturating_mul(limits::CHUNK_BYTES);
         let upto = end.min(begin.saturating_add(limits::CHUNK_BYTES));
-        let key = (body.number, place);
+        let key = (body.number, index);
         let Some(chunk) = tables::CHUNKS.get(state, key)? else { return Ok(None) };
         let from = usize::try_from(at.saturating_sub(begin)).unwrap_or(usize::MAX);
         let to = usize::try_from(upto.saturating_sub(begin)).unwrap_or(usize::MAX);
@@ -186,7 +186,7 @@ pub(crate) fn check_text<'a>(
     field: &str,
     content: &'a Content,
     replaced: Option<Body>,
-) -> Result<Text<'a>, Stop> {
+) -> Result<Text<'a>, CommandError> {
     let text = match content {
         Content::Inline(text) => text,
         Content::Uploaded(number) => {

@@ -21,7 +21,7 @@ use crate::command::{
     BoardCommand, BusCommand, Category, Change, ConversationCommand, MailCommand, MeetingCommand,
     Room, RoomCommand, Status,
 };
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::{self, team};
 use crate::mail::{self, Subject};
 use crate::rejection::Rejection;
@@ -94,13 +94,13 @@ pub fn agents(state: &impl Read) -> Result<Vec<(String, Agent)>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn rooms_of(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
-    let range = tables::INVOLVED.beginning::<String>(id);
+    let range = tables::NEWS_INDEX.prefix_range::<String>(id);
     let mut found = Vec::new();
-    for key in tables::INVOLVED.keys(state, range, Direction::Forward) {
+    for key in tables::NEWS_INDEX.keys(state, range, Direction::Forward) {
         let (_, room) = key?;
         if found.len() < ROOMS_MAX
             && rooms::is_named(&room)
-            && meetings::is_kept(state, &room)?
+            && meetings::exists(state, &room)?
             && tables::MEETING_MEMBERS.has(state, (&room, id))?
         {
             found.push(room);
@@ -127,7 +127,7 @@ pub fn envelope(
 /// A fault if the state cannot be read.
 pub fn is_mentioned(state: &impl Read, text: &str, id: &str) -> Result<bool, Fault> {
     for name in mentions::names_in(text).take(team::MENTIONS_MAX) {
-        if people::called(state, name)?.is_some_and(|row| row.id == id) {
+        if people::find(state, name)?.is_some_and(|row| row.id == id) {
             return Ok(true);
         }
     }
@@ -137,10 +137,10 @@ pub fn is_mentioned(state: &impl Read, text: &str, id: &str) -> Result<bool, Fau
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &BusCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
-        BusCommand::Register { name, url, card } => arrive(context, name, url, card.as_deref()),
-        BusCommand::Unregister { is_evicted } => depart(context, *is_evicted),
+        BusCommand::Register { name, url, card } => register(context, name, url, card.as_deref()),
+        BusCommand::Unregister { is_evicted } => unregister(context, *is_evicted),
         BusCommand::Open { room, channel } => open(context, room, channel),
         BusCommand::Close(room) => close(context, room),
         BusCommand::Send { id, hash, action } => send(context, id, *hash, action),
@@ -149,17 +149,17 @@ pub(crate) fn run(
 }
 
 /// Returns the caller's row of the directory, or the refusal.
-fn own(context: &Context<'_, impl Store>) -> Result<Agent, Stop> {
+fn own_agent(context: &Context<'_, impl Store>) -> Result<Agent, CommandError> {
     let what = "caller: is not on the bus; register it first";
     Ok(agent(context.state, &context.caller()?.id)?.ok_or_else(|| Rejection::forbidden(what))?)
 }
 
-fn arrive(
+fn register(
     context: &mut Context<'_, impl Store>,
     name: &str,
     url: &str,
     card: Option<&str>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let id = &context.caller()?.id;
     if !id.starts_with(PREFIX) {
         return Err(Rejection::invalid("caller", "must begin with bus:").into());
@@ -185,12 +185,15 @@ fn arrive(
     set_status(context, Status::Listening)
 }
 
-fn depart(context: &mut Context<'_, impl Store>, is_evicted: bool) -> Result<Reply, Stop> {
-    own(context)?;
+fn unregister(
+    context: &mut Context<'_, impl Store>,
+    is_evicted: bool,
+) -> Result<Reply, CommandError> {
+    own_agent(context)?;
     let id = &context.caller()?.id;
     for meeting in rooms_of(context.state, id)? {
         // Leaving changes the caller's row.
-        let row = tables::CALLERS.must(context.state, id)?;
+        let row = tables::CALLERS.require(context.state, id)?;
         let (state, events) = (&mut *context.state, &mut *context.events);
         let context = &mut Context { state, events, caller: Some(&row), ..*context };
         meetings::run(context, &MeetingCommand::Leave { meeting })?;
@@ -202,17 +205,24 @@ fn depart(context: &mut Context<'_, impl Store>, is_evicted: bool) -> Result<Rep
     set_status(context, Status::Offline)
 }
 
-fn set_status(context: &mut Context<'_, impl Store>, status: Status) -> Result<Reply, Stop> {
+fn set_status(
+    context: &mut Context<'_, impl Store>,
+    status: Status,
+) -> Result<Reply, CommandError> {
     let change = Change { id: context.caller()?.id.clone(), status, title: String::new() };
     conversations::run(context, &ConversationCommand::Transition { changes: [change].into() })
 }
 
-fn open(context: &mut Context<'_, impl Store>, room: &str, channel: &str) -> Result<Reply, Stop> {
+fn open(
+    context: &mut Context<'_, impl Store>,
+    room: &str,
+    channel: &str,
+) -> Result<Reply, CommandError> {
     let id = &context.caller()?.id;
     if !id.starts_with(PREFIX) {
         return rooms::open(context, room, channel).map(|()| Reply::Done);
     }
-    own(context)?;
+    own_agent(context)?;
     let joined = rooms_of(context.state, id)?;
     if joined.len() >= ROOMS_MAX && !joined.iter().any(|other| other == room) {
         return Err(Rejection::full("channel: an agent is in at most 64; leave one").into());
@@ -221,14 +231,14 @@ fn open(context: &mut Context<'_, impl Store>, room: &str, channel: &str) -> Res
     rooms::run(context, &RoomCommand::Enter { name, topic, mode: Mode::Active })
 }
 
-fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, Stop> {
+fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, CommandError> {
     if !rooms::is_named(room) {
         return Err(Rejection::invalid("channel", "must be a named room").into());
     }
     meetings::end(context, room, "")?;
     for member in rooms::members(context.state, room)?.iter().filter(|id| id.starts_with(PREFIX)) {
         tables::MEETING_MEMBERS.delete(context.state, (room, member))?;
-        tables::INVOLVED.discard(context.state, (member, room))?;
+        tables::NEWS_INDEX.delete_if_present(context.state, (member, room))?;
     }
     Ok(Reply::Done)
 }
@@ -238,14 +248,14 @@ fn send(
     id: &str,
     hash: u64,
     action: &BusAction,
-) -> Result<Reply, Stop> {
-    let (mut agent, caller) = (own(context)?, &context.caller()?.id);
+) -> Result<Reply, CommandError> {
+    let (mut agent, caller) = (own_agent(context)?, &context.caller()?.id);
     texts::check_length("id", id, LINE_CHARS_MAX)?;
     if let Some((.., reply)) = agent.sent.iter().find(|it| it.0 == id && it.1 == hash) {
         return Ok(reply.clone());
     }
     let reply = match action {
-        BusAction::Say { room, text, envelope } => say(context, room, text, envelope.as_deref())?,
+        BusAction::Say { room, text, envelope } => post(context, room, text, envelope.as_deref())?,
         BusAction::Mail(command) => mail::run(context, command)?,
         BusAction::Move { task, epoch, text, what } => {
             move_task(context, *task, *epoch, text, what)?
@@ -253,7 +263,7 @@ fn send(
         BusAction::Decide(command) => decisions::run(context, command)?,
         BusAction::Remind(command) => reminders::run(context, command)?,
         BusAction::Answer(envelope) => {
-            mail::tell(context, caller, &Subject::Envelope, envelope, true)?;
+            mail::notify(context, caller, &Subject::Envelope, envelope, true)?;
             Reply::Done
         }
     };
@@ -271,12 +281,12 @@ fn send(
     Ok(reply)
 }
 
-fn say(
+fn post(
     context: &mut Context<'_, impl Store>,
     room: &Room,
     text: &str,
     envelope: Option<&str>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     texts::check_length("envelope", envelope.unwrap_or_default(), limits::TEXT_CHARS_MAX)?;
     let id = match chat::send(context, room, text, Category::Chat)? {
         Ok(id) => id,
@@ -284,12 +294,12 @@ fn say(
     };
     if let Some(envelope) = envelope {
         let count = tally::count(context.state, "bus_broadcasts")?;
-        let place = count.checked_rem(BROADCASTS_MAX).unwrap_or_default();
-        if let Some((at, id, room)) = BROADCAST_ORDER.get(context.state, place)? {
+        let slot = count.checked_rem(BROADCASTS_MAX).unwrap_or_default();
+        if let Some((at, id, room)) = BROADCAST_ORDER.get(context.state, slot)? {
             BROADCASTS.delete(context.state, (at, id, &room))?;
         }
         let (at, room) = (context.now.at, rooms::id_of(room));
-        BROADCAST_ORDER.put(context.state, place, &(at, id, room.into()))?;
+        BROADCAST_ORDER.put(context.state, slot, &(at, id, room.into()))?;
         BROADCASTS.put(context.state, (at, id, room), &envelope.into())?;
     }
     Ok(Reply::Posted { id })
@@ -301,13 +311,13 @@ fn move_task(
     epoch: Option<u64>,
     text: &str,
     what: &Move,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
     let reply = tasks::run_board(context, &command)?;
     if let (Move::Submit(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
         // An agent reads no answer to a response, and works only when it is asked.
         let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));
-        mail::tell(context, to, &Subject::Work(task, *epoch), &text, true)?;
+        mail::notify(context, to, &Subject::Work(task, *epoch), &text, true)?;
     }
     Ok(reply)
 }
@@ -316,8 +326,8 @@ fn move_task(
 fn acknowledge(
     context: &mut Context<'_, impl Store>,
     marks: &ReadPositions,
-) -> Result<Reply, Stop> {
-    own(context)?;
+) -> Result<Reply, CommandError> {
+    own_agent(context)?;
     let reader = context.caller()?;
     let count = marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1)?.again.after);
     if count > 0 {

@@ -64,7 +64,7 @@ pub struct Message {
 
 /// The part of a message that a scan looks at, read without copying.
 #[derive(Debug, Decode)]
-struct Head<'b> {
+struct MessageView<'b> {
     /// The sender.
     #[b(1)]
     from: &'b str,
@@ -79,7 +79,7 @@ struct Head<'b> {
     about: Option<&'b str>,
 }
 
-impl Head<'_> {
+impl MessageView<'_> {
     /// Returns whether this is news to a reader: by another sender, and not about the reader's own
     /// action.
     fn is_news_to(&self, reader: &str) -> bool {
@@ -98,7 +98,7 @@ struct Scan {
 impl Scan {
     /// Counts the next message, and returns whether this call may still read it. It may always read
     /// the first one, so every call makes progress.
-    fn takes(&mut self, text: &str) -> bool {
+    fn admit(&mut self, text: &str) -> bool {
         self.rows = self.rows.saturating_add(1);
         self.bytes = self.bytes.saturating_add(text.len());
         let fits = self.rows <= limits::TAKE_SCAN_ROWS_MAX;
@@ -161,7 +161,7 @@ pub(crate) fn room_key(room: &Room) -> (u8, &str) {
 fn exists(state: &impl Read, room: &Room) -> Result<bool, Fault> {
     match room {
         Room::Global => Ok(true),
-        Room::Meeting(id) => meetings::is_kept(state, id),
+        Room::Meeting(id) => meetings::exists(state, id),
     }
 }
 
@@ -184,7 +184,7 @@ pub fn count(state: &impl Read, room: &Room) -> Result<u64, Fault> {
 
 /// Deletes a removed conversation's cursor in the global chat.
 pub(crate) fn forget_reader(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
-    tables::VOICES.discard(state, (room_key(&Room::Global), reader))?;
+    tables::SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
 }
 
@@ -229,7 +229,7 @@ pub fn load(
     skip_from: &str,
     limit: usize,
 ) -> Result<Vec<Message>, Fault> {
-    let mut found = Answer::up_to(limit);
+    let mut found = Page::up_to(limit);
     if !exists(state, room)? {
         return Ok(found.messages);
     }
@@ -237,14 +237,14 @@ pub fn load(
     let mut scan = Scan::default();
     for row in state.scan(range, Direction::Forward) {
         let (key, value) = row?;
-        let head: Head<'_> = codec::decode_value(&key, &value)?;
-        if !scan.takes(head.text) {
+        let view: MessageView<'_> = codec::decode_value(&key, &value)?;
+        if !scan.admit(view.text) {
             break;
         }
-        if !head.is_news_to(skip_from) {
+        if !view.is_news_to(skip_from) {
             continue;
         }
-        if !found.has_room_for(head.text) {
+        if !found.has_room_for(view.text) {
             break;
         }
         found.messages.push(codec::decode_value(&key, &value)?);
@@ -280,7 +280,7 @@ fn read(
     direction: Direction,
     count: usize,
 ) -> Result<Vec<Message>, Fault> {
-    let mut found = Answer::up_to(count);
+    let mut found = Page::up_to(count);
     if !exists(state, room)? {
         return Ok(found.messages);
     }
@@ -296,13 +296,13 @@ fn read(
 }
 
 /// The messages of one answer.
-struct Answer {
+struct Page {
     messages: Vec<Message>,
     count_max: usize,
     bytes: usize,
 }
 
-impl Answer {
+impl Page {
     fn up_to(count: usize) -> Self {
         let count_max = count.min(usize::try_from(limits::READ_MESSAGES_MAX).unwrap_or(usize::MAX));
         Self { messages: Vec::new(), count_max, bytes: 0 }
@@ -353,7 +353,7 @@ pub fn next(state: &impl Read, room: &Room, reader: &str, limit: u32) -> Result<
     };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
     let after = resume_point(&cursor, incarnation.unwrap_or_default()).max(pruned(state, room)?);
-    let upto = commands::reach(state, room, after, reader, limit)?;
+    let upto = commands::last_to_take(state, room, after, reader, limit)?;
     Ok(IdRange { after, upto })
 }
 
@@ -369,8 +369,8 @@ pub(crate) fn has_news(
     let mut scan = Scan::default();
     for row in state.scan(range, Direction::Forward) {
         let (key, value) = row?;
-        let head: Head<'_> = codec::decode_value(&key, &value)?;
-        if head.is_news_to(reader) || !scan.takes(head.text) {
+        let view: MessageView<'_> = codec::decode_value(&key, &value)?;
+        if view.is_news_to(reader) || !scan.admit(view.text) {
             return Ok(true);
         }
     }
@@ -412,37 +412,37 @@ pub(crate) fn news(
     reader: &str,
 ) -> Result<MessageSummary, Fault> {
     let after = after.max(pruned(state, room)?);
-    let mut gist = MessageSummary { upto: after, ..MessageSummary::default() };
+    let mut summary = MessageSummary { upto: after, ..MessageSummary::default() };
     let mut scan = Scan::default();
     for row in state.scan(ids(room, after, None), Direction::Forward) {
         let (key, value) = row?;
-        let head: Head<'_> = codec::decode_value(&key, &value)?;
+        let view: MessageView<'_> = codec::decode_value(&key, &value)?;
         let full = scan.rows >= limits::NEWS_ROWS_MAX || scan.bytes > limits::TAKE_TEXT_BYTES_MAX;
-        if (full && gist.count > 0) || !scan.takes(head.text) {
-            gist.more = true;
+        if (full && summary.count > 0) || !scan.admit(view.text) {
+            summary.more = true;
             break;
         }
         let (_, id) = tables::MESSAGES.parse(&key)?;
-        gist.upto = id;
-        if !head.is_news_to(reader) {
+        summary.upto = id;
+        if !view.is_news_to(reader) {
             continue;
         }
-        gist.count = gist.count.saturating_add(1);
-        if gist.first == 0 {
-            gist.first = id;
+        summary.count = summary.count.saturating_add(1);
+        if summary.first == 0 {
+            summary.first = id;
         }
-        gist.last = id;
-        let known = gist.senders.iter().any(|(sender, _)| sender == head.from);
-        if !known && gist.senders.len() < limits::NEWS_SENDERS_MAX {
-            gist.senders.push((head.from.into(), head.sender_name.map(String::from)));
+        summary.last = id;
+        let known = summary.senders.iter().any(|(sender, _)| sender == view.from);
+        if !known && summary.senders.len() < limits::NEWS_SENDERS_MAX {
+            summary.senders.push((view.from.into(), view.sender_name.map(String::from)));
         }
     }
-    if gist.more && gist.count > 0 {
+    if summary.more && summary.count > 0 {
         // The summary also covers what was not scanned.
-        gist.last = last_id(state, room)?;
-        gist.upto = gist.last;
+        summary.last = last_id(state, room)?;
+        summary.upto = summary.last;
     }
-    Ok(gist)
+    Ok(summary)
 }
 
 /// Returns a message.
@@ -462,7 +462,7 @@ fn ids(room: &Room, after: u64, upto: Option<u64>) -> KeyRange {
     let following = upto.and_then(|upto| upto.checked_add(1));
     let end = match following {
         Some(following) => Some(tables::MESSAGES.key((room, following))),
-        None => tables::MESSAGES.beginning::<tables::RoomKey>(room).end,
+        None => tables::MESSAGES.prefix_range::<tables::RoomKey>(room).end,
     };
     KeyRange { start: tables::MESSAGES.key((room, first)), end }
 }

@@ -28,7 +28,7 @@ pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::voters;
 use crate::command::{ClusterCommand, Role, Timing};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
@@ -156,7 +156,7 @@ pub fn member(state: &impl Read, node: NodeId) -> Result<Option<Member>, Fault> 
 }
 
 /// Returns a member, or the refusal if there is no such one.
-pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, Stop> {
+pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, CommandError> {
     match member(state, node)? {
         Some(member) => Ok(member),
         None => Err(Rejection::not_found(EntityKind::Node, node).into()),
@@ -171,7 +171,7 @@ pub(crate) fn display_name(state: &impl Read, node: NodeId) -> Result<String, Fa
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &ClusterCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         ClusterCommand::Found { cluster, authority, public_key, name, host } => {
             let machine = Machine { public_key, name, host };
@@ -190,11 +190,11 @@ pub(crate) fn run(
         ClusterCommand::Describe { name, host, addresses } => {
             describe(context, name, host, addresses)
         }
-        ClusterCommand::Voters { voters } => voters::note(context, voters),
+        ClusterCommand::Voters { voters } => voters::record(context, voters),
         ClusterCommand::Remove { node } => removal::remove(context, *node),
         ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
-        ClusterCommand::HoldKey { generation } => signers::hold(context, *generation),
+        ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
         ClusterCommand::ReplaceAuthority { generation, authority, link } => {
             signers::replace(context, *generation, authority, link)
         }
@@ -254,7 +254,7 @@ fn found(
     cluster: &str,
     authority: &[u8],
     machine: &Machine<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if tables::CLUSTER.has(context.state, ())? {
         return Err(Rejection::conflict("cluster: already exists").into());
     }
@@ -286,7 +286,7 @@ fn admit(
     context: &mut Context<'_, impl Store>,
     invite: &str,
     machine: &Machine<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     machine.check()?;
     let mut invite = invites::usable(context, invite)?;
     let members = members(context.state)?;
@@ -302,7 +302,7 @@ fn admit(
     let known = members.iter().find(|member| member.public_key == machine.public_key);
     if let Some(member) = known {
         // The machine missed its answer and came back with another code: it is already a member.
-        invite.burn_for(member.id);
+        invite.mark_used(member.id);
         tables::INVITES.put(context.state, &invite.id, &invite)?;
         context.events.push(Event::Members { node: member.id });
         return Ok(Reply::Admitted { node: member.id, name: member.name.clone() });
@@ -317,7 +317,7 @@ fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, context.index, name.clone(), invite.role);
     member.invited_by = Some(invite.by);
-    invite.burn_for(member.id);
+    invite.mark_used(member.id);
     tables::INVITES.put(context.state, &invite.id, &invite)?;
     tables::MEMBERS.put(context.state, member.id, &member)?;
     requests::admit(context.state, member.id)?;
@@ -329,7 +329,11 @@ fn admit(
 
 /// Returns a name that no member but `own` has: the wanted one, or that with `-2`, `-3`, …
 /// appended.
-fn free_name(members: &[Member], wanted: &str, own: Option<NodeId>) -> Result<String, Stop> {
+fn free_name(
+    members: &[Member],
+    wanted: &str,
+    own: Option<NodeId>,
+) -> Result<String, CommandError> {
     let free = names::free(wanted, wanted, '-', limits::MEMBER_NAME_CHARS_MAX, |name| {
         Ok(members.iter().any(|member| member.name == name && Some(member.id) != own))
     })?;
@@ -341,7 +345,7 @@ fn describe(
     name: &str,
     host: &str,
     addresses: &[String],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if !name.is_empty() {
         names::check("name", name, limits::MEMBER_NAME_CHARS_MAX)?;
     }
@@ -367,7 +371,10 @@ fn describe(
     Ok(Reply::Named { name: member.name })
 }
 
-fn set_timing(context: &mut Context<'_, impl Store>, timing: Timing) -> Result<Reply, Stop> {
+fn set_timing(
+    context: &mut Context<'_, impl Store>,
+    timing: Timing,
+) -> Result<Reply, CommandError> {
     let Some(mut row) = tables::CLUSTER.get(context.state, ())? else {
         // Only members get this far, and the first one was added together with the cluster.
         return Err(Rejection::Impossible { what: "members without a cluster".into() }.into());

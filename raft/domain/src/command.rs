@@ -177,7 +177,9 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
-            Self::Agents(command) if command.is_seventh() => crate::VERSION_TEMPORARY_GRANTS,
+            Self::Agents(command) if command.needs_temporary_grants_version() => {
+                crate::VERSION_TEMPORARY_GRANTS
+            }
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Room(_)
             | Self::Board(_)
@@ -185,12 +187,12 @@ impl Command {
             | Self::Reminder(_)
             | Self::Principle(_)
             | Self::Bus(_) => crate::VERSION_TEAMS,
-            Self::System(command) if command.is_fifth() => crate::VERSION_TEAMS,
+            Self::System(command) if command.needs_teams_version() => crate::VERSION_TEAMS,
             Self::Agents(_) => crate::VERSION_AGENTS,
-            Self::System(command) if command.is_fourth() => crate::VERSION_AGENTS,
-            Self::Cluster(command) if command.is_third() => crate::VERSION_SIGNERS,
+            Self::System(command) if command.needs_agents_version() => crate::VERSION_AGENTS,
+            Self::Cluster(command) if command.needs_signers_version() => crate::VERSION_SIGNERS,
             Self::Revise(_) => crate::VERSION_REVISIONS,
-            Self::Task(command) if command.has_words() => crate::VERSION_REVISIONS,
+            Self::Task(command) if command.has_title_or_text() => crate::VERSION_REVISIONS,
             Self::Conversation(command) if command.needs_revisions_version() => {
                 crate::VERSION_REVISIONS
             }

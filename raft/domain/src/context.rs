@@ -46,20 +46,20 @@ impl<'a, S: Store> Context<'a, S> {
 
 /// An early exit from a command: a refusal or a fault. `?` converts both.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum CommandError {
     /// The command is refused, and its writes are discarded.
     Refused(Rejection),
     /// The store cannot be used; the node stops.
     Fault(Fault),
 }
 
-impl From<Rejection> for Stop {
+impl From<Rejection> for CommandError {
     fn from(rejection: Rejection) -> Self {
         Self::Refused(rejection)
     }
 }
 
-impl From<Fault> for Stop {
+impl From<Fault> for CommandError {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::{Client, Status};
-use crate::context::Stop;
+use crate::context::CommandError;
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
@@ -104,14 +104,14 @@ pub(crate) struct Totals {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn next_name(state: &impl Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
-    let first = presence::first_name(client, id, cwd);
+    let first = presence::default_name(client, id, cwd);
     if first.is_empty() {
         return Ok(first);
     }
     match presence::free_name(state, &first) {
         Ok(free) => Ok(free),
-        Err(Stop::Refused(_all_are_taken)) => Ok(first),
-        Err(Stop::Fault(fault)) => Err(fault),
+        Err(CommandError::Refused(_all_are_taken)) => Ok(first),
+        Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
 
@@ -160,7 +160,7 @@ pub fn list(state: &impl Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
     let mut found = Vec::new();
     for key in keys.take(limit.min(limits::CONVERSATIONS_LIST_MAX)) {
         let (_, id) = key?;
-        found.push(tables::CALLERS.must(state, &id)?);
+        found.push(tables::CALLERS.require(state, &id)?);
     }
     Ok(found)
 }
@@ -185,8 +185,8 @@ pub fn peers(
     let is_offline = |row: &CallerRow| row.status == Status::Offline;
     let mut found = match (&named, offline_since) {
         (Some(_), None) => Vec::new(),
-        (Some(_), Some(since)) => lately(state, since, limit, is_offline)?,
-        (None, since) => lately(state, 0, limit, |row| {
+        (Some(_), Some(since)) => recently_active(state, since, limit, is_offline)?,
+        (None, since) => recently_active(state, 0, limit, |row| {
             !is_offline(row) || since.is_some_and(|since| row.last_active_at >= since)
         })?,
     };
@@ -203,18 +203,18 @@ pub fn peers(
 fn named(state: &impl Read) -> Result<Option<Vec<CallerRow>>, Fault> {
     let rows = tables::NAMES.rows(state, tables::NAMES.all(), Direction::Forward);
     let mut found = Vec::new();
-    for (row, place) in rows.zip(0_usize..) {
-        if place >= limits::PEERS_SCAN_MAX {
+    for (row, offset) in rows.zip(0_usize..) {
+        if offset >= limits::PEERS_SCAN_MAX {
             return Ok(None);
         }
-        found.push(tables::CALLERS.must(state, &row?.1)?);
+        found.push(tables::CALLERS.require(state, &row?.1)?);
     }
     Ok(Some(found))
 }
 
 /// Returns those of the most recently active conversations that are wanted and were active since a
 /// time: the latest of them, at most `limit`.
-fn lately(
+fn recently_active(
     state: &impl Read,
     since: u64,
     limit: usize,
@@ -233,7 +233,7 @@ fn lately(
         if !id.contains(':') {
             continue;
         }
-        let row = tables::CALLERS.must(state, &id)?;
+        let row = tables::CALLERS.require(state, &id)?;
         if row.last_active_at < since {
             oldest = tick;
         } else if wanted(&row) {

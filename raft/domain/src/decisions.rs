@@ -14,7 +14,7 @@ use minicbor::{Decode, Encode};
 
 use crate::command::decisions::Motion;
 use crate::command::{DecisionCommand, DueKind};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 pub(crate) use crate::decisions::rounds::expire;
 use crate::due::{self, Due};
 use crate::event::Event;
@@ -150,20 +150,20 @@ pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>
 /// Returns the undecided decisions, newest first.
 pub fn open(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
     let ids = OPEN_DECISIONS.keys(state, OPEN_DECISIONS.all(), Direction::Reverse);
-    ids.map(|id| DECISIONS.must(state, id?))
+    ids.map(|id| DECISIONS.require(state, id?))
 }
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &DecisionCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let by = conversations::mark_active(context)?.id.clone();
     let decision = match command {
         DecisionCommand::Open(motion) => create(context, motion, by)?,
         DecisionCommand::Vote { decision, round, option, why } => {
             let mut decision = undecided(context.state, *decision)?;
             texts::check_length("text", why, team::LINE_CHARS_MAX)?;
-            let option = chosen(&decision.motion.options, "option", option)?;
+            let option = resolve_option(&decision.motion.options, "option", option)?;
             rounds::vote(
                 context,
                 &mut decision,
@@ -175,7 +175,7 @@ pub(crate) fn run(
         DecisionCommand::Settle { decision, option } => {
             people::check_person(context)?;
             let mut decision = undecided(context.state, *decision)?;
-            let option = chosen(&decision.motion.options, "option", option)?;
+            let option = resolve_option(&decision.motion.options, "option", option)?;
             rounds::decide(context, &mut decision, option, &by)?;
             decision
         }
@@ -189,8 +189,8 @@ fn create(
     context: &mut Context<'_, impl Store>,
     motion: &Motion,
     by: String,
-) -> Result<Decision, Stop> {
-    let motion = checked(motion)?;
+) -> Result<Decision, CommandError> {
+    let motion = validated(motion)?;
     let id = tally::count(context.state, "decisions_opened")?;
     if let Some(old) = decision(context.state, id.saturating_sub(team::DECISIONS_MAX))?
         && matches!(old.phase, Phase::Decided { .. })
@@ -219,7 +219,7 @@ fn reopen(
     id: u64,
     evidence: &str,
     by: String,
-) -> Result<Decision, Stop> {
+) -> Result<Decision, CommandError> {
     let mut decision = existing(context.state, id)?;
     let Phase::Decided { option, by: decider } = decision.phase.clone() else {
         return Err(Rejection::conflict(format!("decision {id}: is open; vote on it")).into());
@@ -244,21 +244,21 @@ fn reopen(
     Ok(decision)
 }
 
-fn checked(given: &Motion) -> Result<Motion, Rejection> {
-    let question = texts::said("question", &given.question, team::LINE_CHARS_MAX)?.into();
+fn validated(given: &Motion) -> Result<Motion, Rejection> {
+    let question = texts::trimmed_line("question", &given.question, team::LINE_CHARS_MAX)?.into();
     if !(2..=team::OPTIONS_MAX).contains(&given.options.len()) {
         return Err(Rejection::invalid("options", "must be 2 to 10"));
     }
     let mut options: Vec<String> = Vec::new();
     for option in &given.options {
-        let option = texts::said("options", option, team::LINE_CHARS_MAX)?;
+        let option = texts::trimmed_line("options", option, team::LINE_CHARS_MAX)?;
         if options.iter().any(|other| other.eq_ignore_ascii_case(option)) {
             return Err(Rejection::invalid("options", "must differ from each other"));
         }
         options.push(option.into());
     }
     let first = options.first().filter(|_| given.default.is_empty());
-    let default = chosen(&options, "default", first.unwrap_or(&given.default))?;
+    let default = resolve_option(&options, "default", first.unwrap_or(&given.default))?;
     if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
         return Err(Rejection::invalid("within", "must be from a second to 30 days"));
     }
@@ -270,7 +270,7 @@ fn checked(given: &Motion) -> Result<Motion, Rejection> {
 }
 
 /// Resolves an option by its text, or else by its number.
-fn chosen(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
+fn resolve_option(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
     let given = given.trim();
     // Among options that are numbers themselves, a number that is none of them is a slip.
     let counts = options.iter().all(|option| option.parse::<usize>().is_err());
@@ -280,11 +280,11 @@ fn chosen(options: &[String], field: &str, given: &str) -> Result<String, Reject
     found.cloned().ok_or_else(|| Rejection::invalid(field, rule()))
 }
 
-fn existing(state: &impl Read, id: u64) -> Result<Decision, Stop> {
+fn existing(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
     Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Decision, id))?)
 }
 
-fn undecided(state: &impl Read, id: u64) -> Result<Decision, Stop> {
+fn undecided(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
     let decision = existing(state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
         let what =

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use crate::bodies::{self, Body};
 use crate::command::DocumentCommand;
 use crate::command::projects::Content;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::projects::check_id;
 use crate::rejection::{EntityKind, Rejection};
@@ -110,7 +110,7 @@ pub fn list(state: &impl Read, before: Option<u64>, limit: usize) -> Result<Vec<
     let mut found = Vec::new();
     for key in keys.take(limit.min(limits::DOCUMENTS_LIST_MAX)) {
         let (_, id) = key?;
-        found.push(tables::DOCUMENTS.must(state, &id)?);
+        found.push(tables::DOCUMENTS.require(state, &id)?);
     }
     Ok(found)
 }
@@ -126,7 +126,7 @@ pub fn count(state: &impl Read) -> Result<u64, Fault> {
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &DocumentCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         DocumentCommand::Sync { id, title, content } => sync(context, id, title, content),
         DocumentCommand::Delete { id } => delete(context, id),
@@ -152,7 +152,7 @@ fn sync(
     id: &str,
     title: &str,
     content: &Content,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     check_id("docId", id)?;
     texts::check_line("title", title, limits::DOCUMENT_TITLE_CHARS_MAX)?;
     let before = document(context.state, id)?;
@@ -187,7 +187,7 @@ fn sync(
     Ok(revisions::answer(context, before, &document.updated_by, Reply::Done))
 }
 
-fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
     let Some(before) = document(context.state, id)? else {
         return Err(Rejection::not_found(EntityKind::Document, id).into());
     };
@@ -202,7 +202,10 @@ fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop
     Ok(Reply::Done)
 }
 
-fn set_strategy(context: &mut Context<'_, impl Store>, content: &Content) -> Result<Reply, Stop> {
+fn set_strategy(
+    context: &mut Context<'_, impl Store>,
+    content: &Content,
+) -> Result<Reply, CommandError> {
     let before = strategy(context.state)?;
     let replaced = before.as_ref().map(|before| before.body);
     let text = bodies::check_text(context, "content", content, replaced)?;

@@ -8,7 +8,7 @@ use alloc::string::String;
 
 use crate::clock::Clock;
 use crate::command::DueKind;
-use crate::context::Stop;
+use crate::context::CommandError;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
@@ -78,7 +78,7 @@ pub(crate) fn is_armed(state: &impl Read, due: &Due) -> Result<bool, Fault> {
 }
 
 /// Deletes a timer that fires, or returns its refusal.
-pub(crate) fn take(state: &mut impl Store, now: Clock, due: &Due) -> Result<(), Stop> {
+pub(crate) fn take(state: &mut impl Store, now: Clock, due: &Due) -> Result<(), CommandError> {
     if due.due > now.tick {
         return Err(Rejection::conflict("timer: is not due yet; wait for its tick").into());
     }

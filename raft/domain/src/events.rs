@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::DueKind;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::{Actor, NodeId};
 use crate::reply::Reply;
@@ -70,7 +70,7 @@ pub fn list(state: &impl Read, action: Option<&str>, limit: usize) -> Result<Vec
     };
     let mut newest = Vec::new();
     for action in actions(state, wanted)? {
-        let range = tables::EVENT_ACTIONS.beginning::<String>(&action);
+        let range = tables::EVENT_ACTIONS.prefix_range::<String>(&action);
         let mut numbers = tables::EVENT_ACTIONS.keys(state, range, Direction::Reverse);
         if let Some(first) = numbers.next().transpose()? {
             newest.push((first.1, numbers));
@@ -80,7 +80,7 @@ pub fn list(state: &impl Read, action: Option<&str>, limit: usize) -> Result<Vec
     while found.len() < limit
         && let Some((number, numbers)) = newest.iter_mut().max_by_key(|(number, _)| *number)
     {
-        found.push(tables::EVENTS.must(state, *number)?);
+        found.push(tables::EVENTS.require(state, *number)?);
         let taken = *number;
         match numbers.next().transpose()? {
             Some((_, next)) => *number = next,
@@ -103,17 +103,17 @@ fn actions(state: &impl Read, wanted: &str) -> Result<Vec<String>, Fault> {
     let mut family = String::from(wanted);
     if !wanted.ends_with('.') {
         family.push('.');
-        let exact = tables::EVENT_ACTIONS.beginning::<String>(wanted);
+        let exact = tables::EVENT_ACTIONS.prefix_range::<String>(wanted);
         if tables::EVENT_ACTIONS.keys(state, exact, Direction::Forward).next().is_some() {
             found.push(wanted.into());
         }
     }
-    let mut range = tables::EVENT_ACTIONS.beginning_as(&family);
+    let mut range = tables::EVENT_ACTIONS.text_prefix_range(&family);
     while found.len() < limits::EVENT_ACTIONS_MAX {
         // One step for each action, however many events it has.
         let next = tables::EVENT_ACTIONS.keys(state, range.clone(), Direction::Forward).next();
         let Some((action, _)) = next.transpose()? else { break };
-        let following = tables::EVENT_ACTIONS.beginning::<String>(&action).end;
+        let following = tables::EVENT_ACTIONS.prefix_range::<String>(&action).end;
         found.push(action);
         let Some(following) = following else { break };
         range.start = following;
@@ -137,8 +137,8 @@ pub(crate) fn record(
         tick: context.now.tick,
         actor,
         action: action.into(),
-        target: target.map(cut),
-        detail: detail.map(cut),
+        target: target.map(truncate),
+        detail: detail.map(truncate),
         node: context.node,
     };
     let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
@@ -172,7 +172,7 @@ fn end_of(event: &EventRow) -> u64 {
 
 fn forget_oldest(state: &mut impl Store, window: &mut Window) -> Result<(), Fault> {
     let oldest = window.before.saturating_add(1);
-    let event = tables::EVENTS.must(state, oldest)?;
+    let event = tables::EVENTS.require(state, oldest)?;
     tables::EVENTS.delete(state, oldest)?;
     tables::EVENT_ACTIONS.delete(state, (&event.action, oldest))?;
     window.before = oldest;
@@ -180,11 +180,14 @@ fn forget_oldest(state: &mut impl Store, window: &mut Window) -> Result<(), Faul
 }
 
 /// Deletes events that are older than 90 days, and schedules another step if any are left.
-pub(crate) fn prune(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn prune(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
     let mut removed: usize = 0;
     while window.before < window.last {
-        let oldest = tables::EVENTS.must(context.state, window.before.saturating_add(1))?;
+        let oldest = tables::EVENTS.require(context.state, window.before.saturating_add(1))?;
         let stays = end_of(&oldest) > context.now.tick;
         if stays || removed >= limits::EVENTS_SWEPT_MAX {
             let next = if stays { timer(&oldest) } else { due.again() };
@@ -200,7 +203,7 @@ pub(crate) fn prune(context: &mut Context<'_, impl Store>, due: &Due) -> Result<
     Ok(Reply::fired(removed))
 }
 
-fn cut(text: String) -> String {
+fn truncate(text: String) -> String {
     if text.len() <= limits::EVENT_TEXT_CHARS_MAX {
         return text;
     }

@@ -139,7 +139,7 @@ fn chat(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         next.insert(room, id.saturating_add(1));
     }
     for room in next.keys() {
-        if !last.contains_key(room) && !is_past(state, &room.1)? {
+        if !last.contains_key(room) && !is_being_deleted(state, &room.1)? {
             found.push(format!("room {room:?}: has messages and no counter"));
         }
     }
@@ -150,7 +150,7 @@ fn chat(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for row in rows!(tables::CURSORS, state) {
         let ((room, reader), cursor) = row?;
-        if !last.contains_key(&room) && is_past(state, &room.1)? {
+        if !last.contains_key(&room) && is_being_deleted(state, &room.1)? {
             continue;
         }
         let last = last.get(&room).copied().unwrap_or_default();
@@ -181,7 +181,7 @@ fn members(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !keys.insert(member.public_key) {
             found.push(format!("node {id}: its key is another member's too"));
         }
-        if tables::FLOORS.get(state, id)?.is_none_or(|floor| floor.retired) {
+        if tables::WATERMARKS.get(state, id)?.is_none_or(|watermark| watermark.retired) {
             found.push(format!("node {id}: has no place for request records"));
         }
     }
@@ -199,20 +199,20 @@ fn members(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for node in signers.holders.iter().filter(|node| !signers.appointed.contains(node)) {
         found.push(format!("node {node}: holds the key and is no signer"));
     }
-    for noted in conversations::nodes(state)? {
-        if noted.state != NodeState::Up && !tables::MEMBERS.has(state, noted.node)? {
-            found.push(format!("node {}: is away and no member", noted.node));
+    for record in conversations::nodes(state)? {
+        if record.state != NodeState::Up && !tables::MEMBERS.has(state, record.node)? {
+            found.push(format!("node {}: is away and no member", record.node));
         }
     }
     if names.is_empty() == cluster::info(state)?.is_some() {
         found.push(format!("cluster: has {} members", names.len()));
     }
-    for row in rows!(tables::FLOORS, state) {
-        let (node, floor) = row?;
-        if !floor.retired && !tables::MEMBERS.has(state, node)? {
+    for row in rows!(tables::WATERMARKS, state) {
+        let (node, watermark) = row?;
+        if !watermark.retired && !tables::MEMBERS.has(state, node)? {
             found.push(format!("records of node {node}: it is no member"));
         }
-        if floor.retired && !is_leaving(state, node)? {
+        if watermark.retired && !is_being_removed(state, node)? {
             found.push(format!("records of node {node}: nothing removes them"));
         }
     }
@@ -237,13 +237,13 @@ fn is_due(state: &impl Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
 }
 
 /// Returns whether a timer continues a node's removal.
-fn is_leaving(state: &impl Read, node: u64) -> Result<bool, Fault> {
+fn is_being_removed(state: &impl Read, node: u64) -> Result<bool, Fault> {
     let steps = timers(state, DueKind::Removal)?;
     Ok(steps.iter().any(|step| cluster::removed_node(&step.id) == Some(node)))
 }
 
 /// Returns whether a meeting has expired, and its rows are still being deleted.
-fn is_past(state: &impl Read, meeting: &str) -> Result<bool, Fault> {
+fn is_being_deleted(state: &impl Read, meeting: &str) -> Result<bool, Fault> {
     is_due(state, DueKind::MeetingCleanup, meeting)
 }
 
@@ -253,12 +253,12 @@ fn invites(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if (invite.state == InviteState::Used) != invite.used_by.is_some() {
             found.push(format!("invite {id}: {:?} by {:?}", invite.state, invite.used_by));
         }
-        let mut standing = 0_usize;
+        let mut armed = 0_usize;
         for timer in cluster::timers(&invite) {
-            standing = standing.saturating_add(usize::from(due::is_armed(state, &timer)?));
+            armed = armed.saturating_add(usize::from(due::is_armed(state, &timer)?));
         }
-        if standing != 1 {
-            found.push(format!("invite {id}: {standing} timers end it"));
+        if armed != 1 {
+            found.push(format!("invite {id}: {armed} timers end it"));
         }
     }
     for timer in timers(state, DueKind::Invite)? {
@@ -276,18 +276,18 @@ fn node_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault>
         let ((node, boot, counter), _) = row?;
         let number = kept.entry(node).or_default();
         *number = number.saturating_add(1);
-        let floor = tables::FLOORS.get(state, node)?.unwrap_or_default();
-        if (boot, counter) < (floor.swept_boot, floor.swept_counter) {
+        let watermark = tables::WATERMARKS.get(state, node)?.unwrap_or_default();
+        if (boot, counter) < (watermark.swept_boot, watermark.swept_counter) {
             found.push(format!("record {node}.{boot}.{counter}: lies below what was swept"));
         }
     }
-    for row in rows!(tables::FLOORS, state) {
-        let (node, floor) = row?;
+    for row in rows!(tables::WATERMARKS, state) {
+        let (node, watermark) = row?;
         let number = kept.remove(&node).unwrap_or_default();
-        if !floor.retired && floor.kept != number {
-            found.push(format!("records of node {node}: {number}, counted {}", floor.kept));
+        if !watermark.retired && watermark.kept != number {
+            found.push(format!("records of node {node}: {number}, counted {}", watermark.kept));
         }
-        if (floor.swept_boot, floor.swept_counter) > (floor.boot, floor.below) {
+        if (watermark.swept_boot, watermark.swept_counter) > (watermark.boot, watermark.below) {
             found.push(format!("records of node {node}: swept beyond the answered ones"));
         }
     }
@@ -356,14 +356,14 @@ fn events(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     let oldest = tables::EVENTS.get(state, window.before.saturating_add(1))?;
     let wanted = oldest.as_ref().map(events::timer);
-    let standing = timers(state, DueKind::Events)?;
-    let in_time = match (standing.as_slice(), &wanted) {
+    let armed = timers(state, DueKind::Events)?;
+    let in_time = match (armed.as_slice(), &wanted) {
         ([], None) => true,
         ([timer], Some(wanted)) => timer.due <= wanted.due,
         _ => false,
     };
     if !in_time {
-        found.push(format!("events: want the timer {wanted:?}, have {standing:?}"));
+        found.push(format!("events: want the timer {wanted:?}, have {armed:?}"));
     }
     Ok(())
 }

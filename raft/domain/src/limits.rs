@@ -139,7 +139,7 @@ pub const TOUCH_TICKS: u64 = 60 * 1000;
 
 /// The minimum age of that time, in ticks, for a move to be recorded as an event. A conversation
 /// that calls every minute never reaches it, so the move must follow a minute without calls.
-pub const MOVE_TOLD_TICKS: u64 = 2 * TOUCH_TICKS;
+pub const MOVE_EVENT_IDLE_TICKS: u64 = 2 * TOUCH_TICKS;
 
 /// Conversations that one listing returns.
 pub const CONVERSATIONS_LIST_MAX: usize = 1_000;
@@ -170,7 +170,7 @@ pub const WATCH_TICKS: u64 = DAY_TICKS;
 
 /// Callers that one `Fire` notifies of ended turns; each takes a notice and the two rows of a
 /// watch.
-pub const TURNS_TOLD_MAX: usize = 40;
+pub const WATCHERS_NOTIFIED_MAX: usize = 40;
 
 /// Conversations that one step looks at when a node is down, among those that somebody waits for.
 /// The ends of their turns are in one row until everybody was notified.
@@ -254,10 +254,10 @@ pub const TEXTS_QUOTA: u64 = 256 * 1024 * 1024;
 pub const UPLOADS_MAX: usize = 16;
 
 /// Asset uploads that may be moving at once (decision 41), so that they leave room in the log.
-pub const UPLOADS_MOVING_MAX: usize = 2;
+pub const UPLOADS_ACTIVE_MAX: usize = 2;
 
 /// The time for which an upload counts as active after its last chunk, in ticks.
-pub const UPLOAD_SILENT_TICKS: u64 = 60 * 1000;
+pub const UPLOAD_IDLE_TICKS: u64 = 60 * 1000;
 
 /// The maximum duration of an upload, in ticks (decision 41).
 pub const UPLOAD_TICKS: u64 = HOUR;
@@ -387,7 +387,7 @@ pub const NEWS_SENDERS_MAX: usize = 5;
 pub const STANCES_MAX: usize = 500;
 
 /// Stances on one proposal beyond which only members can add more, so that they always can.
-pub const GUEST_STANCES_MAX: usize = 200;
+pub const NON_MEMBER_STANCES_MAX: usize = 200;
 
 /// The longest setting for how long a meeting must be quiet before approvers are reminded, in
 /// minutes: a month.
@@ -402,9 +402,9 @@ pub const MEETING_SHOWN_MAX: usize = 200;
 /// Meetings that one call lists (n2n-nexus `list_meetings`).
 pub const MEETINGS_LIST_MAX: usize = 200;
 
-/// Conversations in one `MarkDelivered`; each changes its membership, the meeting and the row that says that
-/// the meeting may have news.
-pub const TOLD_MAX: usize = 240;
+/// Conversations in one `MarkDelivered`; each changes its membership, the meeting and the row that
+/// says that the meeting may have news.
+pub const DELIVERED_NEWS_MAX: usize = 240;
 
 /// Tasks that the cluster keeps; beyond that a new one is refused.
 pub const TASKS_MAX: u64 = 100_000;
@@ -491,24 +491,24 @@ pub const MAIL_SWEPT_MAX: u64 = 48;
 pub const MAIL_EXPIRED_MAX: usize = 24;
 
 /// Unread messages whose senders one `Fire` notifies: at most one notice each.
-pub const UNREAD_TOLD_MAX: usize = 48;
+pub const UNREAD_NOTIFIED_MAX: usize = 48;
 
 /// Grantees of access levels on one machine: each member of the largest cluster, and as many
 /// people. Every permission check scans them.
-pub const PERMISSIONS_MAX: usize = 2 * MEMBERS_MAX;
+pub const ACCESS_LEVELS_MAX: usize = 2 * MEMBERS_MAX;
 
 /// Grantees of fine-grained permissions on one machine. They have folders, and every check reads
 /// all of them.
-pub const PERMITS_MAX: usize = 64;
+pub const FINE_GRAINED_GRANTS_MAX: usize = 64;
 
 /// Permissions, agents and folders of one such grant, each. A folder includes its subfolders.
-pub const PERMIT_ITEMS_MAX: usize = 8;
+pub const GRANT_ITEMS_MAX: usize = 8;
 
 /// Characters of such a folder: as many as a run request can name.
-pub const PERMIT_FOLDER_CHARS_MAX: usize = 1_000;
+pub const GRANT_FOLDER_CHARS_MAX: usize = 1_000;
 
 /// Temporary grants of one machine: as many as it can have permanent ones. One more is refused.
-pub const TEMPORARY_GRANTS_MAX: usize = PERMISSIONS_MAX;
+pub const TEMPORARY_GRANTS_MAX: usize = ACCESS_LEVELS_MAX;
 
 /// The longest duration of a temporary grant: 30 days.
 pub const TEMPORARY_GRANT_MILLIS_MAX: u64 = 2_592_000_000;

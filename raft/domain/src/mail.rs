@@ -26,13 +26,13 @@ use crate::command::Room;
 use crate::conversations;
 use crate::entry::NodeId;
 use crate::limits;
-pub(crate) use crate::mail::commands::{run, tell};
+pub(crate) use crate::mail::commands::{notify, run};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
 #[cfg(feature = "testing")]
-pub(crate) use crate::mail::inbox::{wanted_timer, wanted_wait};
+pub(crate) use crate::mail::inbox::{expected_timer, expected_unread_entry};
 use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};
@@ -134,7 +134,7 @@ struct Line<'b> {
 
 /// The location of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     /// The owner of the inbox.
     #[n(0)]
     pub(crate) owner: String,
@@ -287,7 +287,7 @@ pub fn next(state: &impl Read, reader: &str, limit: u32) -> Result<NextMessages,
     };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
     let limit = limit.min(limits::MAIL_READ_MAX);
-    commands::offer(state, reader, incarnation.unwrap_or_default(), &inbox, limit)
+    commands::next_messages(state, reader, incarnation.unwrap_or_default(), &inbox, limit)
 }
 
 /// Loads the messages of a range, oldest first: at most `limit` and 50. Messages whose texts are
@@ -309,7 +309,7 @@ pub fn load(
         let ((_, number), Text { text }) = row?;
         found.push(Message {
             number,
-            envelope: tables::ENVELOPES.must(state, (reader, number))?,
+            envelope: tables::ENVELOPES.require(state, (reader, number))?,
             text,
         });
     }
@@ -321,8 +321,8 @@ pub fn load(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn message(state: &impl Read, reader: &str, id: u64) -> Result<Option<Message>, Fault> {
-    let place = tables::MAIL_IDS.get(state, id)?.filter(|place| place.owner == reader);
-    let Some(Place { number, .. }) = place else { return Ok(None) };
+    let location = tables::MAIL_IDS.get(state, id)?.filter(|location| location.owner == reader);
+    let Some(Location { number, .. }) = location else { return Ok(None) };
     let range = IdRange { after: number.saturating_sub(1), upto: number };
     Ok(load(state, reader, range, 1)?.pop())
 }
@@ -387,14 +387,14 @@ pub fn receipt(state: &impl Read, sender: &str, id: u64) -> Result<Option<Receip
     if !tables::SENT.has(state, (sender, id))? {
         return Ok(None);
     }
-    let Place { owner, number } = tables::MAIL_IDS.must(state, id)?;
-    let envelope = tables::ENVELOPES.must(state, (&owner, number))?;
+    let Location { owner, number } = tables::MAIL_IDS.require(state, id)?;
+    let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
     let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
     Ok(Some(Receipt {
         id,
         at: envelope.at,
         state: inbox.receipt_state(number, &envelope),
-        unread: number <= inbox.told && number > inbox.cursor.offered,
+        unread: number <= inbox.notified && number > inbox.cursor.offered,
         reply_to: envelope.reply_to,
         answered_by: envelope.answered_by,
         to: owner,
@@ -412,7 +412,7 @@ pub fn sent(
     before: Option<u64>,
     limit: usize,
 ) -> Result<Vec<Receipt>, Fault> {
-    let mut range = tables::SENT.beginning::<String>(sender);
+    let mut range = tables::SENT.prefix_range::<String>(sender);
     if let Some(before) = before {
         range.end = Some(tables::SENT.key((sender, before)));
     }
@@ -438,7 +438,7 @@ fn numbers<V>(table: &Table<(String, u64), V>, owner: &str, range: IdRange) -> K
     let first = range.after.saturating_add(1);
     let end = match range.upto.checked_add(1) {
         Some(following) => Some(table.key((owner, following))),
-        None => table.beginning::<String>(owner).end,
+        None => table.prefix_range::<String>(owner).end,
     };
     KeyRange { start: table.key((owner, first)), end }
 }

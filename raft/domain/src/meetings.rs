@@ -9,8 +9,8 @@
 //!
 //! A conversation's pending news (messages, ends, stances on its draft, reminders) follows from
 //! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
-//! a node misses a hint (decision 110). With `MarkDelivered`, a node reports the news that it delivered, and
-//! the conversations that it woke.
+//! a node misses a hint (decision 110). With `MarkDelivered`, a node reports the news that it
+//! delivered, and the conversations that it woke.
 
 mod approvals;
 mod drafts;
@@ -29,7 +29,7 @@ use minicbor::{Decode, Encode};
 use crate::chat;
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
 use crate::command::{Category, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 #[cfg(feature = "testing")]
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, StanceNote};
@@ -188,10 +188,10 @@ pub struct Draft {
     pub reminded_at: Option<u64>,
     /// The last stance that the author was told about (see `taken`).
     #[n(7)]
-    pub told_stances: u64,
+    pub delivered_stances: u64,
     /// True if the author was told whose stances are missing.
     #[n(8)]
-    pub told_missing: bool,
+    pub delivered_missing: bool,
 }
 
 /// A member of a meeting: joined, and has not left.
@@ -223,16 +223,16 @@ pub struct Member {
     pub last_woken_at: Option<u64>,
     /// The last message that the member was notified of.
     #[n(8)]
-    pub told_messages: u64,
+    pub delivered_messages: u64,
     /// The last end of the meeting that the member was notified of (see `ended`).
     #[n(9)]
-    pub told_end: u64,
+    pub delivered_end: u64,
     /// The last draft on which its stance was missing when the meeting had been quiet.
     #[n(10)]
     pub reminded: u64,
     /// The last draft for which the member was reminded of its missing stance.
     #[n(11)]
-    pub told_reminder: u64,
+    pub delivered_reminder: u64,
 }
 
 /// A caller's opinion on a proposal. A withdrawn one is kept, so that the author can be told.
@@ -272,7 +272,7 @@ pub(crate) struct Totals {
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &MeetingCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         MeetingCommand::Start { topic } => lifecycle::start(context, topic),
         MeetingCommand::End { meeting, summary } => {
@@ -294,10 +294,10 @@ pub(crate) fn run(
             drafts::publish(context, meeting, text, *reminder_minutes)
         }
         MeetingCommand::Stance { meeting, proposal, opinion, note } => {
-            let said = drafts::NewStance { proposal: *proposal, opinion: *opinion, note };
-            drafts::stance(context, meeting, &said)
+            let stance = drafts::NewStance { proposal: *proposal, opinion: *opinion, note };
+            drafts::stance(context, meeting, &stance)
         }
-        MeetingCommand::MarkDelivered { told: marks } => members::told(context, marks),
+        MeetingCommand::MarkDelivered { told: marks } => members::mark_delivered(context, marks),
     }
 }
 
@@ -341,12 +341,12 @@ pub fn own_meeting(state: &impl Read, caller: &str) -> Result<Option<String>, Fa
 }
 
 /// Returns whether a meeting exists.
-pub(crate) fn is_kept(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(crate) fn exists(state: &impl Read, id: &str) -> Result<bool, Fault> {
     Ok(id.len() <= limits::MEETING_ID_BYTES_MAX && tables::MEETINGS.has(state, id)?)
 }
 
 /// Returns a meeting, or the refusal if there is no such one.
-pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
+pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     if id.is_empty() {
         return Err(Rejection::invalid("meetingId", "must name a meeting").into());
     }
@@ -355,7 +355,7 @@ pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
 }
 
 /// Returns a meeting, or the refusal if it is not active.
-fn active(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
+fn active(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     let meeting = existing(state, id)?;
     let conflict = match meeting.phase {
         Phase::Active => return Ok(meeting),
@@ -366,7 +366,7 @@ fn active(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
 }
 
 /// Returns an active meeting, or the refusal if it has no room for another message.
-pub(crate) fn active_with_room(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
+pub(crate) fn active_with_capacity(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     let meeting = active(state, id)?;
     if chat::last_id(state, &meeting.room())? >= limits::MEETING_MESSAGES_MAX {
         let what = format!(
@@ -379,7 +379,11 @@ pub(crate) fn active_with_room(state: &impl Read, id: &str) -> Result<Meeting, S
 
 /// Checks that a meeting has room for a new reader. Everybody may read, but a cursor is kept as
 /// long as the meeting, so that a reader can resume after a long absence.
-pub(crate) fn check_reader(state: &impl Read, meeting: &Meeting, reader: &str) -> Result<(), Stop> {
+pub(crate) fn check_reader(
+    state: &impl Read,
+    meeting: &Meeting,
+    reader: &str,
+) -> Result<(), CommandError> {
     if chat::cursor(state, &meeting.room(), reader)?.is_some()
         || readers(state, &meeting.id)? < limits::MEETING_READERS_MAX
     {
@@ -395,8 +399,8 @@ pub(crate) fn check_reader(state: &impl Read, meeting: &Meeting, reader: &str) -
 
 /// Counts a new reader of a meeting.
 pub(crate) fn count_reader(state: &mut impl Store, id: &str) -> Result<(), Fault> {
-    let places = readers(state, id)?.saturating_add(1);
-    tables::MEETING_READERS.put(state, id, &places)
+    let count = readers(state, id)?.saturating_add(1);
+    tables::MEETING_READERS.put(state, id, &count)
 }
 
 /// Returns how many readers a meeting has had.
@@ -406,7 +410,10 @@ pub(crate) fn readers(state: &impl Read, id: &str) -> Result<u64, Fault> {
 
 /// Returns the given id; if it is empty, that of the caller's own meeting, or else of the default
 /// one. State version 1 always takes the default one.
-fn given_or_default(context: &Context<'_, impl Store>, given: &str) -> Result<String, Stop> {
+fn given_or_default(
+    context: &Context<'_, impl Store>,
+    given: &str,
+) -> Result<String, CommandError> {
     if !given.is_empty() {
         return Ok(given.into());
     }
@@ -426,12 +433,12 @@ pub(crate) fn after_message(
     mut meeting: Meeting,
     caller: &str,
     category: Category,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let key = (meeting.id.as_str(), caller);
     if !tables::MEETING_SPEAKERS.has(context.state, key)? {
         tables::MEETING_SPEAKERS.put(context.state, key, &())?;
     }
-    drafts::note_activity(context, &meeting)?;
+    drafts::record_activity(context, &meeting)?;
     if category == Category::Decision {
         meeting.decisions = meeting.decisions.saturating_add(1);
         tables::MEETINGS.put(context.state, &meeting.id, &meeting)?;
@@ -447,9 +454,9 @@ fn announce(
     text: &str,
     category: Category,
     about: &str,
-) -> Result<u64, Stop> {
+) -> Result<u64, CommandError> {
     let post = chat::Post::by_cluster(text, category, about);
     let id = chat::append(context, &meeting.room(), post)?;
-    drafts::note_activity(context, meeting)?;
+    drafts::record_activity(context, meeting)?;
     Ok(id)
 }

@@ -17,12 +17,12 @@ pub(crate) fn check(field: &str, name: &str, chars_max: usize) -> Result<(), Rej
 /// Turns any text into a name: characters that a name cannot have become `-`.
 #[must_use]
 pub fn clean(text: &str) -> String {
-    text.chars().map(|letter| if is_allowed(letter) { letter } else { '-' }).collect()
+    text.chars().map(|character| if is_allowed(character) { character } else { '-' }).collect()
 }
 
 /// Returns whether a name may have this character.
-pub(crate) fn is_allowed(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '@' | '#' | '-')
+pub(crate) fn is_allowed(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '@' | '#' | '-')
 }
 
 /// Returns the first name that is free: the wanted one, or `base`, the mark, and 2, 3, …, cut so

@@ -83,7 +83,7 @@ pub(crate) struct NoticeWindow {
     pub(crate) last: u64,
     /// The newest number that was deleted.
     #[n(1)]
-    pub(crate) gone: u64,
+    pub(crate) deleted: u64,
     /// The newest number that was shown.
     #[n(2)]
     pub(crate) noticed: u64,
@@ -115,16 +115,16 @@ pub fn pending(
         return Ok(Pending::default());
     };
     let noticed = window.noticed.max(known.min(window.last));
-    let first = noticed.max(window.gone).saturating_add(1);
+    let first = noticed.max(window.deleted).saturating_add(1);
     let range = KeyRange {
         start: tables::NOTICES.key((conversation, first)),
-        end: tables::NOTICES.beginning::<String>(conversation).end,
+        end: tables::NOTICES.prefix_range::<String>(conversation).end,
     };
     let rows = tables::NOTICES.rows(state, range, Direction::Forward);
     let rows = rows.take(limit.min(limits::NOTICES_MAX)).map(|row| Ok(row?.1));
     Ok(Pending {
         notices: rows.collect::<Result<_, Fault>>()?,
-        omitted: window.gone.saturating_sub(noticed),
+        omitted: window.deleted.saturating_sub(noticed),
         last: window.last,
     })
 }
@@ -143,7 +143,7 @@ pub(crate) struct NewNotice {
 pub(crate) fn notify(
     context: &mut Context<'_, impl Store>,
     to: &str,
-    telling: NewNotice,
+    notice: NewNotice,
 ) -> Result<(), Fault> {
     if conversations::caller_row(context.state, to)?.is_none() {
         return Ok(());
@@ -151,16 +151,16 @@ pub(crate) fn notify(
     let mut window = tables::NOTICE_WINDOWS.get(context.state, to)?.unwrap_or_default();
     let Some(number) = window.last.checked_add(1) else { return Ok(()) };
     window.last = number;
-    let NewNotice { at, fact, wake } = telling;
+    let NewNotice { at, fact, wake } = notice;
     tables::NOTICES.put(context.state, (to, number), &Notice { number, at, fact, wake })?;
     for _ in 0..limits::NOTICES_SWEPT_MAX {
-        let kept = window.last.saturating_sub(window.gone);
+        let kept = window.last.saturating_sub(window.deleted);
         let many = usize::try_from(kept).map_or(true, |kept| kept > limits::NOTICES_MAX);
-        if !many && window.gone >= window.noticed {
+        if !many && window.deleted >= window.noticed {
             break;
         }
-        window.gone = window.gone.saturating_add(1);
-        tables::NOTICES.delete(context.state, (to, window.gone))?;
+        window.deleted = window.deleted.saturating_add(1);
+        tables::NOTICES.delete(context.state, (to, window.deleted))?;
     }
     tables::NOTICE_WINDOWS.put(context.state, to, &window)?;
     context.events.push(Event::Inbox { conversation: to.into() });
@@ -180,7 +180,7 @@ pub(crate) fn mark_shown(state: &mut impl Store, to: &str, upto: u64) -> Result<
 
 /// Deletes the notices of a conversation that is removed; returns how many rows were deleted.
 pub(crate) fn forget(state: &mut impl Store, conversation: &str) -> Result<usize, Fault> {
-    let range = tables::NOTICES.beginning::<String>(conversation);
+    let range = tables::NOTICES.prefix_range::<String>(conversation);
     let keys: Vec<_> = tables::NOTICES
         .keys(state, range, Direction::Forward)
         .take(limits::NOTICES_MAX.saturating_add(1))

@@ -4,7 +4,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{CallerRow, by_name, caller_row};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
@@ -31,22 +31,26 @@ pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a 
 }
 
 /// Returns the conversation or person with an id or a name. People keep theirs while they are away.
-pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+pub(crate) fn find(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     if name.contains(':') {
         return caller_row(state, name);
     }
-    let small = name.to_ascii_lowercase();
+    let lowercase = name.to_ascii_lowercase();
     // People first: else a conversation could take the name of one, and be asked in their place.
-    if let Some(person) = caller_row(state, &format!("{PERSON}{small}"))? {
+    if let Some(person) = caller_row(state, &format!("{PERSON}{lowercase}"))? {
         return Ok(Some(person));
     }
-    by_name(state, name)?.map_or_else(|| by_name(state, &small), |found| Ok(Some(found)))
+    by_name(state, name)?.map_or_else(|| by_name(state, &lowercase), |found| Ok(Some(found)))
 }
 
 /// Resolves the name given for a role to an id, or returns a refusal if it is unknown.
-pub(crate) fn named_as(state: &impl Read, part: EntityKind, name: &str) -> Result<String, Stop> {
+pub(crate) fn resolve(
+    state: &impl Read,
+    part: EntityKind,
+    name: &str,
+) -> Result<String, CommandError> {
     let name = name.trim().trim_start_matches('@');
-    Ok(called(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
+    Ok(find(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }
 
 /// Returns a caller's name, or else the id.

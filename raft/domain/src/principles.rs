@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 
 use crate::command::PrincipleCommand;
 use crate::command::tasks::TaskStatus;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
@@ -78,7 +78,7 @@ pub fn of_folder(state: &impl Read, path: &str) -> Result<Vec<String>, Fault> {
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &PrincipleCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let all = list(context.state)?;
     let lesson = match command {
         PrincipleCommand::Learn { task, text } => learn(context, &all, *task, text)?,
@@ -102,8 +102,8 @@ fn learn(
     all: &[Lesson],
     task: u64,
     text: &str,
-) -> Result<Lesson, Stop> {
-    let text = texts::said("text", text, team::LESSON_CHARS_MAX)?;
+) -> Result<Lesson, CommandError> {
+    let text = texts::trimmed_line("text", text, team::LESSON_CHARS_MAX)?;
     let found = tasks::task(context.state, task)?;
     let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Task, task))?;
     // Any caller can complete a task without criteria, and could thereby write to all later
@@ -151,7 +151,7 @@ fn ranked(
     all: &[Lesson],
     id: u64,
     rank: Rank,
-) -> Result<Lesson, Stop> {
+) -> Result<Lesson, CommandError> {
     people::check_person(context)?;
     let found = all.iter().find(|lesson| lesson.id == id);
     let lesson = found.ok_or_else(|| Rejection::not_found(EntityKind::Lesson, id))?;

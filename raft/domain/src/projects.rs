@@ -74,7 +74,7 @@ pub(crate) struct Head {
 
 /// The part of a head that lists and searches need, read without copying.
 #[derive(Debug, Decode)]
-struct Shown<'b> {
+struct HeadView<'b> {
     #[b(2)]
     name: &'b str,
     #[b(3)]

@@ -55,7 +55,7 @@ pub enum Rejection {
     },
     /// The actor is at home on another node.
     #[n(4)]
-    #[error("caller: is {}; register it here first", place(*home))]
+    #[error("caller: is {}; register it here first", describe_home(*home))]
     NotHere {
         /// Its home node; 0 if it is not registered.
         #[n(0)]
@@ -78,7 +78,7 @@ pub enum Rejection {
     },
     /// An item that the command refers to does not exist.
     #[n(7)]
-    #[error("{}{id} does not exist", kind(*thing))]
+    #[error("{}{id} does not exist", kind_prefix(*thing))]
     NotFound {
         /// Its id, as given in the command.
         #[n(0)]
@@ -124,7 +124,7 @@ pub enum Rejection {
     #[error(
         "task {task}: is {}, set by {}, updated_at {}; look at it again before you go on",
         status.word(),
-        who(by, by_name),
+        describe_actor(by, by_name),
         calendar::text(*updated_at)
     )]
     TaskChanged {
@@ -146,7 +146,7 @@ pub enum Rejection {
     },
     /// A text or file does not have the expected revision: it was written since.
     #[n(17)]
-    #[error("{}", newer(*updated_at, by))]
+    #[error("{}", describe_revision(*updated_at, by))]
     TextChanged {
         /// The time of the last write, in milliseconds since 1970; `None` if the content does not
         /// exist.
@@ -291,27 +291,27 @@ impl Rejection {
     }
 
     /// Returns the refusal with its texts cut, so that its record stays small.
-    pub(crate) fn cut(self) -> Self {
+    pub(crate) fn truncated(self) -> Self {
         match self {
             Self::Invalid { field, rule } => {
-                Self::Invalid { field: cut(field, 48), rule: cut(rule, 160) }
+                Self::Invalid { field: truncate(field, 48), rule: truncate(rule, 160) }
             }
-            Self::NotFound { id, thing } => Self::NotFound { id: cut(id, 200), thing },
-            Self::Conflict { what } => Self::Conflict { what: cut(what, 200) },
-            Self::Forbidden { what } => Self::Forbidden { what: cut(what, 200) },
-            Self::Impossible { what } => Self::Impossible { what: cut(what, 200) },
-            Self::Busy { what } => Self::Busy { what: cut(what, 200) },
+            Self::NotFound { id, thing } => Self::NotFound { id: truncate(id, 200), thing },
+            Self::Conflict { what } => Self::Conflict { what: truncate(what, 200) },
+            Self::Forbidden { what } => Self::Forbidden { what: truncate(what, 200) },
+            Self::Impossible { what } => Self::Impossible { what: truncate(what, 200) },
+            Self::Busy { what } => Self::Busy { what: truncate(what, 200) },
             Self::TaskChanged { task, status, updated_at, by, by_name } => Self::TaskChanged {
                 task,
                 status,
                 updated_at,
-                by: cut(by, 150),
-                by_name: cut(by_name, 48),
+                by: truncate(by, 150),
+                by_name: truncate(by_name, 48),
             },
             Self::TextChanged { updated_at, by } => {
-                Self::TextChanged { updated_at, by: cut(by, 200) }
+                Self::TextChanged { updated_at, by: truncate(by, 200) }
             }
-            Self::Full { what } => Self::Full { what: cut(what, 200) },
+            Self::Full { what } => Self::Full { what: truncate(what, 200) },
             Self::VersionTooNew { .. }
             | Self::RequestExpired
             | Self::RequestReused
@@ -345,18 +345,18 @@ impl Rejection {
 }
 
 /// Returns how the id of a thing is introduced.
-fn kind(thing: Option<EntityKind>) -> String {
+fn kind_prefix(thing: Option<EntityKind>) -> String {
     thing.map(|thing| alloc::format!("{thing} ")).unwrap_or_default()
 }
 
 /// Cuts a text to a number of bytes, at a character boundary.
-fn cut(mut text: String, bytes_max: usize) -> String {
+fn truncate(mut text: String, bytes_max: usize) -> String {
     text.truncate(text.floor_char_boundary(bytes_max));
     text
 }
 
 /// Describes where a conversation is at home.
-fn place(home: NodeId) -> String {
+fn describe_home(home: NodeId) -> String {
     match home {
         0 => "not registered".into(),
         home => alloc::format!("at home on node {home}"),
@@ -364,7 +364,7 @@ fn place(home: NodeId) -> String {
 }
 
 /// Describes the current revision, which differs from the one that the caller has read.
-fn newer(updated_at: Option<u64>, by: &str) -> String {
+fn describe_revision(updated_at: Option<u64>, by: &str) -> String {
     match updated_at {
         Some(at) => {
             let at = calendar::text(at);
@@ -377,6 +377,6 @@ fn newer(updated_at: Option<u64>, by: &str) -> String {
 }
 
 /// Describes an actor by name and id.
-fn who(id: &str, name: &str) -> String {
+fn describe_actor(id: &str, name: &str) -> String {
     if name.is_empty() { id.into() } else { alloc::format!("{name} ({id})") }
 }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use crate::alarms::{self, Alarm};
 use crate::command::ReminderCommand;
 use crate::command::board::TimeSpec;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::team;
 use crate::mail::{self, Subject};
@@ -54,7 +54,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Reminder>, Fault> {
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &ReminderCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let id = match command {
         ReminderCommand::Set { to, text, at } => set(context, to.as_deref(), text, *at)?,
         ReminderCommand::Cancel(id) => cancel(context, *id)?,
@@ -69,15 +69,15 @@ fn set(
     to: Option<&str>,
     text: &str,
     when: TimeSpec,
-) -> Result<u64, Stop> {
+) -> Result<u64, CommandError> {
     let (by, text) = (context.caller()?.id.clone(), text.trim_matches(texts::is_blank));
     if text.is_empty() {
         return Err(Rejection::invalid("text", "is blank; say of what to remind").into());
     }
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
-    let at = alarms::moment(context.now, when)?;
+    let at = alarms::resolve_time(context.now, when)?;
     let to = to.map_or(Ok(by.clone()), |name| {
-        people::named_as(context.state, EntityKind::Conversation, name)
+        people::resolve(context.state, EntityKind::Conversation, name)
     })?;
     if !to.contains(':') {
         let rule = "is missing, and an instance has no inbox; name a conversation or person";
@@ -95,7 +95,7 @@ fn set(
     Ok(id)
 }
 
-fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, Stop> {
+fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, CommandError> {
     let caller = &context.caller()?.id;
     let own = REMINDERS.get(context.state, id)?.filter(|it| it.by == *caller || it.to == *caller);
     let reminder = own.ok_or_else(|| Rejection::not_found(EntityKind::Reminder, id))?;
@@ -110,8 +110,8 @@ pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
 }
 
 /// Delivers a reminder that is due.
-pub(crate) fn ring(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), Fault> {
-    let Reminder { by, to, text, .. } = REMINDERS.must(context.state, id)?;
+pub(crate) fn deliver(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), Fault> {
+    let Reminder { by, to, text, .. } = REMINDERS.require(context.state, id)?;
     REMINDERS.delete(context.state, id)?;
     context.events.push(Event::Team);
     let text = if by == to {
@@ -119,5 +119,5 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>, id: u64) -> Result<(),
     } else {
         format!("Reminder from {}: {text}", people::name_of(context.state, &by)?)
     };
-    mail::tell(context, &to, &Subject::Reminder(id), &text, true)
+    mail::notify(context, &to, &Subject::Reminder(id), &text, true)
 }

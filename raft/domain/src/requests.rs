@@ -52,7 +52,7 @@ use minicbor::{Decode, Encode};
 use crate::clock::Clock;
 use crate::codec;
 use crate::command::{Command, DueKind};
-use crate::context::Stop;
+use crate::context::CommandError;
 use crate::due::{self, Due};
 use crate::entry::{Actor, Answered, Entry, NodeId, RequestId};
 use crate::event::Event;
@@ -99,7 +99,7 @@ pub(crate) fn refused_code(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
 /// The floor (low watermark) of a node's answered requests. Each member has one, and a removed
 /// member keeps it until its records are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Floor {
+pub(crate) struct Watermark {
     /// The node's current boot.
     #[n(0)]
     pub(crate) boot: u64,
@@ -122,7 +122,7 @@ pub(crate) struct Floor {
 
 /// The result of looking up a request id.
 #[derive(Debug)]
-pub(crate) enum Known {
+pub(crate) enum Lookup {
     /// The request has never run.
     New,
     /// The request has run, with this answer.
@@ -142,8 +142,8 @@ fn actor_key(actor: &Actor, node: NodeId) -> String {
 }
 
 /// Returns a node's floor; `None` if it is not a member and has no records.
-pub(crate) fn floor(state: &impl Read, node: NodeId) -> Result<Option<Floor>, Fault> {
-    tables::FLOORS.get(state, node)
+pub(crate) fn watermark(state: &impl Read, node: NodeId) -> Result<Option<Watermark>, Fault> {
+    tables::WATERMARKS.get(state, node)
 }
 
 /// Returns whether the answer to an actor's request is recorded; `node` is the node through which
@@ -202,39 +202,43 @@ pub(crate) fn look_up(
     state: &impl Read,
     entry: &Entry,
     hash: [u8; 16],
-    floor: Option<&Floor>,
-) -> Result<Known, Fault> {
+    watermark: Option<&Watermark>,
+) -> Result<Lookup, Fault> {
     let proposal = &entry.proposal;
     Ok(match record(state, &proposal.actor, entry.stamp.node, &proposal.request)? {
-        Some(record) if record.hash != hash => Known::Refused(Rejection::RequestReused),
-        Some(Record { outcome: Outcome::Done(reply), .. }) => Known::Answered(Ok(reply)),
+        Some(record) if record.hash != hash => Lookup::Refused(Rejection::RequestReused),
+        Some(Record { outcome: Outcome::Done(reply), .. }) => Lookup::Answered(Ok(reply)),
         Some(Record { outcome: Outcome::Refused(rejection), .. }) => {
-            Known::Answered(Err(rejection))
+            Lookup::Answered(Err(rejection))
         }
-        None if is_forgotten(&proposal.request, floor) => Known::Refused(Rejection::RequestExpired),
-        None => Known::New,
+        None if is_forgotten(&proposal.request, watermark) => {
+            Lookup::Refused(Rejection::RequestExpired)
+        }
+        None => Lookup::New,
     })
 }
 
 /// Returns whether an id without a record was answered, which its node has reported for all ids
 /// below its floor.
-fn is_forgotten(request: &RequestId, floor: Option<&Floor>) -> bool {
-    match (request, floor) {
-        (RequestId::Node { boot, counter, .. }, Some(floor)) => {
-            (*boot, *counter) < (floor.boot, floor.below)
+fn is_forgotten(request: &RequestId, watermark: Option<&Watermark>) -> bool {
+    match (request, watermark) {
+        (RequestId::Node { boot, counter, .. }, Some(watermark)) => {
+            (*boot, *counter) < (watermark.boot, watermark.below)
         }
         (RequestId::Node { .. }, None) | (RequestId::Client(_), _) => false,
     }
 }
 
 /// Returns the refusal of a request whose answer could not be recorded.
-pub(crate) fn full(
+pub(crate) fn check_capacity(
     state: &impl Read,
     entry: &Entry,
-    floor: Option<&Floor>,
+    watermark: Option<&Watermark>,
 ) -> Result<Option<Rejection>, Fault> {
     let (kept, limit) = match &entry.proposal.request {
-        RequestId::Node { .. } => (floor.map_or(0, |floor| floor.kept), limits::NODE_IDS_MAX),
+        RequestId::Node { .. } => {
+            (watermark.map_or(0, |watermark| watermark.kept), limits::NODE_IDS_MAX)
+        }
         RequestId::Client(_) => {
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
             let kept = tables::CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
@@ -250,13 +254,13 @@ pub(crate) fn remember(
     entry: &Entry,
     now: Clock,
     record: &Record,
-    floor: &mut Option<Floor>,
+    watermark: &mut Option<Watermark>,
     events: &mut Vec<Event>,
 ) -> Result<(), Fault> {
     match &entry.proposal.request {
         RequestId::Node { node, boot, counter } => {
-            let floor = floor.get_or_insert_default();
-            floor.kept = floor.kept.saturating_add(1);
+            let watermark = watermark.get_or_insert_default();
+            watermark.kept = watermark.kept.saturating_add(1);
             tables::NODE_RECORDS.put(state, (*node, *boot, *counter), record)
         }
         RequestId::Client(id) => {
@@ -266,13 +270,13 @@ pub(crate) fn remember(
             tables::CLIENT_RECORDS.put(state, (&actor, id), record)?;
             let hour = now.tick.checked_div(limits::CLIENT_BUCKET_TICKS).unwrap_or_default();
             tables::CLIENT_HOURS.put(state, (hour, &actor, id), &())?;
-            keep_hour(state, hour, events)
+            arm_hour_timer(state, hour, events)
         }
     }
 }
 
 /// Sets the timer for the client ids of an hour, unless it is already set.
-fn keep_hour(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) -> Result<(), Fault> {
+fn arm_hour_timer(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) -> Result<(), Fault> {
     // A later generation exists only long after the last id of the hour, so checking this one is
     // enough.
     let due = hour
@@ -284,48 +288,56 @@ fn keep_hour(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) -> Resu
 }
 
 /// Notes which requests a node has answered, and deletes a bounded number of their records.
-pub(crate) fn settle(
+pub(crate) fn advance_watermark(
     state: &mut impl Store,
     node: NodeId,
     answered: Answered,
-    floor: &mut Floor,
+    watermark: &mut Watermark,
 ) -> Result<(), Fault> {
-    if answered.boot == floor.boot && answered.below > floor.below {
-        floor.below = answered.below;
+    if answered.boot == watermark.boot && answered.below > watermark.below {
+        watermark.below = answered.below;
     }
-    if (floor.swept_boot, floor.swept_counter) >= (floor.boot, floor.below) {
+    if (watermark.swept_boot, watermark.swept_counter) >= (watermark.boot, watermark.below) {
         return Ok(());
     }
-    let gap = floor.below.saturating_sub(floor.swept_counter);
-    if floor.swept_boot == floor.boot && gap <= POINT_SWEEP_MAX {
-        sweep_points(state, node, floor)
+    let gap = watermark.below.saturating_sub(watermark.swept_counter);
+    if watermark.swept_boot == watermark.boot && gap <= POINT_SWEEP_MAX {
+        sweep_points(state, node, watermark)
     } else {
-        sweep_range(state, node, floor)
+        sweep_range(state, node, watermark)
     }
 }
 
 /// Deletes them one by one: the usual case, in which an iterator would cost more than it finds.
-fn sweep_points(state: &mut impl Store, node: NodeId, floor: &mut Floor) -> Result<(), Fault> {
+fn sweep_points(
+    state: &mut impl Store,
+    node: NodeId,
+    watermark: &mut Watermark,
+) -> Result<(), Fault> {
     for _ in 0..limits::SWEEP_ROWS_MAX {
-        if floor.swept_counter >= floor.below {
+        if watermark.swept_counter >= watermark.below {
             break;
         }
-        let key = (node, floor.boot, floor.swept_counter);
+        let key = (node, watermark.boot, watermark.swept_counter);
         if tables::NODE_RECORDS.has(state, key)? {
             tables::NODE_RECORDS.delete(state, key)?;
-            floor.kept = floor.kept.saturating_sub(1);
+            watermark.kept = watermark.kept.saturating_sub(1);
         }
-        floor.swept_counter = floor.swept_counter.saturating_add(1);
+        watermark.swept_counter = watermark.swept_counter.saturating_add(1);
     }
     Ok(())
 }
 
 /// Deletes them by a scan: after a new boot, or if there is a wide gap.
-fn sweep_range(state: &mut impl Store, node: NodeId, floor: &mut Floor) -> Result<(), Fault> {
+fn sweep_range(
+    state: &mut impl Store,
+    node: NodeId,
+    watermark: &mut Watermark,
+) -> Result<(), Fault> {
     let table = &tables::NODE_RECORDS;
     let range = KeyRange {
-        start: table.key((node, floor.swept_boot, floor.swept_counter)),
-        end: Some(table.key((node, floor.boot, floor.below))),
+        start: table.key((node, watermark.swept_boot, watermark.swept_counter)),
+        end: Some(table.key((node, watermark.boot, watermark.below))),
     };
     let keys: Vec<_> = table
         .keys(state, range, Direction::Forward)
@@ -333,29 +345,29 @@ fn sweep_range(state: &mut impl Store, node: NodeId, floor: &mut Floor) -> Resul
         .collect::<Result<_, _>>()?;
     for (_, boot, counter) in &keys {
         table.delete(state, (node, *boot, *counter))?;
-        floor.kept = floor.kept.saturating_sub(1);
+        watermark.kept = watermark.kept.saturating_sub(1);
     }
-    (floor.swept_boot, floor.swept_counter) = match keys.last() {
+    (watermark.swept_boot, watermark.swept_counter) = match keys.last() {
         Some((_, boot, counter)) if keys.len() == limits::SWEEP_ROWS_MAX => {
             (*boot, counter.saturating_add(1))
         }
-        _ => (floor.boot, floor.below),
+        _ => (watermark.boot, watermark.below),
     };
     Ok(())
 }
 
 /// Prepares the request records of a new member.
 pub(crate) fn admit(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
-    tables::FLOORS.put(state, node, &Floor::default())
+    tables::WATERMARKS.put(state, node, &Watermark::default())
 }
 
 /// Notes a node's new boot: requests of earlier boots without a record will never run.
 pub(crate) fn start(state: &mut impl Store, node: NodeId, boot: u64) -> Result<(), Fault> {
-    let mut floor = floor(state, node)?.unwrap_or_default();
-    if boot > floor.boot {
-        floor.boot = boot;
-        floor.below = 0;
-        tables::FLOORS.put(state, node, &floor)?;
+    let mut watermark = watermark(state, node)?.unwrap_or_default();
+    if boot > watermark.boot {
+        watermark.boot = boot;
+        watermark.below = 0;
+        tables::WATERMARKS.put(state, node, &watermark)?;
     }
     Ok(())
 }
@@ -363,9 +375,9 @@ pub(crate) fn start(state: &mut impl Store, node: NodeId, boot: u64) -> Result<(
 /// Retires the request records of a removed member: no new ones are added, and the old ones are
 /// deleted in bounded steps.
 pub(crate) fn retire(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
-    let mut floor = floor(state, node)?.unwrap_or_default();
-    floor.retired = true;
-    tables::FLOORS.put(state, node, &floor)
+    let mut watermark = watermark(state, node)?.unwrap_or_default();
+    watermark.retired = true;
+    tables::WATERMARKS.put(state, node, &watermark)
 }
 
 /// Deletes the client ids of an hour, and schedules another step if any are left.
@@ -373,7 +385,7 @@ pub(crate) fn fire(
     state: &mut impl Store,
     due: &Due,
     events: &mut Vec<Event>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Ok(hour) = due.id.parse() else {
         return Err(due.misnamed("requests").into());
     };
@@ -386,7 +398,7 @@ pub(crate) fn fire(
 }
 
 fn forget_hour(state: &mut impl Store, hour: u64) -> Result<(usize, bool), Fault> {
-    let range = tables::CLIENT_HOURS.beginning::<u64>(hour);
+    let range = tables::CLIENT_HOURS.prefix_range::<u64>(hour);
     let mut keys: Vec<_> = tables::CLIENT_HOURS
         .keys(state, range, Direction::Forward)
         .take(limits::FIRE_IDS_MAX.saturating_add(1))
@@ -407,7 +419,7 @@ fn forget_hour(state: &mut impl Store, hour: u64) -> Result<(usize, bool), Fault
 
 /// Deletes records of a removed member; returns how many, or 0 once all are gone.
 pub(crate) fn forget_node(state: &mut impl Store, node: NodeId) -> Result<usize, Fault> {
-    let range = tables::NODE_RECORDS.beginning::<u64>(node);
+    let range = tables::NODE_RECORDS.prefix_range::<u64>(node);
     let keys: Vec<_> = tables::NODE_RECORDS
         .keys(state, range, Direction::Forward)
         .take(limits::FIRE_ROWS_MAX.saturating_sub(8))
@@ -416,7 +428,7 @@ pub(crate) fn forget_node(state: &mut impl Store, node: NodeId) -> Result<usize,
         tables::NODE_RECORDS.delete(state, (*node, *boot, *counter))?;
     }
     if keys.is_empty() {
-        tables::FLOORS.delete(state, node)?;
+        tables::WATERMARKS.delete(state, node)?;
     }
     Ok(keys.len())
 }

@@ -8,7 +8,7 @@
 use alloc::string::String;
 
 use crate::command::revisions::{Expected, Revise, Revision};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
@@ -26,22 +26,25 @@ pub(crate) struct Written {
     pub(crate) sha256: Option<[u8; 32]>,
 }
 
-pub(crate) fn run(context: &mut Context<'_, impl Store>, command: &Revise) -> Result<Reply, Stop> {
-    let there = match &command.change {
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &Revise,
+) -> Result<Reply, CommandError> {
+    let current = match &command.change {
         Revision::Project(change) => projects::written(context, change)?,
         Revision::Document(change) => documents::written(context.state, change)?,
     };
-    let is_expected = match (&command.expected, &there) {
-        (Expected::Nothing, there) => there.is_none(),
+    let is_expected = match (&command.expected, &current) {
+        (Expected::Nothing, current) => current.is_none(),
         (_, None) => false,
         (Expected::Something, Some(_)) => true,
-        (Expected::WrittenAt(at), Some(there)) => there.at == *at,
-        (Expected::Hash(hash), Some(there)) => {
-            there.sha256.is_some_and(|sha256| sha256 == hash.as_slice())
+        (Expected::WrittenAt(at), Some(current)) => current.at == *at,
+        (Expected::Hash(hash), Some(current)) => {
+            current.sha256.is_some_and(|sha256| sha256 == hash.as_slice())
         }
     };
     if !is_expected {
-        return Err(changed(there).into());
+        return Err(changed(current).into());
     }
     match &command.change {
         Revision::Project(change) => projects::run(context, change),
@@ -50,9 +53,12 @@ pub(crate) fn run(context: &mut Context<'_, impl Store>, command: &Revise) -> Re
 }
 
 /// Returns the refusal that describes the current revision.
-fn changed(there: Option<Written>) -> Rejection {
-    let at = there.as_ref().map(|there| there.at);
-    Rejection::TextChanged { updated_at: at, by: there.map_or_else(String::new, |there| there.by) }
+fn changed(current: Option<Written>) -> Rejection {
+    let at = current.as_ref().map(|current| current.at);
+    Rejection::TextChanged {
+        updated_at: at,
+        by: current.map_or_else(String::new, |current| current.by),
+    }
 }
 
 /// Returns the time of a change, which is always later than that of the text that it replaces.

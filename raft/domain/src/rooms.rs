@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Since};
 use crate::command::{Room, RoomCommand};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::{NAME_CHARS_MAX, team};
 use crate::meetings::{self, Meeting, Phase};
 use crate::rejection::Rejection;
@@ -57,7 +57,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Meeting>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn members(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
-    let range = tables::MEETING_MEMBERS.beginning::<String>(id);
+    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     tables::MEETING_MEMBERS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
@@ -68,10 +68,10 @@ fn named() -> KeyRange {
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &RoomCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         RoomCommand::Enter { name, topic, mode } => enter(context, name, topic, *mode),
-        RoomCommand::Gates { room, on } => gates::switch(context, room, *on),
+        RoomCommand::Gates { room, on } => gates::set_enabled(context, room, *on),
     }
 }
 
@@ -80,7 +80,7 @@ fn enter(
     name: &str,
     topic: &str,
     mode: Mode,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     open(context, name, topic)?;
     let (approver, since) = (Approver::Optional, Since::Unspecified);
     meetings::run(context, &MeetingCommand::Join { meeting: name.into(), mode, approver, since })
@@ -91,7 +91,7 @@ pub(crate) fn open(
     context: &mut Context<'_, impl Store>,
     name: &str,
     topic: &str,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     check_name(name)?;
     match meetings::meeting(context.state, name)? {
         Some(room) if room.phase == Phase::Active => Ok(()),
@@ -108,7 +108,10 @@ pub(crate) fn open(
 
 /// Checks that a caller that ends or archives a named room is a person. Any caller may end another
 /// meeting.
-pub(crate) fn check_closer(context: &Context<'_, impl Store>, id: &str) -> Result<(), Stop> {
+pub(crate) fn check_closer(
+    context: &Context<'_, impl Store>,
+    id: &str,
+) -> Result<(), CommandError> {
     if is_named(id) && meetings::meeting(context.state, id)?.is_some() {
         people::check_person(context)?;
     }

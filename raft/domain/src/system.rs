@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::clock::{self, Clock};
 use crate::command::{Command, DueKind, SystemCommand};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::{Entry, NodeId};
 use crate::event::Event;
@@ -72,14 +72,14 @@ fn too_old(state: &impl Read, version: u32) -> Result<Fault, Fault> {
 
 /// Returns the nodes for which the others no longer wait.
 fn gone(state: &impl Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
-    let noted = conversations::nodes(state)?.into_iter();
-    Ok(noted.filter(|noted| noted.is_gone(now_tick)).map(|noted| noted.node).collect())
+    let record = conversations::nodes(state)?.into_iter();
+    Ok(record.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
 }
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &SystemCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         SystemCommand::Started { boot, nonce, supports, software } => {
             let start = Start { boot: *boot, nonce: *nonce, supports: *supports, software };
@@ -107,7 +107,10 @@ struct Start<'a> {
 ///
 /// This is checked before the request id. An old copy of a folder would reuse request ids, too, and
 /// "expired" would not tell its owner what to do.
-pub(crate) fn past_start(state: &impl Read, entry: &Entry) -> Result<Option<Rejection>, Fault> {
+pub(crate) fn refuse_stale_start(
+    state: &impl Read,
+    entry: &Entry,
+) -> Result<Option<Rejection>, Fault> {
     let Command::System(SystemCommand::Started { boot, nonce, .. }) = &entry.proposal.command
     else {
         return Ok(None);
@@ -123,8 +126,11 @@ pub(crate) fn past_start(state: &impl Read, entry: &Entry) -> Result<Option<Reje
     }))
 }
 
-/// Handles a start that [`past_start`] did not refuse.
-fn started(context: &mut Context<'_, impl Store>, start: &Start<'_>) -> Result<Reply, Stop> {
+/// Handles a start that [`refuse_stale_start`] did not refuse.
+fn started(
+    context: &mut Context<'_, impl Store>,
+    start: &Start<'_>,
+) -> Result<Reply, CommandError> {
     if start.software.len() > limits::SOFTWARE_BYTES_MAX {
         return Err(Rejection::invalid("software", "must have at most 100 bytes").into());
     }
@@ -150,7 +156,7 @@ fn started(context: &mut Context<'_, impl Store>, start: &Start<'_>) -> Result<R
     Ok(Reply::Done)
 }
 
-fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, Stop> {
+fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, CommandError> {
     if at > TIME_MAX {
         return Err(Rejection::invalid("at", "must be before the year 10000").into());
     }
@@ -164,7 +170,7 @@ fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, S
     Ok(Reply::Done)
 }
 
-fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Stop> {
+fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, CommandError> {
     let has = state_version(context.state)?;
     if has.checked_add(1) != Some(to) {
         let what = format!("state version: is {has} and rises by one, not to {to}");
@@ -193,7 +199,7 @@ fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Stop
     Ok(Reply::Done)
 }
 
-fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, CommandError> {
     due::take(context.state, context.now, due)?;
     context.events.push(Event::Due);
     match due.kind {
@@ -217,6 +223,6 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Approval => agents::expire(context, due),
         DueKind::AssignTasks => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
-        DueKind::Alarm => alarms::ring(context),
+        DueKind::Alarm => alarms::fire(context),
     }
 }

@@ -22,20 +22,20 @@ use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::codec;
 use crate::command::agents::{Grantee, Level, Terms};
 use crate::conversations::nodes::NodeRow;
-use crate::conversations::turns::{Ended, Watch};
+use crate::conversations::turns::{EndedTurns, Watch};
 use crate::conversations::{CallerRow, Totals};
 use crate::decisions::Decision;
 use crate::documents::{Document, Strategy};
 use crate::events::{EventRow, Window};
 use crate::keys::{Key, TEXT_END_BYTES};
-use crate::mail::{Envelope, Inbox, MailTotals, Place, Text};
+use crate::mail::{Envelope, Inbox, Location, MailTotals, Text};
 use crate::meetings::{Meeting, Member as MeetingMember, Stance, Totals as MeetingTotals};
 use crate::notices::{Notice, NoticeWindow};
 use crate::principles::Lesson;
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::reminders::Reminder;
-use crate::requests::{Floor, Record};
-use crate::rooms::gates::{Round, Voice};
+use crate::requests::{Record, Watermark};
+use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
 
@@ -46,7 +46,7 @@ pub(crate) const VERSION: Table<(), u32> = Table::new(0x02);
 /// Records of node ids: node, boot, counter.
 pub(crate) const NODE_RECORDS: Table<(u64, u64, u64), Record> = Table::new(0x03);
 /// The floor of each node's answered requests.
-pub(crate) const FLOORS: Table<u64, Floor> = Table::new(0x04);
+pub(crate) const WATERMARKS: Table<u64, Watermark> = Table::new(0x04);
 /// Records of client ids: actor, id.
 pub(crate) const CLIENT_RECORDS: Table<(String, String), Record> = Table::new(0x05);
 /// The number of client ids of each actor.
@@ -88,7 +88,7 @@ pub(crate) const NOTICE_WINDOWS: Table<String, NoticeWindow> = Table::new(0x1d);
 /// Subscriptions to the end of a turn: watched conversation, subscriber.
 pub(crate) const WATCHES: Table<(String, String), Watch> = Table::new(0x1e);
 /// Turns that an entry ended, until everybody was notified: its index.
-pub(crate) const TURNS: Table<u64, Ended> = Table::new(0x1f);
+pub(crate) const TURNS: Table<u64, EndedTurns> = Table::new(0x1f);
 
 /// Rooms by their key.
 pub(crate) const ROOMS: Table<RoomKey, RoomState> = Table::new(0x20);
@@ -158,9 +158,9 @@ pub(crate) const MEETING_SPEAKERS: Table<(String, String), ()> = Table::new(0x46
 /// Stances: meeting, number of the proposal, conversation or instance.
 pub(crate) const STANCES: Table<(String, u64, String), Stance> = Table::new(0x47);
 /// The meetings that may have news for a conversation: conversation, meeting.
-pub(crate) const INVOLVED: Table<(String, String), ()> = Table::new(0x48);
+pub(crate) const NEWS_INDEX: Table<(String, String), ()> = Table::new(0x48);
 /// The tick of the last message of a meeting that waits for stances.
-pub(crate) const MEETING_PULSES: Table<String, u64> = Table::new(0x49);
+pub(crate) const MEETING_ACTIVITY: Table<String, u64> = Table::new(0x49);
 /// The number of readers that each meeting has had.
 pub(crate) const MEETING_READERS: Table<String, u64> = Table::new(0x4a);
 
@@ -182,7 +182,7 @@ pub(crate) const ENVELOPES: Table<(String, u64), Envelope> = Table::new(0x57);
 /// Texts of messages: whose inbox, number.
 pub(crate) const TEXTS: Table<(String, u64), Text> = Table::new(0x58);
 /// The location of each message, by its id.
-pub(crate) const MAIL_IDS: Table<u64, Place> = Table::new(0x59);
+pub(crate) const MAIL_IDS: Table<u64, Location> = Table::new(0x59);
 /// Messages by sender: sender, id.
 pub(crate) const SENT: Table<(String, u64), ()> = Table::new(0x5a);
 /// The counters of messages, one row.
@@ -193,13 +193,13 @@ pub(crate) const UNREAD: Table<(u64, u64, String), ()> = Table::new(0x5c);
 
 /// The access levels granted for a machine's agents, by its node. A machine without such grants has
 /// no row.
-pub(crate) const PERMISSIONS: Table<u64, BTreeMap<Grantee, Level>> = Table::new(0x60);
+pub(crate) const ACCESS_LEVELS: Table<u64, BTreeMap<Grantee, Level>> = Table::new(0x60);
 /// Approvals: the node of the agent's machine, the approval's id.
 pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
 /// The owners of moved sessions: the agent, the session.
 pub(crate) const SESSION_OWNERS: Table<(String, String), SessionOwner> = Table::new(0x62);
-/// The same as [`PERMISSIONS`] for fine-grained permissions. No grantee is in both.
-pub(crate) const PERMITS: Table<u64, BTreeMap<Grantee, Terms>> = Table::new(0x63);
+/// The same as [`ACCESS_LEVELS`] for fine-grained permissions. No grantee is in both.
+pub(crate) const FINE_GRAINED_GRANTS: Table<u64, BTreeMap<Grantee, Terms>> = Table::new(0x63);
 /// Temporary grants by the granting machine; each hides the permanent grant of its grantee.
 pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Grantee, TemporaryGrant>> = Table::new(0x64);
 
@@ -208,7 +208,7 @@ pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);
 /// The agents' activity in each room since a person last posted.
 pub(crate) const ROUNDS: Table<RoomKey, Round> = Table::new(0x69);
 /// The rate-limit state of each speaker: room, speaker.
-pub(crate) const VOICES: Table<(RoomKey, String), Voice> = Table::new(0x6a);
+pub(crate) const SPEAKER_STATES: Table<(RoomKey, String), SpeakerState> = Table::new(0x6a);
 /// Decisions by number.
 pub(crate) const DECISIONS: Table<u64, Decision> = Table::new(0x6b);
 /// The opener of each undecided decision.
@@ -222,7 +222,7 @@ pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 /// candidate are also under 255.
 pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
 /// Tasks in progress: who works on it, the task.
-pub(crate) const AT_WORK: Table<(String, u64), ()> = Table::new(0x71);
+pub(crate) const IN_PROGRESS: Table<(String, u64), ()> = Table::new(0x71);
 /// Dependents: the task, the task that depends on it.
 pub(crate) const DEPENDENTS: Table<(u64, u64), ()> = Table::new(0x72);
 /// The history of each task: the task, a number from 1.
@@ -277,7 +277,7 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Returns the range of its keys that begin with `part`.
-    pub(crate) fn beginning<P: Key>(&self, part: P::Ref<'_>) -> KeyRange {
+    pub(crate) fn prefix_range<P: Key>(&self, part: P::Ref<'_>) -> KeyRange {
         let mut prefix = Vec::with_capacity(48);
         prefix.push(self.id);
         P::write(part, &mut prefix);
@@ -285,8 +285,8 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Returns the range of its keys that begin with a text that begins with these characters.
-    pub(crate) fn beginning_as(&self, characters: &str) -> KeyRange {
-        let KeyRange { start, .. } = self.beginning::<String>(characters);
+    pub(crate) fn text_prefix_range(&self, characters: &str) -> KeyRange {
+        let KeyRange { start, .. } = self.prefix_range::<String>(characters);
         // Without the end of the text, so that longer texts are included.
         KeyRange::prefix(
             start.get(..start.len().saturating_sub(TEXT_END_BYTES)).unwrap_or_default(),
@@ -304,7 +304,11 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Deletes a row if it is there, and else changes nothing.
-    pub(crate) fn discard(&self, state: &mut impl Store, key: K::Ref<'_>) -> Result<(), Fault> {
+    pub(crate) fn delete_if_present(
+        &self,
+        state: &mut impl Store,
+        key: K::Ref<'_>,
+    ) -> Result<(), Fault> {
         if self.has(state, key)? { self.delete(state, key) } else { Ok(()) }
     }
 
@@ -349,7 +353,7 @@ impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
     }
 
     /// Returns a row that another one refers to; a fault if it is missing.
-    pub(crate) fn must(&self, state: &impl Read, key: K::Ref<'_>) -> Result<V, Fault> {
+    pub(crate) fn require(&self, state: &impl Read, key: K::Ref<'_>) -> Result<V, Fault> {
         let key = self.key(key);
         let lost = || Fault::at(&key, "an index refers to a missing row");
         codec::decode_value(&key, &state.get(&key)?.ok_or_else(lost)?)

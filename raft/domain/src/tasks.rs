@@ -46,14 +46,14 @@ use minicbor::{Decode, Encode};
 use crate::clock::Clock;
 use crate::command::BoardCommand;
 use crate::command::tasks::TaskStatus;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
-pub(crate) use crate::tasks::commands::{NewTask, answer, later, new, run};
+pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, run};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};
@@ -64,7 +64,7 @@ pub(crate) use crate::tasks::promises::fire_promise_alarm;
 pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
-pub(crate) use crate::tasks::scheduler::{assign_ready, note_status, schedule_assignment};
+pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
 pub use crate::tasks::stages::{Action, Stage};
 pub(crate) use crate::tasks::workers::forget_member;
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
@@ -247,27 +247,29 @@ pub fn list(
 pub(crate) fn run_board(
     context: &mut Context<'_, impl Store>,
     command: &BoardCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         BoardCommand::Create(plan) => plans::create(context, plan),
         BoardCommand::Move { task, epoch, text, what } => {
             transitions::run(context, *task, *epoch, text, what)
         }
         BoardCommand::Observe { task, epoch, tokens, what } => {
-            leases::saw(context, *task, *epoch, *tokens, what)
+            leases::observe(context, *task, *epoch, *tokens, what)
         }
         BoardCommand::Offer(offer) => workers::offer(context, offer),
-        BoardCommand::SetTokenLimit(tokens) => workers::limit(context, *tokens),
-        BoardCommand::SetOverBudget(is_over_budget) => workers::rest(context, *is_over_budget),
+        BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),
+        BoardCommand::SetOverBudget(is_over_budget) => {
+            workers::set_over_budget(context, *is_over_budget)
+        }
     }
 }
 
 /// Returns the tasks with criteria in a stage, in scheduling order; finished ones newest first.
 pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
-    let range = tables::STAGES.beginning::<u8>(stage.number());
+    let range = tables::STAGES.prefix_range::<u8>(stage.number());
     let direction =
         if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
-    tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.must(state, key?.1))
+    tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.require(state, key?.1))
 }
 
 /// Returns the tasks of a stage for display: oldest first, but finished ones newest first.
@@ -302,7 +304,7 @@ pub fn list_stage(state: &impl Read, stage: Stage, limit: usize) -> Result<Page,
 
 /// Returns a task's history, newest first.
 pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
-    let range = tables::STEPS.beginning::<u64>(task);
+    let range = tables::STEPS.prefix_range::<u64>(task);
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
 
@@ -326,19 +328,19 @@ pub fn has_task_in_progress(state: &impl Read, conversation: &str) -> Result<boo
 
 /// Returns the number of tasks that a worker has in progress.
 fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
-    let range = tables::AT_WORK.beginning::<String>(worker);
-    tables::AT_WORK.count(state, range, limits::team::AT_WORK_MAX)
+    let range = tables::IN_PROGRESS.prefix_range::<String>(worker);
+    tables::IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
 }
 
 /// Returns the tasks that depend on one.
 fn dependents(state: &impl Read, task: u64) -> Result<Vec<u64>, Fault> {
-    let range = tables::DEPENDENTS.beginning::<u64>(task);
+    let range = tables::DEPENDENTS.prefix_range::<u64>(task);
     tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
 /// Returns the newest unfinished task with this target, other than `but`.
 pub(crate) fn with_target(state: &impl Read, target: &str, but: u64) -> Result<Option<u64>, Fault> {
-    let range = tables::TASK_TARGETS.beginning::<String>(target);
+    let range = tables::TASK_TARGETS.prefix_range::<String>(target);
     let mut found = None;
     for key in tables::TASK_TARGETS.keys(state, range, Direction::Reverse) {
         let (_, id) = key?;
@@ -360,7 +362,7 @@ fn newest<'a, R: Read>(
         Some(status) => {
             let table = &tables::TASKS_BY_STATUS;
             let end = before.map(|id| table.key((number(status), id)));
-            (None, Some(until(table.beginning::<u8>(number(status)), end)))
+            (None, Some(until(table.prefix_range::<u8>(number(status)), end)))
         }
     };
     let all = all.map(|range| tables::TASKS.rows(state, range, Direction::Reverse));
@@ -369,7 +371,7 @@ fn newest<'a, R: Read>(
     let all = all.into_iter().flatten().map(|row| Ok(row?.1));
     let of_status = of_status.into_iter().flatten().map(|key| {
         let (_, id) = key?;
-        tables::TASKS.must(state, id)
+        tables::TASKS.require(state, id)
     });
     all.chain(of_status)
 }

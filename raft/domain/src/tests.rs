@@ -167,7 +167,7 @@ fn meeting_reader_count_is_limited() {
 #[test]
 fn maximum_message_number_does_not_panic() {
     let mut state = cluster();
-    let inbox = Inbox { last: u64::MAX, gone: u64::MAX, ..Inbox::default() };
+    let inbox = Inbox { last: u64::MAX, deleted: u64::MAX, ..Inbox::default() };
     tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     assert!(matches!(send(&mut state, 5), Err(Rejection::Impossible { .. })));
 }

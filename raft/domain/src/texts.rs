@@ -35,7 +35,11 @@ pub(crate) fn is_plain(text: &str) -> bool {
 }
 
 /// Checks that a line is not blank, and returns it trimmed.
-pub(crate) fn said<'a>(field: &str, text: &'a str, chars_max: usize) -> Result<&'a str, Rejection> {
+pub(crate) fn trimmed_line<'a>(
+    field: &str,
+    text: &'a str,
+    chars_max: usize,
+) -> Result<&'a str, Rejection> {
     let text = text.trim_matches(is_blank);
     if text.is_empty() {
         return Err(Rejection::invalid(field, "is blank; give some words"));
@@ -44,8 +48,9 @@ pub(crate) fn said<'a>(field: &str, text: &'a str, chars_max: usize) -> Result<&
 }
 
 /// Returns whether a character shows nothing.
-pub(crate) fn is_blank(letter: char) -> bool {
-    letter.is_whitespace() || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+pub(crate) fn is_blank(character: char) -> bool {
+    character.is_whitespace()
+        || matches!(character, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
 /// Checks the length of a text.
@@ -57,6 +62,6 @@ pub(crate) fn check_length(field: &str, text: &str, chars_max: usize) -> Result<
 }
 
 /// Returns the beginning of a text, with a mark if there is more.
-pub(crate) fn beginning(text: &str, chars_max: usize) -> String {
+pub(crate) fn truncate(text: &str, chars_max: usize) -> String {
     if has_at_most(text, chars_max) { text.into() } else { format!("{text:.chars_max$}…") }
 }

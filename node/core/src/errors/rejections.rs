@@ -6,7 +6,7 @@ use nexus_domain::rejection::parts::{MeetingConflict, Parts};
 use nexus_domain::{Rejection, limits};
 
 /// The time to wait when other uploads are in the way: a stalled upload loses its slot after it.
-const BUSY_RETRY_SECONDS: u64 = limits::UPLOAD_SILENT_TICKS.div_ceil(1_000);
+const BUSY_RETRY_SECONDS: u64 = limits::UPLOAD_IDLE_TICKS.div_ceil(1_000);
 
 /// Returns the error for a command that the state machine refused.
 pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {

@@ -60,13 +60,14 @@ impl MeetingMarksQueue {
     pub(super) fn take(&mut self) -> Vec<DeliveredNews> {
         let mut taken = Vec::new();
         while let Some(first) = self.0.first_entry() {
-            if taken.len().saturating_add(first.get().len()) > limits::TOLD_MAX && !taken.is_empty()
+            if taken.len().saturating_add(first.get().len()) > limits::DELIVERED_NEWS_MAX
+                && !taken.is_empty()
             {
                 break;
             }
             taken.extend(first.remove());
         }
-        taken.truncate(limits::TOLD_MAX);
+        taken.truncate(limits::DELIVERED_NEWS_MAX);
         taken
     }
 
@@ -100,11 +101,11 @@ mod tests {
         queue.add("a", vec![told("a", "m", 3)]);
         queue.requeue(vec![told("a", "m", 2), told("a", "n", 1)]);
         assert_eq!(queue.take(), [told("a", "m", 3), told("a", "n", 1)]);
-        for number in 0..limits::TOLD_MAX {
+        for number in 0..limits::DELIVERED_NEWS_MAX {
             let id = format!("{number:04}");
             queue.add(&id, vec![told(&id, "m", 1), told(&id, "n", 1)]);
         }
         let sizes: Vec<usize> = std::iter::repeat_with(|| queue.take().len()).take(3).collect();
-        assert_eq!(sizes, [limits::TOLD_MAX, limits::TOLD_MAX, 0]);
+        assert_eq!(sizes, [limits::DELIVERED_NEWS_MAX, limits::DELIVERED_NEWS_MAX, 0]);
     }
 }

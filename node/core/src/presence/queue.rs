@@ -60,7 +60,7 @@ pub(crate) struct PendingReport {
     /// The number up to which notices were shown to it; 0 if unknown.
     pub(crate) noticed: u64,
     /// Set if the client resumed it in a process that has not made a call yet.
-    pub(crate) runs_anew: bool,
+    pub(crate) is_resumed: bool,
     /// The queue's revision when an awaited turn ended. That end is written even if a later report
     /// replaces the status.
     pub(crate) awaited_end: Option<u64>,
@@ -81,7 +81,7 @@ impl PendingReport {
             arrived: 0,
             announced: 0,
             noticed: 0,
-            runs_anew: false,
+            is_resumed: false,
             awaited_end: None,
             is_old: false,
         }
@@ -99,7 +99,7 @@ impl PendingReport {
         self.arrived = self.arrived.max(later.arrived);
         self.announced = self.announced.max(later.announced);
         self.noticed = self.noticed.max(later.noticed);
-        self.runs_anew |= later.runs_anew;
+        self.is_resumed |= later.is_resumed;
         self.is_old &= later.is_old;
     }
 
@@ -175,9 +175,9 @@ impl PendingReport {
             Activity::Silent { since } => (Status::Offline, false, since),
         };
         let title: String = self.title.chars().take(limits::TITLE_CHARS_MAX).collect();
-        let runs_anew = (self.runs_anew && row.incarnation != 0).then_some(true);
+        let is_resumed = (self.is_resumed && row.incarnation != 0).then_some(true);
         let is_new = status != row.status
-            || runs_anew.is_some()
+            || is_resumed.is_some()
             || (!title.is_empty() && title != row.title)
             || (self.arrived > 0 && has_unconfirmed_mail)
             || self.announced > 0
@@ -193,7 +193,7 @@ impl PendingReport {
             announced: self.announced,
             noticed: self.noticed,
             arrived: self.arrived,
-            runs_anew,
+            is_resumed,
         })
     }
 }

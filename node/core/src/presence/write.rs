@@ -230,7 +230,7 @@ impl Presence {
                 (is_stale, liveness.has_no_calls(id))
             };
             let mut pending = pending.clone();
-            pending.runs_anew &= has_no_calls && system::state_version(view)? >= VERSION_REVISIONS;
+            pending.is_resumed &= has_no_calls && system::state_version(view)? >= VERSION_REVISIONS;
             let has_unconfirmed_mail = mail::unconfirmed(view, id)?.is_some();
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })

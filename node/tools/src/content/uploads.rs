@@ -222,7 +222,8 @@ impl Uploader<'_> {
             self.wait_for_slowest().await?;
             let bytes = self.payload.chunk(place).await?;
             let upload = open.number();
-            let command = Command::Project(ProjectCommand::UploadChunk { upload, place, bytes });
+            let command =
+                Command::Project(ProjectCommand::UploadChunk { upload, index: place, bytes });
             match self.propose(None, &command, self.timeouts.leader).await? {
                 Ok(Committed { reply: Reply::Uploading { next: then, .. }, .. }) => {
                     last_progress = Instant::now();
@@ -322,10 +323,10 @@ impl Uploader<'_> {
         let moving = self.context.cluster.read_local(|view| {
             let now = clock::clock(view)?;
             let open = bodies::uploads(view)?;
-            Ok(open.iter().filter(|(_, upload)| upload.is_moving(now)).count())
+            Ok(open.iter().filter(|(_, upload)| upload.is_active(now)).count())
         });
         let moving = moving.map_err(errors::read_failed)?;
-        Ok(moving >= limits::UPLOADS_MOVING_MAX)
+        Ok(moving >= limits::UPLOADS_ACTIVE_MAX)
     }
 
     /// Proposes a command. Retries for `leader_timeout` while there is no leader, and as long as

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use super::{check_name, check_person, permissions};
 use crate::command::DueKind;
 use crate::command::agents::{End, Level, Verdict};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -83,7 +83,7 @@ pub fn waiting(state: &impl Read) -> Result<Vec<Approval>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn approvals(state: &impl Read, node: NodeId) -> Result<Vec<Approval>, Fault> {
-    let range = tables::APPROVALS.beginning::<u64>(node);
+    let range = tables::APPROVALS.prefix_range::<u64>(node);
     let rows = tables::APPROVALS.rows(state, range, Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
 }
@@ -105,7 +105,7 @@ pub(super) struct NewApproval<'a> {
 }
 
 impl NewApproval<'_> {
-    fn is(&self, known: &Approval) -> bool {
+    fn matches(&self, known: &Approval) -> bool {
         (self.agent, self.session, self.tool) == (&known.agent, &known.session, &known.tool)
     }
 }
@@ -113,18 +113,18 @@ impl NewApproval<'_> {
 pub(super) fn ask(
     context: &mut Context<'_, impl Store>,
     wanted: &NewApproval<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let NewApproval { id, agent, session, tool } = *wanted;
     for (field, name) in [("id", id), ("agent", agent), ("session", session), ("tool", tool)] {
         check_name(field, name)?;
     }
     if let Some(known) = approval(context.state, context.node, id)? {
-        if wanted.is(&known) {
+        if wanted.matches(&known) {
             return Ok(Reply::Done);
         }
         return Err(Rejection::conflict("id: is that of another approval; use a new one").into());
     }
-    let range = tables::APPROVALS.beginning::<u64>(context.node);
+    let range = tables::APPROVALS.prefix_range::<u64>(context.node);
     let most = limits::APPROVALS_MAX;
     if tables::APPROVALS.count(context.state, range, most)? >= most {
         let what = "approvals: 64 of this machine are open; answer or close some first";
@@ -153,7 +153,7 @@ pub(super) fn answer(
     node: NodeId,
     id: &str,
     verdict: Verdict,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let by = check_person(context)?;
     let machine = cluster::existing(context.state, node)?.name;
     let level = permissions::level(context.state, node, context.node, Some(by))?;
@@ -168,7 +168,7 @@ pub(super) fn answer(
     if let Some(first) = approval.answer {
         return Err(Rejection::conflict(format!(
             "approval: was {} at {} by {}; the first answer counts",
-            word(first.verdict),
+            label(first.verdict),
             calendar::text(first.at),
             first.by
         ))
@@ -176,7 +176,7 @@ pub(super) fn answer(
     }
     approval.answer = Some(Answer { verdict, by: by.into(), at: context.now.at });
     tables::APPROVALS.put(context.state, (node, id), &approval)?;
-    let detail = format!("{}, {} on {machine}", word(verdict), approval.agent);
+    let detail = format!("{}, {} on {machine}", label(verdict), approval.agent);
     events::record(context, "approval.answer", Some(approval.tool), Some(detail))?;
     context.events.push(Event::Agents { node });
     Ok(Reply::Done)
@@ -186,7 +186,7 @@ pub(super) fn close(
     context: &mut Context<'_, impl Store>,
     id: &str,
     end: End,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Some(approval) = approval(context.state, context.node, id)? else {
         // Its day was over, or it is closed a second time.
         return Ok(Reply::Done);
@@ -196,13 +196,13 @@ pub(super) fn close(
         let detail = format!("{}, answered at the keyboard", approval.agent);
         events::record(context, "approval.close", Some(approval.tool), Some(detail))?;
     } else {
-        note_unanswered(context, approval, "does not ask any more")?;
+        record_unanswered(context, approval, "does not ask any more")?;
     }
     Ok(Reply::Done)
 }
 
 /// Records why an unanswered question has disappeared from the web UI.
-fn note_unanswered(
+fn record_unanswered(
     context: &mut Context<'_, impl Store>,
     approval: Approval,
     why: &str,
@@ -224,14 +224,17 @@ pub(crate) fn close_all(context: &mut Context<'_, impl Store>, node: NodeId) -> 
 }
 
 /// Closes an approval that is a day old.
-pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn expire(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let name = due.id.split_once('/').and_then(|(node, id)| Some((node.parse().ok()?, id)));
     let Some((node, id)) = name else {
         return Err(due.misnamed("an approval").into());
     };
     let Some(approval) = approval(context.state, node, id)? else { return Ok(Reply::fired(0)) };
     forget(context, &approval)?;
-    note_unanswered(context, approval, "got no answer within a day")?;
+    record_unanswered(context, approval, "got no answer within a day")?;
     Ok(Reply::fired(1))
 }
 
@@ -249,7 +252,7 @@ fn forget(context: &mut Context<'_, impl Store>, approval: &Approval) -> Result<
     Ok(())
 }
 
-fn word(verdict: Verdict) -> &'static str {
+fn label(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Allow => "allowed",
         Verdict::Deny => "denied",

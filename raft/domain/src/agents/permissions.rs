@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 
 use super::{check_person, is_person, temporary};
 use crate::command::agents::{Grantee, Level, Terms};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -39,7 +39,7 @@ pub fn access_levels(
     state: &impl Read,
     machine: NodeId,
 ) -> Result<BTreeMap<Grantee, Level>, Fault> {
-    Ok(tables::PERMISSIONS.get(state, machine)?.unwrap_or_default())
+    Ok(tables::ACCESS_LEVELS.get(state, machine)?.unwrap_or_default())
 }
 
 /// Returns the permanent grants of a machine, both levels and fine-grained permissions.
@@ -50,7 +50,7 @@ pub fn permanent_grants(
     state: &impl Read,
     machine: NodeId,
 ) -> Result<BTreeMap<Grantee, Terms>, Fault> {
-    let mut all = tables::PERMITS.get(state, machine)?.unwrap_or_default();
+    let mut all = tables::FINE_GRAINED_GRANTS.get(state, machine)?.unwrap_or_default();
     all.extend(access_levels(state, machine)?.into_iter().map(|(who, level)| (who, level.into())));
     Ok(all)
 }
@@ -114,52 +114,56 @@ pub(super) fn allow(
     context: &mut Context<'_, impl Store>,
     who: &Grantee,
     level: Level,
-) -> Result<Reply, Stop> {
-    check_guest(context, who)?;
+) -> Result<Reply, CommandError> {
+    check_grantee(context, who)?;
     let mut allowed = access_levels(context.state, context.node)?;
     let was_temporary = temporary::take(context, who)?.is_some();
     if allowed.insert(who.clone(), level) == Some(level) && !was_temporary {
         return Ok(Reply::Done);
     }
-    if allowed.len() > limits::PERMISSIONS_MAX {
+    if allowed.len() > limits::ACCESS_LEVELS_MAX {
         let what = "who: this machine allows something to 256 others; deny it to one of them first";
         return Err(Rejection::full(what).into());
     }
-    put(context.state, &tables::PERMISSIONS, context.node, &allowed)?;
-    take(context, &tables::PERMITS, who)?;
-    record(context, "agents.allow", who, format!("may {}", Terms::from(level).words()))
+    put(context.state, &tables::ACCESS_LEVELS, context.node, &allowed)?;
+    take(context, &tables::FINE_GRAINED_GRANTS, who)?;
+    record(context, "agents.allow", who, format!("may {}", Terms::from(level).describe()))
 }
 
 pub(super) fn permit(
     context: &mut Context<'_, impl Store>,
     who: &Grantee,
     terms: &Terms,
-) -> Result<Reply, Stop> {
-    check_guest(context, who)?;
+) -> Result<Reply, CommandError> {
+    check_grantee(context, who)?;
     terms.check()?;
-    let mut allowed = tables::PERMITS.get(context.state, context.node)?.unwrap_or_default();
+    let mut allowed =
+        tables::FINE_GRAINED_GRANTS.get(context.state, context.node)?.unwrap_or_default();
     let was_temporary = temporary::take(context, who)?.is_some();
     if allowed.insert(who.clone(), terms.clone()).as_ref() == Some(terms) && !was_temporary {
         return Ok(Reply::Done);
     }
-    if allowed.len() > limits::PERMITS_MAX {
+    if allowed.len() > limits::FINE_GRAINED_GRANTS_MAX {
         let what = "who: this machine gives single rights to 64 others; deny one of them first";
         return Err(Rejection::full(what).into());
     }
-    put(context.state, &tables::PERMITS, context.node, &allowed)?;
-    take(context, &tables::PERMISSIONS, who)?;
-    record(context, "agents.allow", who, format!("may {}", terms.words()))
+    put(context.state, &tables::FINE_GRAINED_GRANTS, context.node, &allowed)?;
+    take(context, &tables::ACCESS_LEVELS, who)?;
+    record(context, "agents.allow", who, format!("may {}", terms.describe()))
 }
 
-pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Grantee) -> Result<Reply, Stop> {
+pub(super) fn deny(
+    context: &mut Context<'_, impl Store>,
+    who: &Grantee,
+) -> Result<Reply, CommandError> {
     check_person(context)?;
-    check(who)?;
-    let level = take(context, &tables::PERMISSIONS, who)?.map(Terms::from);
-    let permanent = take(context, &tables::PERMITS, who)?.or(level);
+    check_person_id(who)?;
+    let level = take(context, &tables::ACCESS_LEVELS, who)?.map(Terms::from);
+    let permanent = take(context, &tables::FINE_GRAINED_GRANTS, who)?.or(level);
     let Some(terms) = temporary::take(context, who)?.or(permanent) else {
         return Ok(Reply::Done);
     };
-    record(context, "agents.deny", who, format!("was allowed to {}", terms.words()))
+    record(context, "agents.deny", who, format!("was allowed to {}", terms.describe()))
 }
 
 /// Replaces a permanent grant, as a level where possible. Terms without rights revoke it.
@@ -167,7 +171,7 @@ pub(super) fn replace(
     context: &mut Context<'_, impl Store>,
     who: &Grantee,
     terms: &Terms,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match terms.level().filter(|level| Terms::from(*level) == *terms) {
         Some(level) => allow(context, who, level),
         None if terms.rights.is_empty() => deny(context, who),
@@ -177,16 +181,16 @@ pub(super) fn replace(
 
 /// Deletes the grants that a removed member gave and received.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> Result<(), Fault> {
-    forget_in(context, &tables::PERMISSIONS, member)?;
-    forget_in(context, &tables::PERMITS, member)
+    forget_in(context, &tables::ACCESS_LEVELS, member)?;
+    forget_in(context, &tables::FINE_GRAINED_GRANTS, member)
 }
 
 /// A table with one row for each machine that has grants.
-type Allowed<T> = Table<u64, BTreeMap<Grantee, T>>;
+type GrantTable<T> = Table<u64, BTreeMap<Grantee, T>>;
 
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_, impl Store>,
-    table: &Allowed<T>,
+    table: &GrantTable<T>,
     member: NodeId,
 ) -> Result<(), Fault> {
     let rows = table.rows(context.state, table.all(), Direction::Forward);
@@ -204,7 +208,7 @@ fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
 /// Removes a grantee from this machine's row, and returns the removed grant.
 fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_, impl Store>,
-    table: &Allowed<T>,
+    table: &GrantTable<T>,
     who: &Grantee,
 ) -> Result<Option<T>, Fault> {
     let mut allowed = table.get(context.state, context.node)?.unwrap_or_default();
@@ -218,7 +222,7 @@ fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
 /// Writes a machine's grants, or deletes its row if there are none.
 pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     state: &mut impl Store,
-    table: &Allowed<T>,
+    table: &GrantTable<T>,
     machine: NodeId,
     allowed: &BTreeMap<Grantee, T>,
 ) -> Result<(), Fault> {
@@ -230,9 +234,12 @@ pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
 }
 
 /// Checks that the caller is a person, and that the grantee is valid.
-pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Grantee) -> Result<(), Stop> {
+pub(super) fn check_grantee(
+    context: &Context<'_, impl Store>,
+    who: &Grantee,
+) -> Result<(), CommandError> {
     check_person(context)?;
-    check(who)?;
+    check_person_id(who)?;
     if let Some(member) = who.member()
         && !tables::MEMBERS.has(context.state, member)?
     {
@@ -242,7 +249,7 @@ pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Grantee) -> R
     Ok(())
 }
 
-fn check(who: &Grantee) -> Result<(), Rejection> {
+fn check_person_id(who: &Grantee) -> Result<(), Rejection> {
     match who {
         Grantee::Person(id) | Grantee::PersonAt(id, _)
             if !is_person(id) || conversations::check_id(id).is_err() =>
@@ -261,7 +268,7 @@ pub(super) fn record(
     action: &str,
     who: &Grantee,
     detail: String,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let who = grantee_name(context.state, who)?;
     events::record(context, action, Some(who), Some(detail))?;
     context.events.push(Event::Agents { node: context.node });

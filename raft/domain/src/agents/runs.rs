@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use super::check_name;
 use crate::command::agents::Outcome;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::events;
 use crate::reply::Reply;
@@ -18,7 +18,7 @@ pub(super) fn begin(
     agent: &str,
     session: &str,
     by: &str,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     check_name("run", run)?;
     check_name("agent", agent)?;
     if !session.is_empty() {
@@ -34,15 +34,15 @@ pub(super) fn end(
     run: &str,
     agent: &str,
     outcome: Outcome,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     check_name("run", run)?;
     check_name("agent", agent)?;
-    let word = match outcome {
+    let label = match outcome {
         Outcome::Done => "done",
         Outcome::Failed => "failed",
         Outcome::Stopped => "stopped",
     };
-    record(context, "run.end", run, format!("{agent}, {word}"))
+    record(context, "run.end", run, format!("{agent}, {label}"))
 }
 
 fn record(
@@ -50,7 +50,7 @@ fn record(
     action: &str,
     run: &str,
     detail: String,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     events::record(context, action, Some(run.into()), Some(detail))?;
     context.events.push(Event::Agents { node: context.node });
     Ok(Reply::Done)

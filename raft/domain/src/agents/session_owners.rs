@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::{check_name, check_person, permissions};
 use crate::command::agents::Level;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -50,7 +50,7 @@ pub(super) fn move_session(
     (agent, session): (&str, &str),
     from: NodeId,
     to: NodeId,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let by = check_person(context)?;
     check_name("agent", agent)?;
     check_name("session", session)?;

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use super::permissions;
 use crate::alarms::{self, Alarm};
 use crate::command::agents::{Grantee, Terms};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -59,8 +59,8 @@ pub(super) fn grant(
     terms: &Terms,
     (millis, deadline): (u64, u64),
     afterwards: Option<&Terms>,
-) -> Result<Reply, Stop> {
-    permissions::check_guest(context, who)?;
+) -> Result<Reply, CommandError> {
+    permissions::check_grantee(context, who)?;
     terms.check()?;
     if !(1..=limits::TEMPORARY_GRANT_MILLIS_MAX).contains(&millis) {
         return Err(Rejection::invalid("seconds", "must be above 0 and at most 30 days").into());
@@ -76,7 +76,7 @@ pub(super) fn grant(
     let expires_at = context.now.at.saturating_add(millis);
     let grant = TemporaryGrant { terms: terms.clone(), expires_at, deadline };
     change(context, context.node, |grants| grants.insert(who.clone(), grant))?;
-    let detail = format!("may {} until {}", terms.words(), calendar::text(expires_at));
+    let detail = format!("may {} until {}", terms.describe(), calendar::text(expires_at));
     permissions::record(context, "agents.allow", who, detail)
 }
 
@@ -100,11 +100,11 @@ pub(crate) fn expire_grant(
     })?;
     let Some((who, grant)) = expired else { return Ok(()) };
     let now = match permissions::permanent_grants(context.state, machine)?.get(&who) {
-        Some(terms) => format!("may {}", terms.words()),
+        Some(terms) => format!("may {}", terms.describe()),
         None => "no grant remains".into(),
     };
     let name = cluster::display_name(context.state, machine)?;
-    let detail = format!("the grant of {} on {name} expired; {now}", grant.terms.words());
+    let detail = format!("the grant of {} on {name} expired; {now}", grant.terms.describe());
     let target = permissions::grantee_name(context.state, &who)?;
     crate::events::record(context, "agents.expire", Some(target), Some(detail))?;
     context.events.push(Event::Agents { node: machine });

@@ -37,13 +37,13 @@ impl Terms {
         }
         let counts = [self.rights.len(), self.agents.len(), self.folders.len()];
         for (field, count) in ["rights", "agents", "folders"].into_iter().zip(counts) {
-            if count > limits::PERMIT_ITEMS_MAX {
+            if count > limits::GRANT_ITEMS_MAX {
                 return Err(Rejection::invalid(field, "must be 8 at most"));
             }
         }
         self.agents.iter().try_for_each(|agent| check_name("agents", agent))?;
         for folder in &self.folders {
-            texts::check_line("folders", folder, limits::PERMIT_FOLDER_CHARS_MAX)?;
+            texts::check_line("folders", folder, limits::GRANT_FOLDER_CHARS_MAX)?;
         }
         let opens_all = |right: &Right| matches!(right, Right::Steer | Right::Approve);
         if self.is_limited() && self.rights.iter().any(opens_all) {
@@ -55,8 +55,8 @@ impl Terms {
     }
 
     /// Returns a description of the permissions, as a list of allowed actions.
-    pub(super) fn words(&self) -> String {
-        let rights: Vec<_> = self.rights.iter().map(|right| word(*right)).collect();
+    pub(super) fn describe(&self) -> String {
+        let rights: Vec<_> = self.rights.iter().map(|right| label(*right)).collect();
         let part = |before: &str, items: &[String]| match items {
             [] => String::new(),
             _ => format!(" {before} {}", items.join(", ")),
@@ -69,7 +69,7 @@ impl Terms {
     }
 }
 
-fn word(right: Right) -> &'static str {
+fn label(right: Right) -> &'static str {
     match right {
         Right::Read => "read",
         Right::Send => "send",

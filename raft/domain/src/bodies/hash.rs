@@ -26,15 +26,15 @@ pub(super) fn start() -> [u8; 32] {
 }
 
 /// Adds a chunk of whole blocks.
-pub(super) fn go_on(known: [u8; 32], chunk: &[u8]) -> [u8; 32] {
-    let mut words = from_bytes(known);
+pub(super) fn update(hash_state: [u8; 32], chunk: &[u8]) -> [u8; 32] {
+    let mut words = from_bytes(hash_state);
     let (blocks, _) = chunk.as_chunks::<64>();
     compress256(&mut words, blocks);
     to_bytes(words)
 }
 
 /// Adds the last chunk, of any length, and returns the hash of all `size` bytes.
-pub(super) fn finish(known: [u8; 32], chunk: &[u8], size: u64) -> [u8; 32] {
+pub(super) fn finish(hash_state: [u8; 32], chunk: &[u8], size: u64) -> [u8; 32] {
     let (_, rest) = chunk.as_chunks::<64>();
     // The remainder, a one bit, zeros, and the number of bits: whole blocks again.
     let mut end = Vec::with_capacity(128);
@@ -42,21 +42,21 @@ pub(super) fn finish(known: [u8; 32], chunk: &[u8], size: u64) -> [u8; 32] {
     end.push(0x80);
     end.resize(if rest.len() < 56 { 56 } else { 120 }, 0);
     end.extend_from_slice(&size.saturating_mul(8).to_be_bytes());
-    go_on(go_on(known, chunk), &end)
+    update(update(hash_state, chunk), &end)
 }
 
 fn to_bytes(words: [u32; 8]) -> [u8; 32] {
     let mut bytes = [0; 32];
-    for (place, word) in bytes.chunks_exact_mut(4).zip(words) {
-        place.copy_from_slice(&word.to_be_bytes());
+    for (slot, word) in bytes.chunks_exact_mut(4).zip(words) {
+        slot.copy_from_slice(&word.to_be_bytes());
     }
     bytes
 }
 
 fn from_bytes(bytes: [u8; 32]) -> [u32; 8] {
     let mut words = [0; 8];
-    for (word, place) in words.iter_mut().zip(bytes.chunks_exact(4)) {
-        *word = place.try_into().map_or(0, u32::from_be_bytes);
+    for (word, slot) in words.iter_mut().zip(bytes.chunks_exact(4)) {
+        *word = slot.try_into().map_or(0, u32::from_be_bytes);
     }
     words
 }
@@ -80,13 +80,13 @@ mod tests {
             for chunk in [64, 128, 64 * 1024] {
                 let size = u64::try_from(bytes.len()).unwrap();
                 let mut rest = bytes.as_slice();
-                let mut known = start();
+                let mut hash_state = start();
                 while rest.len() > chunk {
                     let (front, following) = rest.split_at(chunk);
-                    known = go_on(known, front);
+                    hash_state = update(hash_state, front);
                     rest = following;
                 }
-                assert_eq!(finish(known, rest, size), expected, "{length} in {chunk}");
+                assert_eq!(finish(hash_state, rest, size), expected, "{length} in {chunk}");
             }
         }
     }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::Body;
 use crate::command::DueKind;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Store};
@@ -31,7 +31,7 @@ pub(crate) enum Sweep {
 
 impl Sweep {
     /// Parses a timer's name.
-    pub(crate) fn read(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         match name.split_once('/')? {
             ("body", rest) => {
                 let (number, left) = rest.split_once('/')?;
@@ -73,8 +73,8 @@ pub(crate) fn sweep_project(
 }
 
 fn remove(state: &mut impl Store, number: u64, from: u64, to: u64) -> Result<(), Fault> {
-    for place in from..to {
-        tables::CHUNKS.delete(state, (number, place))?;
+    for index in from..to {
+        tables::CHUNKS.delete(state, (number, index))?;
     }
     Ok(())
 }
@@ -83,8 +83,11 @@ fn remove(state: &mut impl Store, number: u64, from: u64, to: u64) -> Result<(),
 ///
 /// The next step comes after everything that is due now, so a long sweep does not delay anything
 /// else.
-pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
-    let (changed, next) = match Sweep::read(&due.id) {
+pub(crate) fn sweep(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
+    let (changed, next) = match Sweep::parse(&due.id) {
         Some(Sweep::Body { number, left }) => {
             let from = left.saturating_sub(limits::SWEEP_CHUNKS_MAX);
             remove(context.state, number, from, left)?;
@@ -109,7 +112,7 @@ pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<
 /// Returns how many rows it changed, and whether there are more assets.
 fn sweep_assets(context: &mut Context<'_, impl Store>, project: u64) -> Result<(u64, bool), Fault> {
     let few = usize::try_from(limits::SWEEP_CHUNKS_MAX).unwrap_or(usize::MAX);
-    let range = tables::ASSETS.beginning::<u64>(project);
+    let range = tables::ASSETS.prefix_range::<u64>(project);
     let mut assets: Vec<_> = tables::ASSETS
         .rows(context.state, range, Direction::Forward)
         .take(few.saturating_add(1))

@@ -14,7 +14,7 @@ use crate::reply::Reply;
 use crate::store::MemoryStore;
 use crate::{FIRST_VERSION, apply};
 
-fn say(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {
+fn run(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {
     let founding = matches!(command, Command::Cluster(_));
     let actor = if founding { Actor::Node } else { Actor::Caller("mcp-1".into()) };
     let counter = u64::try_from(store.rows().count()).unwrap();
@@ -39,16 +39,16 @@ fn cluster() -> MemoryStore {
         name: "alpha".into(),
         host: "machine".into(),
     };
-    say(&mut store, Command::Cluster(found)).unwrap();
+    run(&mut store, Command::Cluster(found)).unwrap();
     let register = ConversationCommand::Register {
         client: Client::Instance,
         cwd: String::new(),
         incarnation: 1,
     };
-    say(&mut store, Command::Conversation(register)).unwrap();
+    run(&mut store, Command::Conversation(register)).unwrap();
     let manifest = Manifest { id: "web_a".into(), name: "A".into(), ..Manifest::default() };
     let docs = Content::Inline("0123456789".into());
-    say(&mut store, Command::Project(ProjectCommand::Sync { manifest: manifest.into(), docs }))
+    run(&mut store, Command::Project(ProjectCommand::Sync { manifest: manifest.into(), docs }))
         .unwrap();
     store
 }
@@ -64,7 +64,7 @@ fn texts_have_their_quota() {
     let full = Storage { text_bytes: limits::TEXTS_QUOTA - 5, ..storage(&store).unwrap() };
     tables::STORAGE.put(&mut store, (), &full).unwrap();
     let text = |length: usize| Content::Inline("x".repeat(length));
-    let refused = say(&mut store, document("a", text(6))).unwrap_err();
+    let refused = run(&mut store, document("a", text(6))).unwrap_err();
     assert_eq!(
         refused.to_string(),
         "content: all texts have 256 MiB, 5 bytes are free; shorten documents or notes, or delete \
@@ -73,13 +73,13 @@ fn texts_have_their_quota() {
     let sha256 = vec![0; 32];
     let target = crate::command::projects::UploadTarget::Text;
     let begin = ProjectCommand::BeginUpload { target, size: 6, sha256 };
-    let refused = say(&mut store, Command::Project(begin)).unwrap_err();
+    let refused = run(&mut store, Command::Project(begin)).unwrap_err();
     assert!(refused.to_string().starts_with("size: all texts have 256 MiB"), "{refused}");
     // Replacing a text makes room for the new one.
-    say(&mut store, document("a", text(5))).unwrap();
-    say(&mut store, document("a", text(4))).unwrap();
+    run(&mut store, document("a", text(5))).unwrap();
+    run(&mut store, document("a", text(4))).unwrap();
     assert_eq!(storage(&store).unwrap().text_room(), 1);
-    let refused = say(&mut store, document("a", text(6))).unwrap_err();
+    let refused = run(&mut store, document("a", text(6))).unwrap_err();
     assert!(refused.to_string().contains("5 bytes are free"), "{refused}");
 }
 
@@ -90,15 +90,15 @@ fn asset_count_is_limited() {
         let (project, name, bytes) = ("web_a".into(), name.into(), vec![1]);
         Command::Project(ProjectCommand::PutAsset { project, name, bytes })
     };
-    say(&mut store, asset("one")).unwrap();
+    run(&mut store, asset("one")).unwrap();
     let full = Storage { assets: limits::ASSETS_MAX, ..storage(&store).unwrap() };
     tables::STORAGE.put(&mut store, (), &full).unwrap();
-    let refused = say(&mut store, asset("two")).unwrap_err();
+    let refused = run(&mut store, asset("two")).unwrap_err();
     assert_eq!(
         refused.to_string(),
         "fileName: the cluster has 20,000 assets, no new one fits; delete some first"
     );
-    say(&mut store, asset("one")).unwrap();
+    run(&mut store, asset("one")).unwrap();
 }
 
 #[test]

@@ -14,7 +14,7 @@ use minicbor::{Decode, Encode};
 use super::{Body, Chunk, discard, hash, length, storage, text_full};
 use crate::clock::Clock;
 use crate::command::DueKind;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
@@ -63,16 +63,16 @@ pub struct Upload {
     pub received: u64,
     /// The SHA-256 state after them; the hash itself once all have arrived.
     #[cbor(n(5), with = "minicbor::bytes")]
-    pub(crate) known: [u8; 32],
+    pub(crate) hash_state: [u8; 32],
     /// The first bytes of a character that was split at the end of the last chunk of a text.
     #[cbor(n(6), with = "minicbor::bytes")]
-    pub(crate) cut: Vec<u8>,
+    pub(crate) partial_char: Vec<u8>,
     /// The tick at which it expires.
     #[n(7)]
     pub ends_tick: u64,
     /// The tick at which its last chunk arrived.
     #[n(8)]
-    pub moved_tick: u64,
+    pub last_chunk_tick: u64,
 }
 
 impl Upload {
@@ -88,14 +88,14 @@ impl Upload {
         self.received == self.size
     }
 
-    fn is_silent(&self, now: Clock) -> bool {
-        now.tick.saturating_sub(self.moved_tick) >= limits::UPLOAD_SILENT_TICKS
+    fn is_idle(&self, now: Clock) -> bool {
+        now.tick.saturating_sub(self.last_chunk_tick) >= limits::UPLOAD_IDLE_TICKS
     }
 
     /// Returns whether it counts towards the two asset uploads that may be moving at once.
     #[must_use]
-    pub fn is_moving(&self, now: Clock) -> bool {
-        self.target != UploadFor::Text && !self.is_complete() && !self.is_silent(now)
+    pub fn is_active(&self, now: Clock) -> bool {
+        self.target != UploadFor::Text && !self.is_complete() && !self.is_idle(now)
     }
 
     fn timer(&self, number: u64) -> Due {
@@ -133,7 +133,7 @@ pub(crate) struct NewUpload<'a> {
 pub(crate) fn begin(
     context: &mut Context<'_, impl Store>,
     wanted: NewUpload<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let NewUpload { target, size, sha256 } = wanted;
     let text = target == UploadFor::Text;
     let (size_max, shown) = if text {
@@ -154,28 +154,28 @@ pub(crate) fn begin(
     if !text && size > storage.asset_room() {
         return Err(asset_full("size", storage.asset_room(), storage.quota).into());
     }
-    let silent = make_room(context.state, context.now, text)?;
+    let idle = make_room(context.state, context.now, text)?;
     let owner = conversations::mark_active(context)?.id.clone();
-    if let Some((number, upload)) = silent {
+    if let Some((number, upload)) = idle {
         drop_upload(context, number, &upload)?;
         storage = super::storage(context.state)?;
     }
     let number = storage.next();
-    let coming =
+    let reserved =
         if text { &mut storage.text_bytes_reserved } else { &mut storage.asset_bytes_reserved };
-    *coming = coming.saturating_add(size);
+    *reserved = reserved.saturating_add(size);
     tables::STORAGE.put(context.state, (), &storage)?;
-    let known = if size == 0 { hash::finish(hash::start(), &[], 0) } else { hash::start() };
+    let hash_state = if size == 0 { hash::finish(hash::start(), &[], 0) } else { hash::start() };
     let upload = Upload {
         target,
         owner,
         size,
         sha256,
         received: 0,
-        known,
-        cut: Vec::new(),
+        hash_state,
+        partial_char: Vec::new(),
         ends_tick: context.now.tick.saturating_add(limits::UPLOAD_TICKS),
-        moved_tick: context.now.tick,
+        last_chunk_tick: context.now.tick,
     };
     tables::UPLOADS.put(context.state, number, &upload)?;
     context.arm(&upload.timer(number))?;
@@ -192,26 +192,30 @@ pub(crate) fn asset_full(field: &str, room: u64, quota: u64) -> Rejection {
 
 /// Checks that there is room for another upload. Returns the one that has to be dropped for it, if
 /// any.
-fn make_room(state: &impl Read, now: Clock, text: bool) -> Result<Option<(u64, Upload)>, Stop> {
+fn make_room(
+    state: &impl Read,
+    now: Clock,
+    text: bool,
+) -> Result<Option<(u64, Upload)>, CommandError> {
     if !text {
-        check_moving(state, now, 0)?;
+        check_active_limit(state, now, 0)?;
     }
     let open = uploads(state)?;
     if open.len() < limits::UPLOADS_MAX {
         return Ok(None);
     }
-    let longest = open.into_iter().min_by_key(|(number, upload)| (upload.moved_tick, *number));
+    let longest = open.into_iter().min_by_key(|(number, upload)| (upload.last_chunk_tick, *number));
     match longest {
-        Some((number, upload)) if upload.is_silent(now) => Ok(Some((number, upload))),
+        Some((number, upload)) if upload.is_idle(now) => Ok(Some((number, upload))),
         _ => Err(Rejection::busy("uploads: 16 are under way; try again in a minute").into()),
     }
 }
 
 /// Checks that at most one other asset upload is moving.
-fn check_moving(state: &impl Read, now: Clock, own: u64) -> Result<(), Stop> {
+fn check_active_limit(state: &impl Read, now: Clock, own: u64) -> Result<(), CommandError> {
     let open = uploads(state)?;
-    let others = open.iter().filter(|(number, upload)| *number != own && upload.is_moving(now));
-    if others.count() >= limits::UPLOADS_MOVING_MAX {
+    let others = open.iter().filter(|(number, upload)| *number != own && upload.is_active(now));
+    if others.count() >= limits::UPLOADS_ACTIVE_MAX {
         let what = "uploads: two of assets are under way; try again when one has ended";
         return Err(Rejection::busy(what).into());
     }
@@ -219,7 +223,7 @@ fn check_moving(state: &impl Read, now: Clock, own: u64) -> Result<(), Stop> {
 }
 
 /// Returns an upload that belongs to the actor.
-fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, Stop> {
+fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, CommandError> {
     let Some(found) = upload(context.state, number)? else {
         return Err(Rejection::not_found(EntityKind::Upload, number).into());
     };
@@ -236,17 +240,17 @@ fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, 
 pub(crate) fn chunk(
     context: &mut Context<'_, impl Store>,
     number: u64,
-    place: u64,
+    index: u64,
     bytes: &[u8],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let mut upload = own_upload(context, number)?;
     let next = upload.next();
     if upload.is_complete() {
         let what = format!("upload {number}: is complete; use it, or give it up");
         return Err(Rejection::conflict(what).into());
     }
-    if place != next {
-        let what = format!("upload {number}: waits for chunk {next}, not {place}");
+    if index != next {
+        let what = format!("upload {number}: waits for chunk {next}, not {index}");
         return Err(Rejection::conflict(what).into());
     }
     let left = upload.size.saturating_sub(upload.received);
@@ -257,31 +261,33 @@ pub(crate) fn chunk(
     }
     if upload.target == UploadFor::Text {
         let last = wanted == left;
-        let Some(cut) = read_on(&upload.cut, bytes).filter(|cut| cut.is_empty() || !last) else {
+        let Some(partial_char) = continue_utf8(&upload.partial_char, bytes)
+            .filter(|partial_char| partial_char.is_empty() || !last)
+        else {
             let rule = format!("must be UTF-8, chunk {next} of upload {number} is not");
             return Err(Rejection::invalid("bytes", rule).into());
         };
-        upload.cut = cut;
+        upload.partial_char = partial_char;
     } else {
-        check_moving(context.state, context.now, number)?;
+        check_active_limit(context.state, context.now, number)?;
     }
     conversations::mark_active(context)?;
-    tables::CHUNKS.put(context.state, (number, place), &Chunk { bytes: bytes.to_owned() })?;
+    tables::CHUNKS.put(context.state, (number, index), &Chunk { bytes: bytes.to_owned() })?;
     upload.received = upload.received.saturating_add(wanted);
-    upload.known = if upload.is_complete() {
-        hash::finish(upload.known, bytes, upload.size)
+    upload.hash_state = if upload.is_complete() {
+        hash::finish(upload.hash_state, bytes, upload.size)
     } else {
-        hash::go_on(upload.known, bytes)
+        hash::update(upload.hash_state, bytes)
     };
-    upload.moved_tick = context.now.tick;
+    upload.last_chunk_tick = context.now.tick;
     tables::UPLOADS.put(context.state, number, &upload)?;
     Ok(Reply::Uploading { upload: number, next: upload.next() })
 }
 
 /// Checks that `part` continues the UTF-8 text that ended with the bytes `cut`. Returns the first
 /// bytes of a character that is split at its end; `None` if this is not UTF-8.
-fn read_on(cut: &[u8], part: &[u8]) -> Option<Vec<u8>> {
-    let mut all = cut.to_owned();
+fn continue_utf8(partial_char: &[u8], part: &[u8]) -> Option<Vec<u8>> {
+    let mut all = partial_char.to_owned();
     all.extend_from_slice(part);
     match core::str::from_utf8(&all) {
         Ok(_) => Some(Vec::new()),
@@ -293,14 +299,17 @@ fn read_on(cut: &[u8], part: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns an upload that belongs to the actor, has all its bytes, and has the right hash.
-pub(crate) fn complete(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, Stop> {
+pub(crate) fn complete(
+    context: &Context<'_, impl Store>,
+    number: u64,
+) -> Result<Upload, CommandError> {
     let upload = own_upload(context, number)?;
     if !upload.is_complete() {
         let (received, size) = (upload.received, upload.size);
         let what = format!("upload {number}: has {received} of {size} bytes; send the rest first");
         return Err(Rejection::conflict(what).into());
     }
-    if upload.known != upload.sha256 {
+    if upload.hash_state != upload.sha256 {
         let what = format!(
             "upload {number}: its bytes do not have the sha256 that was given; give it up and \
              upload again"
@@ -316,7 +325,10 @@ pub(crate) fn close(state: &mut impl Store, number: u64, upload: &Upload) -> Res
     due::disarm(state, &upload.timer(number))
 }
 
-pub(crate) fn abandon(context: &mut Context<'_, impl Store>, number: u64) -> Result<Reply, Stop> {
+pub(crate) fn abandon(
+    context: &mut Context<'_, impl Store>,
+    number: u64,
+) -> Result<Reply, CommandError> {
     let upload = own_upload(context, number)?;
     conversations::mark_active(context)?;
     drop_upload(context, number, &upload)?;
@@ -327,7 +339,7 @@ pub(crate) fn abandon(context: &mut Context<'_, impl Store>, number: u64) -> Res
 pub(crate) fn expire_upload(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Ok(number) = due.id.parse() else {
         return Err(due.misnamed("an upload").into());
     };
@@ -346,11 +358,11 @@ fn drop_upload(
 ) -> Result<(), Fault> {
     close(context.state, number, upload)?;
     let mut storage = storage(context.state)?;
-    let coming = match upload.target {
+    let reserved = match upload.target {
         UploadFor::Text => &mut storage.text_bytes_reserved,
         UploadFor::Asset { .. } => &mut storage.asset_bytes_reserved,
     };
-    *coming = coming.saturating_sub(upload.size);
+    *reserved = reserved.saturating_sub(upload.size);
     tables::STORAGE.put(context.state, (), &storage)?;
     discard(context, Body { number, size: upload.received })
 }

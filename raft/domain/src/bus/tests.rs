@@ -26,7 +26,7 @@ impl Log {
         log.run("", Command::Cluster(found)).unwrap();
         tables::VERSION.put(&mut log.state, (), &VERSION_TEAMS).unwrap();
         for id in ["bus:a", "bus:b"] {
-            log.arrive(id).unwrap();
+            log.register(id).unwrap();
             log.open(id, "team").unwrap();
         }
         log
@@ -51,7 +51,7 @@ impl Log {
         self.run(id, Command::Bus(command))
     }
 
-    fn arrive(&mut self, id: &str) -> Result<Reply, &'static str> {
+    fn register(&mut self, id: &str) -> Result<Reply, &'static str> {
         let register =
             ConversationCommand::Register { client: Client::Other, cwd: "".into(), incarnation: 0 };
         self.run(id, Command::Conversation(register))?;
@@ -71,11 +71,11 @@ impl Log {
     }
 }
 
-fn line(room: Room) -> BusAction {
+fn broadcast(room: Room) -> BusAction {
     BusAction::Say { room, text: "t".into(), envelope: Some("e".into()) }
 }
 
-fn letter() -> BusAction {
+fn direct_message() -> BusAction {
     let (to, text) = ("bus:b".into(), "t".into());
     BusAction::Mail(MailCommand::Send {
         to,
@@ -90,21 +90,21 @@ fn letter() -> BusAction {
 fn agents_and_their_rooms_are_bounded_and_an_eviction_makes_room() {
     let mut log = Log::new();
     assert_eq!(people::name_of(&log.state, "bus:b").unwrap(), "same#2");
-    assert_eq!(log.arrive("person:pat"), Err("invalid_arguments"));
+    assert_eq!(log.register("person:pat"), Err("invalid_arguments"));
     for number in 2..AGENTS_MAX {
-        log.arrive(&format!("bus:{number}")).unwrap();
+        log.register(&format!("bus:{number}")).unwrap();
     }
     for number in 1..ROOMS_MAX {
         log.open("bus:a", &format!("r{number}")).unwrap();
     }
-    assert_eq!((log.arrive("bus:late"), log.open("bus:a", "more")), (Err("full"), Err("full")));
+    assert_eq!((log.register("bus:late"), log.open("bus:a", "more")), (Err("full"), Err("full")));
     log.bus("bus:b", BusCommand::Close("r1".into())).unwrap();
     log.open("bus:a", "more").unwrap();
     log.bus("bus:a", BusCommand::Unregister { is_evicted: true }).unwrap();
     assert_eq!(rooms_of(&log.state, "bus:a").unwrap(), [""; 0]);
-    assert_eq!(tables::CALLERS.must(&log.state, "bus:a").unwrap().status, Status::Offline);
-    assert_eq!(log.send(1, letter()), Err("forbidden"));
-    log.arrive("bus:late").unwrap();
+    assert_eq!(tables::CALLERS.require(&log.state, "bus:a").unwrap().status, Status::Offline);
+    assert_eq!(log.send(1, direct_message()), Err("forbidden"));
+    log.register("bus:late").unwrap();
     log.check();
 }
 
@@ -112,9 +112,9 @@ fn agents_and_their_rooms_are_bounded_and_an_eviction_makes_room() {
 fn only_newest_envelopes_are_kept_and_deduplicated() {
     let mut log = Log::new();
     for id in (1..=4_100).chain([3_973, 4_100]) {
-        assert_eq!(log.send(id, line(Room::Global)), Ok(Reply::Posted { id }));
+        assert_eq!(log.send(id, broadcast(Room::Global)), Ok(Reply::Posted { id }));
     }
-    assert_eq!(log.send(3_972, line(Room::Global)), Ok(Reply::Posted { id: 4_101 }));
+    assert_eq!(log.send(3_972, broadcast(Room::Global)), Ok(Reply::Posted { id: 4_101 }));
     assert_eq!(BROADCASTS.count(&log.state, BROADCASTS.all(), usize::MAX).unwrap(), 4_096);
     for (id, is_kept) in [(5, false), (6, true)] {
         let message = chat::message(&log.state, &Room::Global, id).unwrap().unwrap();
@@ -126,7 +126,7 @@ fn only_newest_envelopes_are_kept_and_deduplicated() {
 #[test]
 fn acknowledgement_is_monotonic_and_bounded() {
     let (mut log, room) = (Log::new(), Room::Meeting("team".into()));
-    for (id, action) in (0..).zip([letter(), letter(), line(room.clone())]) {
+    for (id, action) in (0..).zip([direct_message(), direct_message(), broadcast(room.clone())]) {
         log.send(id, action).unwrap();
     }
     for (upto, unread) in [(1, 1), (1, 1), (0, 1), (9, 0)] {

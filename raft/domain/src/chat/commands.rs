@@ -4,11 +4,11 @@ use alloc::format;
 use alloc::string::String;
 
 use super::{
-    CLUSTER, Cursor, Head, Message, RoomState, Scan, cursor, ids, last_id, last_pruning,
+    CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, ids, last_id, last_pruning,
     maintenance, pruned, room_key, room_state,
 };
 use crate::command::{Category, ChatCommand, Client, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -20,7 +20,7 @@ use crate::{codec, limits, meetings, tables, texts};
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &ChatCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         ChatCommand::Send { room, text, category } => Ok(send(context, room, text, *category)?
             .map_or_else(|held| held, |id| Reply::Posted { id })),
@@ -36,15 +36,15 @@ pub(crate) fn send(
     room: &Room,
     text: &str,
     category: Category,
-) -> Result<Result<u64, Reply>, Stop> {
+) -> Result<Result<u64, Reply>, CommandError> {
     texts::check_message(text)?;
     let meeting = match room {
         Room::Global => None,
-        Room::Meeting(id) => Some(meetings::active_with_room(context.state, id)?),
+        Room::Meeting(id) => Some(meetings::active_with_capacity(context.state, id)?),
     };
     let next = next_id(context.state, room)?;
     let caller = conversations::mark_active(context)?;
-    if let Some(held) = gates::pass(context, room, next, text)? {
+    if let Some(held) = gates::check_message(context, room, next, text)? {
         return Ok(Err(held));
     }
     let sender_name = (caller.client != Client::Instance).then(|| caller.name.clone());
@@ -57,7 +57,7 @@ pub(crate) fn send(
     if let Some(meeting) = meeting {
         meetings::after_message(context, meeting, &caller.id, category)?;
     }
-    mentions::tell(context, room, id, text)?;
+    mentions::notify(context, room, id, text)?;
     Ok(Ok(id))
 }
 
@@ -79,7 +79,7 @@ impl<'a> Post<'a> {
 }
 
 /// Returns the number of a room's next message.
-fn next_id(state: &impl Read, room: &Room) -> Result<u64, Stop> {
+fn next_id(state: &impl Read, room: &Room) -> Result<u64, CommandError> {
     let last = last_id(state, room)?;
     let lost = || Rejection::Impossible { what: format!("message {last}, the last one") };
     Ok(last.checked_add(1).ok_or_else(lost)?)
@@ -90,7 +90,7 @@ pub(crate) fn append(
     context: &mut Context<'_, impl Store>,
     room: &Room,
     post: Post<'_>,
-) -> Result<u64, Stop> {
+) -> Result<u64, CommandError> {
     let before = room_state(context.state, room)?;
     let id = next_id(context.state, room)?;
     let message = Message {
@@ -159,7 +159,11 @@ pub(crate) fn resume_point(cursor: &Cursor, incarnation: u64) -> u64 {
     if cursor.incarnation == incarnation { cursor.taken } else { cursor.seen }
 }
 
-fn take(context: &mut Context<'_, impl Store>, room: &Room, limit: u32) -> Result<Reply, Stop> {
+fn take(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    limit: u32,
+) -> Result<Reply, CommandError> {
     if !(1..=limits::READ_MESSAGES_MAX).contains(&limit) {
         return Err(Rejection::invalid("limit", "must be 1 to 500").into());
     }
@@ -187,7 +191,7 @@ fn take(context: &mut Context<'_, impl Store>, room: &Room, limit: u32) -> Resul
     // Every reader is past what was pruned.
     let (left, pruned) = (resume_point(&before, incarnation), pruned(context.state, room)?);
     let from = left.max(pruned);
-    let upto = reach(context.state, room, from, &reader.id, limit)?;
+    let upto = last_to_take(context.state, room, from, &reader.id, limit)?;
     let offered = before.offered.max(upto);
     let after = Cursor { taken: upto, seen: from, incarnation, offered };
     if after != before {
@@ -209,7 +213,7 @@ fn take(context: &mut Context<'_, impl Store>, room: &Room, limit: u32) -> Resul
 
 /// Returns up to which number a reader gets messages: `limit` messages of others, and the reader's
 /// own between and after them, as far as one call scans.
-pub(super) fn reach(
+pub(super) fn last_to_take(
     state: &impl Read,
     room: &Room,
     from: u64,
@@ -220,12 +224,12 @@ pub(super) fn reach(
     let mut scan = Scan::default();
     for row in state.scan(ids(room, from, None), Direction::Forward) {
         let (key, value) = row?;
-        let head: Head<'_> = codec::decode_value(&key, &value)?;
-        if !scan.takes(head.text) {
+        let view: MessageView<'_> = codec::decode_value(&key, &value)?;
+        if !scan.admit(view.text) {
             break;
         }
-        if head.is_news_to(reader) {
-            bytes = bytes.saturating_add(head.text.len());
+        if view.is_news_to(reader) {
+            bytes = bytes.saturating_add(view.text.len());
             if count >= limit || (count > 0 && bytes > limits::TAKE_TEXT_BYTES_MAX) {
                 break;
             }

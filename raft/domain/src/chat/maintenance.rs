@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{Pruning, RoomState, ids, room_key, room_state};
 use crate::command::{DueKind, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -20,18 +20,25 @@ const ROOM: Room = Room::Global;
 /// Its name in timers.
 const TIMER_ID: &str = "global";
 
-pub(super) fn prune(context: &mut Context<'_, impl Store>, count: u64) -> Result<Reply, Stop> {
+pub(super) fn prune(
+    context: &mut Context<'_, impl Store>,
+    count: u64,
+) -> Result<Reply, CommandError> {
     if count == 0 {
         return Err(Rejection::invalid("count", "must be at least 1").into());
     }
     remove(context, "maintenance.prune", count)
 }
 
-pub(super) fn clear(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
+pub(super) fn clear(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
     remove(context, "maintenance.clear", u64::MAX)
 }
 
-fn remove(context: &mut Context<'_, impl Store>, action: &str, count: u64) -> Result<Reply, Stop> {
+fn remove(
+    context: &mut Context<'_, impl Store>,
+    action: &str,
+    count: u64,
+) -> Result<Reply, CommandError> {
     let before = room_state(context.state, &ROOM)?;
     let pruned = before.pruned.unwrap_or_default();
     let by = conversations::mark_active(context)?.id.clone();
@@ -57,7 +64,10 @@ fn remove(context: &mut Context<'_, impl Store>, action: &str, count: u64) -> Re
 }
 
 /// Deletes rows of pruned messages, and schedules another step if any are left.
-pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn sweep(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     if due.id != TIMER_ID {
         return Err(due.misnamed("the chat").into());
     }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use crate::clock::Clock;
 use crate::command::{DueKind, Role};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -71,24 +71,24 @@ pub struct Invite {
 
 impl Invite {
     /// Marks it as used by a node.
-    pub(super) fn burn_for(&mut self, node: NodeId) {
+    pub(super) fn mark_used(&mut self, node: NodeId) {
         self.state = InviteState::Used;
         self.used_by = Some(node);
     }
 
     /// Returns whether it has expired, by either clock.
-    fn has_ended(&self, now: Clock) -> bool {
+    fn is_expired(&self, now: Clock) -> bool {
         now.tick >= self.expires_tick || now.at >= self.expires_at
     }
 
     /// Returns the timer of its expiry. The timer also moves the clock of an idle cluster, so that
     /// lists show that the invite has expired.
-    fn ends(&self) -> Due {
+    fn expiry_timer(&self) -> Due {
         Due { due: self.expires_tick, kind: DueKind::Invite, id: self.id.clone(), generation: 1 }
     }
 
     /// Returns the timer that comes after that and deletes it.
-    fn goes(&self) -> Due {
+    fn deletion_timer(&self) -> Due {
         let due = self.expires_tick.saturating_add(limits::INVITE_KEPT_TICKS);
         Due { due, kind: DueKind::Invite, id: self.id.clone(), generation: 2 }
     }
@@ -96,7 +96,7 @@ impl Invite {
 
 /// Returns the two timers of an invite, one of which is set; for the invariants.
 pub(crate) fn timers(invite: &Invite) -> [Due; 2] {
-    [invite.ends(), invite.goes()]
+    [invite.expiry_timer(), invite.deletion_timer()]
 }
 
 /// Returns all invites in the order of their ids, including used ones and those that expired within
@@ -128,7 +128,7 @@ pub(super) struct NewInvite<'a> {
 pub(super) fn open(
     context: &mut Context<'_, impl Store>,
     wanted: &NewInvite<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let NewInvite { id, secret_hash, role, ttl } = *wanted;
     let short = (1..=limits::INVITE_ID_BYTES_MAX).contains(&id.len());
     if !short || !id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
@@ -148,7 +148,7 @@ pub(super) fn open(
     }
     if others.len() >= limits::INVITES_MAX {
         // Expired invites are only kept for people to see, so they make room for new ones.
-        let ended = others.iter().filter(|other| other.has_ended(context.now));
+        let ended = others.iter().filter(|other| other.is_expired(context.now));
         let Some(oldest) = ended.min_by_key(|other| other.expires_tick) else {
             let what = "invites: 64 are kept; wait until old ones end";
             return Err(Rejection::full(what).into());
@@ -167,29 +167,36 @@ pub(super) fn open(
         used_by: None,
     };
     tables::INVITES.put(context.state, id, &invite)?;
-    context.arm(&invite.ends())?;
+    context.arm(&invite.expiry_timer())?;
     events::record(context, "invite.open", Some(id.into()), None)?;
     context.events.push(Event::Members { node: 0 });
     Ok(Reply::Done)
 }
 
-pub(super) fn withdraw(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+pub(super) fn withdraw(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Withdrawn)
 }
 
-pub(super) fn burn(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+pub(super) fn burn(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Burned)
 }
 
 /// Closes an open invite before it expires. It is kept until expiry, so that the holder of the code
 /// is told the reason.
-fn close(context: &mut Context<'_, impl Store>, id: &str, to: InviteState) -> Result<Reply, Stop> {
+fn close(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    to: InviteState,
+) -> Result<Reply, CommandError> {
     let mut invite = existing(context.state, id)?;
     if invite.state != InviteState::Open {
-        return Err(not_open(&invite));
+        return Err(state_refusal(&invite));
     }
-    if invite.has_ended(context.now) {
-        return Err(ended(&invite));
+    if invite.is_expired(context.now) {
+        return Err(expired_refusal(&invite));
     }
     invite.state = to;
     tables::INVITES.put(context.state, id, &invite)?;
@@ -211,18 +218,18 @@ pub(super) fn withdraw_all(state: &mut impl Store, node: NodeId) -> Result<(), F
 }
 
 /// Returns an invite that a machine may use: open, or used but not expired.
-pub(super) fn usable(context: &Context<'_, impl Store>, id: &str) -> Result<Invite, Stop> {
+pub(super) fn usable(context: &Context<'_, impl Store>, id: &str) -> Result<Invite, CommandError> {
     let invite = existing(context.state, id)?;
-    if invite.has_ended(context.now) {
-        return Err(ended(&invite));
+    if invite.is_expired(context.now) {
+        return Err(expired_refusal(&invite));
     }
     match invite.state {
         InviteState::Open | InviteState::Used => Ok(invite),
-        InviteState::Withdrawn | InviteState::Burned => Err(not_open(&invite)),
+        InviteState::Withdrawn | InviteState::Burned => Err(state_refusal(&invite)),
     }
 }
 
-fn existing(state: &impl Read, id: &str) -> Result<Invite, Stop> {
+fn existing(state: &impl Read, id: &str) -> Result<Invite, CommandError> {
     match invite(state, id)? {
         Some(invite) => Ok(invite),
         None => Err(Rejection::not_found(EntityKind::Invite, id).into()),
@@ -230,15 +237,15 @@ fn existing(state: &impl Read, id: &str) -> Result<Invite, Stop> {
 }
 
 /// Returns the refusal of a used invite.
-pub(super) fn used(invite: &Invite) -> Stop {
-    not_open(invite)
+pub(super) fn used(invite: &Invite) -> CommandError {
+    state_refusal(invite)
 }
 
-fn ended(invite: &Invite) -> Stop {
+fn expired_refusal(invite: &Invite) -> CommandError {
     Rejection::conflict(format!("invite {}: has expired; ask for a new one", invite.id)).into()
 }
 
-fn not_open(invite: &Invite) -> Stop {
+fn state_refusal(invite: &Invite) -> CommandError {
     let why = match invite.state {
         InviteState::Open => "is open",
         InviteState::Used => "was used",
@@ -260,12 +267,12 @@ fn forget(state: &mut impl Store, invite: &Invite) -> Result<(), Fault> {
 pub(crate) fn expire_invite(
     context: &mut Context<'_, impl Store>,
     fired: &Due,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Some(invite) = invite(context.state, &fired.id)? else {
         return Ok(Reply::Fired { changed: 0 });
     };
-    if *fired == invite.ends() {
-        context.arm(&invite.goes())?;
+    if *fired == invite.expiry_timer() {
+        context.arm(&invite.deletion_timer())?;
     } else {
         forget(context.state, &invite)?;
     }

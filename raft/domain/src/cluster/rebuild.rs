@@ -13,7 +13,7 @@ use super::voters::Voters;
 use super::{ClusterRow, Machine, members, removal};
 use crate::clock;
 use crate::command::Role;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::{Actor, NodeId};
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
@@ -68,15 +68,15 @@ pub fn rebuild(
     };
     match replace_members(context, new) {
         Ok(()) => Ok(Ok(())),
-        Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
-        Err(Stop::Fault(fault)) => Err(fault),
+        Err(CommandError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
 
 fn replace_members(
     context: &mut Context<'_, impl Store>,
     new: &NewCluster<'_>,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let Some(before) = tables::CLUSTER.get(context.state, ())? else {
         return Err(Rejection::conflict("state: is that of no cluster").into());
     };

@@ -8,7 +8,7 @@ use alloc::format;
 
 use super::{existing, invites, members, signers, voters};
 use crate::command::DueKind;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::nodes::Walk;
 use crate::due::Due;
 use crate::entry::NodeId;
@@ -18,7 +18,10 @@ use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{agents, conversations, events, requests, tables, tasks};
 
-pub(super) fn remove(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<Reply, Stop> {
+pub(super) fn remove(
+    context: &mut Context<'_, impl Store>,
+    node: NodeId,
+) -> Result<Reply, CommandError> {
     let member = existing(context.state, node)?;
     if members(context.state)?.len() == 1 {
         let what = format!("node {node}: is the last member; a cluster cannot be without one");
@@ -57,19 +60,19 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
 /// Returns the node whose removal a timer continues; for the invariants.
 #[cfg(feature = "testing")]
 pub(crate) fn removed_node(name: &str) -> Option<NodeId> {
-    Walk::read(name).map(|walk| walk.node)
+    Walk::parse(name).map(|walk| walk.node)
 }
 
 /// Takes the next step, and schedules another one until everything is gone.
 pub(crate) fn continue_removal(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
-    let Some(mut walk) = Walk::read(&due.id) else {
+) -> Result<Reply, CommandError> {
+    let Some(mut walk) = Walk::parse(&due.id) else {
         return Err(due.misnamed("a removal").into());
     };
     let changed = take_step(context, &mut walk)?;
-    if tables::FLOORS.has(context.state, walk.node)? {
+    if tables::WATERMARKS.has(context.state, walk.node)? {
         context.arm(&Due { id: walk.name(), ..due.again() })?;
     }
     Ok(Reply::fired(changed))

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{display_name, existing, founder};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -65,7 +65,10 @@ pub fn signers(state: &impl Read) -> Result<Signers, Fault> {
     Ok(Signers { appointed: founder.clone(), holders: founder, exposed, ..Signers::default() })
 }
 
-pub(super) fn appoint(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<Reply, Stop> {
+pub(super) fn appoint(
+    context: &mut Context<'_, impl Store>,
+    node: NodeId,
+) -> Result<Reply, CommandError> {
     existing(context.state, node)?;
     let mut signers = signers(context.state)?;
     if add(&mut signers.appointed, node)? {
@@ -76,7 +79,10 @@ pub(super) fn appoint(context: &mut Context<'_, impl Store>, node: NodeId) -> Re
 }
 
 /// Records that the node has the current authority's key, even if it was copied there by hand.
-pub(super) fn hold(context: &mut Context<'_, impl Store>, generation: u32) -> Result<Reply, Stop> {
+pub(super) fn record_key(
+    context: &mut Context<'_, impl Store>,
+    generation: u32,
+) -> Result<Reply, CommandError> {
     let node = context.node;
     existing(context.state, node)?;
     let mut signers = signers(context.state)?;
@@ -99,7 +105,7 @@ pub(super) fn replace(
     generation: u32,
     authority: &[u8],
     link: &[u8],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let is_long = |bytes: &[u8]| !(1..=limits::AUTHORITY_BYTES_MAX).contains(&bytes.len());
     if is_long(authority) || is_long(link) {
         return Err(Rejection::invalid("authority", "must have 1 to 8,192 bytes").into());
@@ -152,10 +158,10 @@ fn check_generation(signers: &Signers, generation: u32) -> Result<(), Rejection>
 
 /// Adds a node at its place, and returns whether it was missing.
 fn add(nodes: &mut Vec<NodeId>, node: NodeId) -> Result<bool, Rejection> {
-    let Err(place) = nodes.binary_search(&node) else { return Ok(false) };
+    let Err(index) = nodes.binary_search(&node) else { return Ok(false) };
     if nodes.len() >= limits::SIGNERS_MAX {
         return Err(Rejection::full("signers: are 8, remove one first"));
     }
-    nodes.insert(place, node);
+    nodes.insert(index, node);
     Ok(true)
 }

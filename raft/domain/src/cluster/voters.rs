@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{display_name, existing};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -33,10 +33,10 @@ pub fn voters(state: &impl Read) -> Result<Vec<NodeId>, Fault> {
     Ok(tables::VOTERS.get(state, ())?.unwrap_or_default().voters)
 }
 
-pub(super) fn note(
+pub(super) fn record(
     context: &mut Context<'_, impl Store>,
     wanted: &[NodeId],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let ordered = wanted.iter().zip(wanted.iter().skip(1)).all(|(one, next)| one < next);
     if wanted.is_empty() || wanted.len() > limits::VOTERS_MAX || !ordered {
         let rule = "must be 1 to 16 node ids, each once and in order";

@@ -286,7 +286,7 @@ pub enum AgentCommand {
 
 impl AgentCommand {
     /// Returns whether it needs state version 7.
-    pub(super) fn is_seventh(&self) -> bool {
+    pub(super) fn needs_temporary_grants_version(&self) -> bool {
         matches!(
             self,
             Self::AllowFor { .. }

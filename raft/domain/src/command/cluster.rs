@@ -189,7 +189,7 @@ impl ClusterCommand {
     }
 
     /// Returns whether it came with state version 3.
-    pub(super) fn is_third(&self) -> bool {
+    pub(super) fn needs_signers_version(&self) -> bool {
         match self {
             Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => true,
             Self::Found { .. }

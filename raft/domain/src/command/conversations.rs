@@ -136,7 +136,7 @@ impl ConversationCommand {
     pub(super) fn needs_revisions_version(&self) -> bool {
         match self {
             Self::Register { client, .. } => *client == Client::Other,
-            Self::Report { reports } => reports.iter().any(|report| report.runs_anew.is_some()),
+            Self::Report { reports } => reports.iter().any(|report| report.is_resumed.is_some()),
             Self::Transition { .. }
             | Self::SetProfile { .. }
             | Self::Listen { .. }

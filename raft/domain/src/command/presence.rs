@@ -39,7 +39,7 @@ pub struct Report {
     /// True if the client has resumed the conversation in a process that has made no call yet. Not
     /// available in state version 1.
     #[n(8)]
-    pub runs_anew: Option<bool>,
+    pub is_resumed: Option<bool>,
 }
 
 /// A node's state, as seen by the leader.

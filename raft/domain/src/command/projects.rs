@@ -93,7 +93,7 @@ pub enum ProjectCommand {
         upload: u64,
         /// The chunk's position, from 0.
         #[n(1)]
-        place: u64,
+        index: u64,
         /// Its bytes.
         #[cbor(n(2), with = "minicbor::bytes")]
         bytes: Vec<u8>,

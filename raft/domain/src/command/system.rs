@@ -136,12 +136,12 @@ impl SystemCommand {
     }
 
     /// Returns whether it came with state version 4.
-    pub(super) fn is_fourth(&self) -> bool {
+    pub(super) fn needs_agents_version(&self) -> bool {
         matches!(self, Self::Fire { kind: DueKind::Approval, .. })
     }
 
     /// Returns whether it came with state version 5.
-    pub(super) fn is_fifth(&self) -> bool {
+    pub(super) fn needs_teams_version(&self) -> bool {
         use DueKind::{Alarm, AssignTasks, Decision};
         matches!(self, Self::Fire { kind: AssignTasks | Decision | Alarm, .. })
     }

@@ -199,7 +199,7 @@ pub enum TaskCommand {
 
 impl TaskCommand {
     /// Returns whether it gives a title or a text, which state version 1 does not keep.
-    pub(super) fn has_words(&self) -> bool {
+    pub(super) fn has_title_or_text(&self) -> bool {
         match self {
             Self::Create { title, text, .. }
             | Self::Update { change: TaskChange { title, text, .. }, .. } => {

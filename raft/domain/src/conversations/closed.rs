@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use super::{CallerRow, turns};
 use crate::command::{DueKind, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
@@ -47,7 +47,7 @@ struct Walk {
 
 impl Walk {
     /// Parses a timer's name; ids of conversations contain no `/`.
-    fn read(name: &str) -> Option<Self> {
+    fn parse(name: &str) -> Option<Self> {
         let mut parts = name.split('/');
         let day = parts.next()?.parse().ok()?;
         let last = match (parts.next(), parts.next()) {
@@ -71,8 +71,8 @@ impl Walk {
 pub(crate) fn remove_inactive(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
-    let Some(mut walk) = Walk::read(&due.id) else {
+) -> Result<Reply, CommandError> {
+    let Some(mut walk) = Walk::parse(&due.id) else {
         return Err(due.misnamed("closed conversations").into());
     };
     let tick = context.now.tick;
@@ -81,7 +81,7 @@ pub(crate) fn remove_inactive(
     let (mut changed, mut rows, mut done): (usize, usize, bool) = (0, 0, !more);
     let reminders = reminders::list(context.state)?;
     for (active, id) in found {
-        let row = tables::CALLERS.must(context.state, &id)?;
+        let row = tables::CALLERS.require(context.state, &id)?;
         if mail::is_empty(context.state, &id)? && !reminders::are_for(&reminders, &id) {
             // A step has room for the largest single removal, so every step makes progress.
             if rows > 0
@@ -128,9 +128,9 @@ fn inactive(
 
 /// Returns an upper bound for the number of rows that a removal changes.
 fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
-    let range = tables::NOTICES.beginning::<String>(id);
+    let range = tables::NOTICES.prefix_range::<String>(id);
     let notices = tables::NOTICES.count(state, range, limits::NOTICES_MAX.saturating_add(1))?;
-    let range = tables::WATCHES.beginning::<String>(id);
+    let range = tables::WATCHES.prefix_range::<String>(id);
     let watches = tables::WATCHES.count(state, range, limits::WATCHES_MAX)?;
     Ok(watches
         .saturating_mul(2)
@@ -141,8 +141,10 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
 
 /// Returns how many rows gates, the board and the bus have of a conversation.
 fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
-    let voice = tables::VOICES.has(state, (chat::room_key(&Room::Global), id))?;
-    let rows = [voice, tables::HISTORIES.has(state, id)?, tables::BUS_AGENTS.has(state, id)?];
+    let has_speaker_state =
+        tables::SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;
+    let rows =
+        [has_speaker_state, tables::HISTORIES.has(state, id)?, tables::BUS_AGENTS.has(state, id)?];
     Ok(rows.into_iter().filter(|is_there| *is_there).count())
 }
 
@@ -160,8 +162,8 @@ fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
     let of_team = team_rows(state, id)?;
     chat::forget_reader(state, id)?;
     mail::forget(state, id)?;
-    tables::HISTORIES.discard(state, id)?;
-    tables::BUS_AGENTS.discard(state, id)?;
+    tables::HISTORIES.delete_if_present(state, id)?;
+    tables::BUS_AGENTS.delete_if_present(state, id)?;
     let notices = notices::forget(state, id)?;
     let watches = turns::forget(state, id)?;
     Ok(notices.saturating_add(watches).saturating_add(7).saturating_add(of_team))

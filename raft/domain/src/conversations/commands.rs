@@ -5,11 +5,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::presence::{bring_back, first_name, free_name, save, touch};
+use super::presence::{bring_online, default_name, free_name, save, touch};
 use super::{CallerRow, caller_row, nodes, reports, turns};
 use crate::clock::Clock;
 use crate::command::{Change, Client, ConversationCommand, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -20,11 +20,11 @@ use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts};
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &ConversationCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         ConversationCommand::Register { client, cwd, incarnation } => {
-            let arrival = Arrival { client: *client, cwd, incarnation: *incarnation };
-            register(context, &arrival)
+            let registration = Registration { client: *client, cwd, incarnation: *incarnation };
+            register(context, &registration)
         }
         ConversationCommand::Transition { changes } => transition(context, changes),
         ConversationCommand::SetProfile { name, note, title } => {
@@ -34,12 +34,12 @@ pub(crate) fn run(
         }
         ConversationCommand::Report { reports } => reports::report(context, reports),
         ConversationCommand::Listen { on } => reports::listen(context, *on),
-        ConversationCommand::Nodes { changes } => nodes::note(context, changes),
+        ConversationCommand::Nodes { changes } => nodes::record_changes(context, changes),
     }
 }
 
 /// The fields of a client's registration.
-struct Arrival<'a> {
+struct Registration<'a> {
     client: Client,
     cwd: &'a str,
     incarnation: u64,
@@ -66,24 +66,27 @@ fn has_prefix(id: &str, prefix: &str) -> bool {
     id.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty())
 }
 
-fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Result<Reply, Stop> {
+fn register(
+    context: &mut Context<'_, impl Store>,
+    registration: &Registration<'_>,
+) -> Result<Reply, CommandError> {
     let Actor::Caller(id) = context.actor else {
         return Err(Rejection::forbidden("caller: must be a conversation").into());
     };
-    check_client(id, arrival.client)?;
-    if arrival.cwd.len() > limits::CWD_BYTES_MAX || arrival.cwd.contains('\0') {
+    check_client(id, registration.client)?;
+    if registration.cwd.len() > limits::CWD_BYTES_MAX || registration.cwd.contains('\0') {
         let rule = "must have at most 4,096 bytes, none of them zero";
         return Err(Rejection::invalid("cwd", rule).into());
     }
     let (after, from) = match context.caller {
-        Some(before) => (known(context, before, arrival)?, before.home),
-        None => (new(context, id, arrival)?, context.node),
+        Some(before) => (updated_row(context, before, registration)?, before.home),
+        None => (new_row(context, id, registration)?, context.node),
     };
     save(context.state, context.caller, &after)?;
-    context.caller.map_or(Ok(()), |before| tasks::note_status(context, before, &after))?;
+    context.caller.map_or(Ok(()), |before| tasks::on_status_change(context, before, &after))?;
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
-        if context.caller.is_some_and(|before| is_told(before, context.now)) {
+        if context.caller.is_some_and(|before| should_record_move(before, context.now)) {
             let (old, new) = (
                 cluster::display_name(context.state, from)?,
                 cluster::display_name(context.state, after.home)?,
@@ -92,7 +95,7 @@ fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Res
             events::record(context, "conversation.move", Some(id.clone()), Some(detail))?;
         }
     }
-    if context.caller.is_none_or(|before| is_news(before, &after)) {
+    if context.caller.is_none_or(|before| is_visible_change(before, &after)) {
         context.events.push(Event::Conversation { id: id.clone() });
     }
     Ok(Reply::Registered { name: after.name, from })
@@ -100,23 +103,23 @@ fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Res
 
 /// Returns whether a move is recorded as an event. A caller that alternates between nodes is not
 /// recorded, or its moves would fill the newest 10,000 events.
-fn is_told(before: &CallerRow, now: Clock) -> bool {
+fn should_record_move(before: &CallerRow, now: Clock) -> bool {
     let silent = now.tick.saturating_sub(before.last_active_tick);
-    before.client != Client::Instance && silent >= limits::MOVE_TOLD_TICKS
+    before.client != Client::Instance && silent >= limits::MOVE_EVENT_IDLE_TICKS
 }
 
 /// Returns whether others see a difference.
-fn is_news(before: &CallerRow, after: &CallerRow) -> bool {
+fn is_visible_change(before: &CallerRow, after: &CallerRow) -> bool {
     (before.home, before.status, before.incarnation, &before.name, &before.cwd)
         != (after.home, after.status, after.incarnation, &after.name, &after.cwd)
 }
 
 /// Creates the row of a caller that registers for the first time.
-fn new(
+fn new_row(
     context: &mut Context<'_, impl Store>,
     id: &str,
-    arrival: &Arrival<'_>,
-) -> Result<CallerRow, Stop> {
+    registration: &Registration<'_>,
+) -> Result<CallerRow, CommandError> {
     let mut totals = tables::TOTALS.get(context.state, ())?.unwrap_or_default();
     if totals.count >= limits::CONVERSATIONS_MAX {
         let what = "conversations: the cluster keeps 100,000, no new one fits; those that are \
@@ -124,22 +127,22 @@ fn new(
         return Err(Rejection::full(what).into());
     }
     totals.count = totals.count.saturating_add(1);
-    let name = match first_name(arrival.client, id, arrival.cwd) {
+    let name = match default_name(registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
         name => free_name(context.state, &name)?,
     };
     tables::TOTALS.put(context.state, (), &totals)?;
     Ok(CallerRow {
         id: id.to_owned(),
-        client: arrival.client,
+        client: registration.client,
         name,
         title: String::new(),
         own_title: None,
         note: String::new(),
-        cwd: arrival.cwd.to_owned(),
+        cwd: registration.cwd.to_owned(),
         status: Status::Idle,
         home: context.node,
-        incarnation: arrival.incarnation,
+        incarnation: registration.incarnation,
         registered_at: context.now.at,
         last_active_at: context.now.at,
         last_active_tick: context.now.tick,
@@ -149,27 +152,30 @@ fn new(
 
 /// Updates the row of a known caller: home, process and directory; brings it back if it was
 /// offline.
-fn known(
+fn updated_row(
     context: &Context<'_, impl Store>,
     before: &CallerRow,
-    arrival: &Arrival<'_>,
-) -> Result<CallerRow, Stop> {
+    registration: &Registration<'_>,
+) -> Result<CallerRow, CommandError> {
     let mut after = before.clone();
     after.home = context.node;
-    if arrival.incarnation != 0 {
-        after.incarnation = arrival.incarnation;
+    if registration.incarnation != 0 {
+        after.incarnation = registration.incarnation;
     }
-    if !arrival.cwd.is_empty() {
-        arrival.cwd.clone_into(&mut after.cwd);
+    if !registration.cwd.is_empty() {
+        registration.cwd.clone_into(&mut after.cwd);
     }
     if before.status == Status::Offline {
-        bring_back(context.state, &mut after, Status::Idle)?;
+        bring_online(context.state, &mut after, Status::Idle)?;
     }
     touch(&mut after, context.now);
     Ok(after)
 }
 
-fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Result<Reply, Stop> {
+fn transition(
+    context: &mut Context<'_, impl Store>,
+    changes: &[Change],
+) -> Result<Reply, CommandError> {
     if changes.len() > limits::TRANSITION_CHANGES_MAX {
         return Err(Rejection::invalid("changes", "must be at most 240").into());
     }
@@ -185,7 +191,7 @@ fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Resu
             after.status = Status::Offline;
         } else {
             if before.status == Status::Offline {
-                bring_back(context.state, &mut after, change.status)?;
+                bring_online(context.state, &mut after, change.status)?;
             }
             after.status = change.status;
             touch(&mut after, context.now);
@@ -195,7 +201,7 @@ fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Resu
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        tasks::note_status(context, &before, &after)?;
+        tasks::on_status_change(context, &before, &after)?;
         if (before.status, &before.name, &before.title) != (after.status, &after.name, &after.title)
         {
             context.events.push(Event::Conversation { id: after.id });
@@ -237,7 +243,10 @@ impl Profile<'_> {
     }
 }
 
-fn set_profile(context: &mut Context<'_, impl Store>, wanted: &Profile<'_>) -> Result<Reply, Stop> {
+fn set_profile(
+    context: &mut Context<'_, impl Store>,
+    wanted: &Profile<'_>,
+) -> Result<Reply, CommandError> {
     let before = context.caller()?;
     if before.client == Client::Instance {
         let what = "caller: an instance has no profile; it needs a conversation with hooks";
@@ -261,7 +270,7 @@ fn set_profile(context: &mut Context<'_, impl Store>, wanted: &Profile<'_>) -> R
         after.own_title = (!title.is_empty()).then(|| title.to_owned());
     }
     if after.status == Status::Offline {
-        bring_back(context.state, &mut after, Status::Working)?;
+        bring_online(context.state, &mut after, Status::Working)?;
     }
     touch(&mut after, context.now);
     mail::mark_arrived(context, before)?;

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::presence::{NodeChange, NodeState};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::turns;
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -86,9 +86,9 @@ impl NodeRecord {
 /// A fault if the state cannot be read.
 pub fn nodes(state: &impl Read) -> Result<Vec<NodeRecord>, Fault> {
     let rows = tables::NODES.rows(state, tables::NODES.all(), Direction::Forward);
-    let noted =
+    let record =
         |(node, row): (NodeId, NodeRow)| NodeRecord { node, state: row.state, since: row.since };
-    rows.map(|row| row.map(noted)).collect()
+    rows.map(|row| row.map(record)).collect()
 }
 
 /// Returns a node's state, as last noted by the leader; `Up` if it noted nothing.
@@ -113,7 +113,7 @@ impl Walk {
     }
 
     /// Parses a timer's name: the node, optionally followed by `/` and a conversation's id.
-    pub(crate) fn read(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         let (node, after) = name.split_once('/').unwrap_or((name, ""));
         Some(Self { node: node.parse().ok()?, after: after.into() })
     }
@@ -138,10 +138,10 @@ pub(crate) fn put(state: &mut impl Store, node: NodeId, row: &NodeRow) -> Result
     if nothing { tables::NODES.delete(state, node) } else { tables::NODES.put(state, node, row) }
 }
 
-pub(super) fn note(
+pub(super) fn record_changes(
     context: &mut Context<'_, impl Store>,
     changes: &[NodeChange],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if changes.len() > limits::MEMBERS_MAX {
         return Err(Rejection::invalid("changes", "must be at most 128").into());
     }

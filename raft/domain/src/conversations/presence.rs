@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::clock::Clock;
 use crate::command::{Client, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{CallerRow, closed, turns};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -62,7 +62,7 @@ fn is_stale(conversation: &CallerRow, now: Clock) -> bool {
 /// again. Returns its updated row.
 pub(crate) fn mark_active<'a>(
     context: &mut Context<'a, impl Store>,
-) -> Result<Cow<'a, CallerRow>, Stop> {
+) -> Result<Cow<'a, CallerRow>, CommandError> {
     let before = context.caller()?;
     mail::mark_arrived(context, before)?;
     let offline = before.status == Status::Offline;
@@ -71,7 +71,7 @@ pub(crate) fn mark_active<'a>(
     }
     let mut after = before.clone();
     if offline {
-        bring_back(context.state, &mut after, Status::Working)?;
+        bring_online(context.state, &mut after, Status::Working)?;
         context.events.push(Event::Conversation { id: after.id.clone() });
     }
     touch(&mut after, context.now);
@@ -112,11 +112,11 @@ pub(crate) fn take_offline(
 }
 
 /// Brings a caller back online. It gets its name back, with a numeric suffix if the name is taken.
-pub(super) fn bring_back(
+pub(super) fn bring_online(
     state: &impl Read,
     conversation: &mut CallerRow,
     status: Status,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     conversation.status = status;
     if conversation.client != Client::Instance {
         conversation.name = free_name(state, &conversation.name)?;
@@ -125,7 +125,7 @@ pub(super) fn bring_back(
 }
 
 /// Returns the wanted name, with a number appended if it is taken.
-pub(super) fn free_name(state: &impl Read, wanted: &str) -> Result<String, Stop> {
+pub(super) fn free_name(state: &impl Read, wanted: &str) -> Result<String, CommandError> {
     let base = names::base(wanted, '#');
     let free = names::free(wanted, base, '#', limits::NAME_CHARS_MAX, |name| {
         tables::NAMES.has(state, name)
@@ -134,7 +134,7 @@ pub(super) fn free_name(state: &impl Read, wanted: &str) -> Result<String, Stop>
 }
 
 /// Returns the default name of a new conversation: `<client>@<last part of its directory>`.
-pub(super) fn first_name(client: Client, id: &str, cwd: &str) -> String {
+pub(super) fn default_name(client: Client, id: &str, cwd: &str) -> String {
     let word = match client {
         Client::Claude => "claude",
         Client::Codex => "codex",

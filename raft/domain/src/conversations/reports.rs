@@ -2,11 +2,11 @@
 
 use alloc::vec::Vec;
 
-use super::presence::{bring_back, mark_active, save, touch};
+use super::presence::{bring_online, mark_active, save, touch};
 use super::{CallerRow, caller_row, turns};
 use crate::command::presence::Report;
 use crate::command::{Client, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
@@ -16,7 +16,7 @@ use crate::{limits, mail, notices, tasks};
 pub(super) fn report(
     context: &mut Context<'_, impl Store>,
     reports: &[Report],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if reports.len() > limits::REPORTS_MAX {
         return Err(Rejection::invalid("reports", "must be at most 120").into());
     }
@@ -29,7 +29,7 @@ pub(super) fn report(
         }
         let mut after = before.clone();
         set_status(context, report, &mut after)?;
-        if report.runs_anew == Some(true) {
+        if report.is_resumed == Some(true) {
             // Messages sent from now on are not for the process that called last.
             after.incarnation = 0;
         }
@@ -38,7 +38,7 @@ pub(super) fn report(
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        tasks::note_status(context, &before, &after)?;
+        tasks::on_status_change(context, &before, &after)?;
         mail::report(context, &after, report.announced, report.arrived)?;
         notices::mark_shown(context.state, &after.id, report.noticed)?;
         let shown = |row: &CallerRow| (row.status, row.name.clone(), row.title.clone());
@@ -55,10 +55,10 @@ fn set_status(
     context: &Context<'_, impl Store>,
     report: &Report,
     conversation: &mut CallerRow,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     if report.status != Status::Offline {
         if conversation.status == Status::Offline {
-            bring_back(context.state, conversation, report.status)?;
+            bring_online(context.state, conversation, report.status)?;
         }
         conversation.status = report.status;
         touch(conversation, context.now);
@@ -71,7 +71,10 @@ fn set_status(
     Ok(())
 }
 
-pub(super) fn listen(context: &mut Context<'_, impl Store>, on: bool) -> Result<Reply, Stop> {
+pub(super) fn listen(
+    context: &mut Context<'_, impl Store>,
+    on: bool,
+) -> Result<Reply, CommandError> {
     if matches!(context.caller()?.client, Client::Instance | Client::Other) {
         let what = "caller: cannot listen; that needs a conversation with hooks";
         return Err(Rejection::forbidden(what).into());

@@ -14,7 +14,7 @@ use super::CallerRow;
 use super::nodes::{self, Walk};
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
 use crate::notices::{self, Fact, NewNotice};
@@ -36,7 +36,7 @@ pub(crate) struct Watch {
 
 /// Turns that one entry ended and that somebody waited for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Ended {
+pub(crate) struct EndedTurns {
     /// The time at which the turns ended, in milliseconds since 1970.
     #[n(0)]
     pub(crate) at: u64,
@@ -71,7 +71,7 @@ fn ends_turn(before: Status, after: Status) -> bool {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_awaited(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
-    let range = tables::WATCHES.beginning::<String>(conversation);
+    let range = tables::WATCHES.prefix_range::<String>(conversation);
     Ok(state.scan(range, Direction::Forward).next().transpose()?.is_some())
 }
 
@@ -96,7 +96,7 @@ pub(super) fn announce_ends(
     if turns.is_empty() {
         return Ok(());
     }
-    tables::TURNS.put(context.state, context.index, &Ended { at: context.now.at, turns })?;
+    tables::TURNS.put(context.state, context.index, &EndedTurns { at: context.now.at, turns })?;
     let timer = Due {
         due: context.now.tick,
         kind: DueKind::Turns,
@@ -124,8 +124,8 @@ pub(super) fn begin_node_down(
 pub(crate) fn end_turns_of_node(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
-    let Some(mut walk) = Walk::read(&due.id) else {
+) -> Result<Reply, CommandError> {
+    let Some(mut walk) = Walk::parse(&due.id) else {
         return Err(due.misnamed("a node that is down").into());
     };
     // The node is back and its turns continue. Remaining watchers are notified when the turns
@@ -140,7 +140,7 @@ pub(crate) fn end_turns_of_node(
             is_done = true;
             break;
         };
-        let row = tables::CALLERS.must(context.state, &id)?;
+        let row = tables::CALLERS.require(context.state, &id)?;
         if row.home == walk.node && row.status != Status::Offline {
             ended.push(Turn { conversation: id.clone(), status: Status::Offline });
         }
@@ -158,7 +158,7 @@ pub(crate) fn end_turns_of_node(
 fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
     let mut range = tables::WATCHES.all();
     if !after.is_empty()
-        && let Some(following) = tables::WATCHES.beginning::<String>(after).end
+        && let Some(following) = tables::WATCHES.prefix_range::<String>(after).end
     {
         range.start = following;
     }
@@ -171,14 +171,14 @@ fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
 pub(crate) fn notify_watchers(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Ok(index) = due.id.parse() else {
         return Err(due.misnamed("turns").into());
     };
     let Some(mut ended) = tables::TURNS.get(context.state, index)? else {
         return Ok(Reply::fired(0));
     };
-    let mut left = limits::TURNS_TOLD_MAX;
+    let mut left = limits::WATCHERS_NOTIFIED_MAX;
     while let Some(turn) = ended.turns.last() {
         let waiting = waiting(context.state, &turn.conversation, index, left)?;
         for (subscriber, watch) in &waiting {
@@ -198,7 +198,7 @@ pub(crate) fn notify_watchers(
         tables::TURNS.put(context.state, index, &ended)?;
         context.arm(&due.again())?;
     }
-    Ok(Reply::fired(limits::TURNS_TOLD_MAX.saturating_sub(left)))
+    Ok(Reply::fired(limits::WATCHERS_NOTIFIED_MAX.saturating_sub(left)))
 }
 
 /// Returns the watchers that a conversation already had before an entry.
@@ -208,7 +208,7 @@ fn waiting(
     index: u64,
     most: usize,
 ) -> Result<Vec<(String, Watch)>, Fault> {
-    let range = tables::WATCHES.beginning::<String>(conversation);
+    let range = tables::WATCHES.prefix_range::<String>(conversation);
     let rows = tables::WATCHES.rows(state, range, Direction::Forward);
     let earlier = rows.filter(|row| row.as_ref().map_or(true, |(_, watch)| watch.index < index));
     earlier.take(most).map(|row| row.map(|((_, subscriber), watch)| (subscriber, watch))).collect()
@@ -231,7 +231,7 @@ fn unwatch(
 }
 
 /// Returns the refusal of another watch if a conversation already has the maximum number.
-pub(crate) fn check_room(
+pub(crate) fn check_capacity(
     state: &impl Read,
     conversation: &str,
     subscriber: &str,
@@ -239,7 +239,7 @@ pub(crate) fn check_room(
     if tables::WATCHES.has(state, (conversation, subscriber))? {
         return Ok(None);
     }
-    let range = tables::WATCHES.beginning::<String>(conversation);
+    let range = tables::WATCHES.prefix_range::<String>(conversation);
     let count = tables::WATCHES.count(state, range, limits::WATCHES_MAX)?;
     Ok((count >= limits::WATCHES_MAX).then(|| {
         let what = "notifyWhenIdle: 64 conversations wait for this one already; send without it";
@@ -264,7 +264,7 @@ pub(crate) fn watch(
 }
 
 /// Deletes a watch for which no turn ended within a day.
-pub(crate) fn expire_watch(state: &mut impl Store, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn expire_watch(state: &mut impl Store, due: &Due) -> Result<Reply, CommandError> {
     let Some((conversation, subscriber)) = due.id.split_once('/') else {
         return Err(due.misnamed("a watch").into());
     };
@@ -278,7 +278,7 @@ pub(crate) fn expire_watch(state: &mut impl Store, due: &Due) -> Result<Reply, S
 
 /// Deletes all watches for a conversation that is removed; returns how many rows were deleted.
 pub(crate) fn forget(state: &mut impl Store, conversation: &str) -> Result<usize, Fault> {
-    let range = tables::WATCHES.beginning::<String>(conversation);
+    let range = tables::WATCHES.prefix_range::<String>(conversation);
     let rows: Vec<_> = tables::WATCHES
         .rows(state, range, Direction::Forward)
         .take(limits::WATCHES_MAX)

@@ -9,7 +9,7 @@ use super::{Decision, Phase, Vote, existing, save};
 use crate::chat::{self, Post};
 use crate::command::presence::NodeState;
 use crate::command::{Category, Room, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, node_state};
 use crate::due::Due;
 use crate::limits::team;
@@ -25,16 +25,16 @@ use crate::{calendar, meetings, people, tally, tasks};
 pub(super) fn begin(
     context: &mut Context<'_, impl Store>,
     decision: &mut Decision,
-) -> Result<(), Stop> {
-    check_room(context.state, &decision.by)?;
+) -> Result<(), CommandError> {
+    check_capacity(context.state, &decision.by)?;
     decision.voters =
-        present(context.state, context.now.tick, &decision.motion.room, &decision.by)?;
+        present_members(context.state, context.now.tick, &decision.motion.room, &decision.by)?;
     if !people::is_person(&decision.by) {
-        gates::pass_motion(context, &decision.motion.room)?;
+        gates::check_motion(context, &decision.motion.room)?;
     }
     decision.round = decision.round.saturating_add(1);
     decision.votes.clear();
-    enter(context, decision, Phase::Voting);
+    set_phase(context, decision, Phase::Voting);
     let Decision { id, round, motion, .. } = &*decision;
     let mut text =
         format!("Decision {id}: {}\nOptions: {}", motion.question, motion.options.join(" | "));
@@ -48,16 +48,16 @@ pub(super) fn begin(
     let how = format!(
         "{text}\n\nThe tool decide takes action vote, with id {id}, round {round} and option, \
          until {}.",
-        end(decision)
+        deadline_text(decision)
     );
     for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
         let text = if people::is_person(voter) { &text } else { &how };
-        mail::tell(context, voter, &Subject::Vote(*id, *round), text, true)?;
+        mail::notify(context, voter, &Subject::Vote(*id, *round), text, true)?;
     }
     Ok(())
 }
 
-fn check_room(state: &impl Read, by: &str) -> Result<(), Stop> {
+fn check_capacity(state: &impl Read, by: &str) -> Result<(), CommandError> {
     let rows = OPEN_DECISIONS.rows(state, OPEN_DECISIONS.all(), Direction::Forward);
     let open: Vec<_> = rows.collect::<Result<_, _>>()?;
     let own = open.iter().filter(|(_, opener)| opener == by && !people::is_person(by)).count();
@@ -71,10 +71,15 @@ fn check_room(state: &impl Read, by: &str) -> Result<(), Stop> {
 /// Returns the members of a room that are present: conversations on live machines, people with the
 /// web UI open, and members that were active recently. A person who asks is excluded, and so is an
 /// agent started for a task, which does not wait for mail.
-fn present(state: &impl Read, tick: u64, room: &Room, asker: &str) -> Result<Vec<String>, Stop> {
+fn present_members(
+    state: &impl Read,
+    tick: u64,
+    room: &Room,
+    asker: &str,
+) -> Result<Vec<String>, CommandError> {
     let mut members = Vec::new();
     if let Room::Meeting(id) = room {
-        meetings::active_with_room(state, id)?;
+        meetings::active_with_capacity(state, id)?;
         for member in rooms::members(state, id)? {
             members.extend(conversations::caller_row(state, &member)?);
         }
@@ -108,7 +113,7 @@ pub(super) fn vote(
     decision: &mut Decision,
     round: u32,
     vote: Vote,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let refuse =
         |why: &str| Err(Rejection::conflict(format!("decision {}: {why}", decision.id)).into());
     if round != decision.round {
@@ -141,23 +146,26 @@ pub(super) fn decide(
     decision: &mut Decision,
     option: String,
     by: &str,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let who = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
     let text = format!(
         "Decision {} is made by {who}: {option}\n{}",
         decision.id, decision.motion.question
     );
-    enter(context, decision, Phase::Decided { option, by: by.into() });
+    set_phase(context, decision, Phase::Decided { option, by: by.into() });
     tally::count(context.state, "decisions_made")?;
     announce(context, decision, &text, Category::Decision)?;
     if context.caller.is_none_or(|caller| caller.id != decision.by) {
-        mail::tell(context, &decision.by, &Subject::Decided(decision.id), &text, true)?;
+        mail::notify(context, &decision.by, &Subject::Decided(decision.id), &text, true)?;
     }
     Ok(())
 }
 
 /// Handles the timer of a decision.
-pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn expire(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let id = due.id.parse().map_err(|_words| due.misnamed("a decision"))?;
     let mut decision = existing(context.state, id)?;
     match decision.phase {
@@ -178,8 +186,11 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
 
 /// Sends people a four-line summary, and gives them as much time as the members had. If there are
 /// many people, it goes to the asker and the most recently active ones.
-fn escalate(context: &mut Context<'_, impl Store>, decision: &mut Decision) -> Result<(), Stop> {
-    enter(context, decision, Phase::Escalated);
+fn escalate(
+    context: &mut Context<'_, impl Store>,
+    decision: &mut Decision,
+) -> Result<(), CommandError> {
+    set_phase(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;
     let Decision { id, round, motion, .. } = &*decision;
     let counted = |option: &String| format!("{option} ({})", decision.votes_for(option));
@@ -189,26 +200,26 @@ fn escalate(context: &mut Context<'_, impl Store>, decision: &mut Decision) -> R
         motion.question,
         motion.options.iter().map(counted).collect::<Vec<_>>().join(" | "),
         motion.default,
-        end(decision),
+        deadline_text(decision),
     );
-    let range = tables::CALLERS.beginning_as(people::PERSON);
-    let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::WALK_MAX);
+    let range = tables::CALLERS.text_prefix_range(people::PERSON);
+    let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
     let mut all: Vec<_> = all.collect::<Result<_, _>>()?;
     all.sort_by_key(|(id, row)| (*id != decision.by, Reverse(row.last_active_tick)));
     for (person, _) in all.into_iter().take(team::ALERTED_MAX) {
-        mail::tell(context, &person, &Subject::Vote(*id, *round), &text, true)?;
+        mail::notify(context, &person, &Subject::Vote(*id, *round), &text, true)?;
     }
     Ok(())
 }
 
-fn enter(context: &Context<'_, impl Store>, decision: &mut Decision, phase: Phase) {
+fn set_phase(context: &Context<'_, impl Store>, decision: &mut Decision, phase: Phase) {
     let is_made = matches!(phase, Phase::Decided { .. });
     let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
     (decision.phase, decision.at) = (phase, context.now.at);
     decision.until_tick = context.now.tick.saturating_add(ticks);
 }
 
-fn end(decision: &Decision) -> String {
+fn deadline_text(decision: &Decision) -> String {
     calendar::text(decision.at.saturating_add(decision.motion.ticks))
 }
 
@@ -218,10 +229,10 @@ fn announce(
     decision: &Decision,
     text: &str,
     category: Category,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let room = &decision.motion.room;
     if let Room::Meeting(id) = room {
-        match meetings::active_with_room(context.state, id) {
+        match meetings::active_with_capacity(context.state, id) {
             Ok(meeting) if category == Category::Decision => {
                 let decisions = meeting.decisions.saturating_add(1);
                 tables::MEETINGS.put(
@@ -231,8 +242,8 @@ fn announce(
                 )?;
             }
             Ok(_) => {}
-            Err(Stop::Refused(_)) => return Ok(()),
-            Err(fault @ Stop::Fault(_)) => return Err(fault),
+            Err(CommandError::Refused(_)) => return Ok(()),
+            Err(fault @ CommandError::Fault(_)) => return Err(fault),
         }
     }
     chat::append(context, room, Post::by_cluster(text, category, &decision.by)).map(drop)

@@ -13,14 +13,14 @@ use crate::store::{Direction, Fault, Read};
 use crate::{clock, due, limits, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    permissions(state, found)?;
-    permits(state, found)?;
+    access_levels(state, found)?;
+    fine_grained_grants(state, found)?;
     temporary_grants(state, found)?;
     approvals(state, found)?;
-    holders(state, found)
+    session_owners(state, found)
 }
 
-fn holders(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn session_owners(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let number = rows!(tables::SESSION_OWNERS, state).count();
     if number > limits::SESSION_OWNERS_MAX {
         found.push(format!("sessions: {number} were moved"));
@@ -28,13 +28,13 @@ fn holders(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn permissions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::PERMISSIONS, state) {
+fn access_levels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in rows!(tables::ACCESS_LEVELS, state) {
         let (machine, allowed) = row?;
         if !tables::MEMBERS.has(state, machine)? {
             found.push(format!("agents of node {machine}: it is no member"));
         }
-        if allowed.is_empty() || allowed.len() > limits::PERMISSIONS_MAX {
+        if allowed.is_empty() || allowed.len() > limits::ACCESS_LEVELS_MAX {
             found.push(format!("agents of node {machine}: {} others may see them", allowed.len()));
         }
         for who in allowed.keys() {
@@ -48,11 +48,13 @@ fn permissions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> 
     Ok(())
 }
 
-fn permits(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::PERMITS, state) {
+fn fine_grained_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in rows!(tables::FINE_GRAINED_GRANTS, state) {
         let (machine, allowed) = row?;
         let number = allowed.len();
-        if !tables::MEMBERS.has(state, machine)? || !(1..=limits::PERMITS_MAX).contains(&number) {
+        if !tables::MEMBERS.has(state, machine)?
+            || !(1..=limits::FINE_GRAINED_GRANTS_MAX).contains(&number)
+        {
             found.push(format!("agents of node {machine}: {number} have rights, or no member"));
         }
         let levels = agents::access_levels(state, machine)?;

@@ -25,9 +25,12 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         wanted.extend((gone..=work.steps).skip(1).map(|step| tables::STEPS.key((id, step))));
         all.insert(id, work);
     }
-    for range in
-        [tables::STAGES.all(), tables::AT_WORK.all(), tables::DEPENDENTS.all(), tables::STEPS.all()]
-    {
+    for range in [
+        tables::STAGES.all(),
+        tables::IN_PROGRESS.all(),
+        tables::DEPENDENTS.all(),
+        tables::STEPS.all(),
+    ] {
         for row in state.scan(range, Direction::Forward) {
             let (key, _) = row?;
             if !wanted.remove(&key) {
@@ -40,7 +43,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         found.extend(broken_rules(work).map(|rule| format!("task {id}: {rule}: {work:?}")));
     }
     dependencies(&all, found);
-    hands(state, found)
+    assignments(state, found)
 }
 
 fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
@@ -70,7 +73,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
     });
     let needs_person = work.started.is_some() || (work.is_risky && work.epoch > 0);
     let is_bounded = (1..=team::CRITERIA_MAX).contains(&work.criteria.len())
-        && work.needs.len() <= team::NEEDS_MAX
+        && work.needs.len() <= team::DEPENDENCIES_MAX
         && work.refusals <= team::STRIKES_MAX;
     let rules = [
         (work.owner.is_none() || !judges.contains(&&work.owner), "its owner judges it"),
@@ -114,7 +117,7 @@ fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
     }
 }
 
-fn hands(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn assignments(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if timers(state, DueKind::AssignTasks)?.len() > 1 {
         found.push("board: several timers hand out tasks".into());
     }

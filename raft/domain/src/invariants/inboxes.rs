@@ -9,7 +9,7 @@ use super::{count, is_due, rows, timers};
 use crate::command::DueKind;
 use crate::command::presence::NodeState;
 use crate::due::{self, Due};
-use crate::mail::{Inbox, wanted_timer, wanted_wait};
+use crate::mail::{Inbox, expected_timer, expected_unread_entry};
 use crate::store::{Direction, Fault, Read};
 use crate::{clock, conversations, limits, tables};
 
@@ -23,40 +23,40 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
 
 fn inboxes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut waiting, mut kept, mut texts, mut bytes): (u64, u64, u64, u64) = (0, 0, 0, 0);
-    let mut standing = BTreeMap::new();
+    let mut armed = BTreeMap::new();
     for Due { due, id, .. } in timers(state, DueKind::Mail)? {
-        if standing.insert(id.clone(), due).is_some() {
+        if armed.insert(id.clone(), due).is_some() {
             found.push(format!("inbox of {id}: has two timers"));
         }
     }
     for row in rows!(tables::INBOXES, state) {
         let (id, inbox) = row?;
         check_marks(&id, &inbox, found);
-        kept = kept.saturating_add(inbox.last.saturating_sub(inbox.gone));
+        kept = kept.saturating_add(inbox.last.saturating_sub(inbox.deleted));
         texts = texts.saturating_add(inbox.last.saturating_sub(inbox.swept));
         bytes = bytes.saturating_add(inbox.bytes);
-        waiting = waiting.saturating_add(u64::from(inbox.waits.is_some()));
+        waiting = waiting.saturating_add(u64::from(inbox.unread_entry.is_some()));
         let Some(reader) = conversations::caller_row(state, &id)? else {
             found.push(format!("inbox of {id}: there is no such conversation"));
             continue;
         };
-        if wanted_wait(state, &id, reader.home, &inbox)? != inbox.waits {
-            found.push(format!("inbox of {id}: waits at {:?}", inbox.waits));
+        if expected_unread_entry(state, &id, reader.home, &inbox)? != inbox.unread_entry {
+            found.push(format!("inbox of {id}: waits at {:?}", inbox.unread_entry));
         }
-        if let Some(waits) = inbox.waits
-            && !tables::UNREAD.has(state, (waits.node, waits.due, &id))?
+        if let Some(unread_entry) = inbox.unread_entry
+            && !tables::UNREAD.has(state, (unread_entry.node, unread_entry.due, &id))?
         {
             found.push(format!("inbox of {id}: is not in the index of what lies unread"));
         }
-        let wanted = wanted_timer(state, &id, &inbox)?;
+        let wanted = expected_timer(state, &id, &inbox)?;
         let late = wanted.is_some_and(|wanted| inbox.due.is_none_or(|due| due > wanted));
-        let stands = standing.remove(&id);
+        let stands = armed.remove(&id);
         if late || stands != inbox.due {
             let due = inbox.due;
             found.push(format!("inbox of {id}: wants {wanted:?}, has {due:?}, stands {stands:?}"));
         }
     }
-    for (id, due) in standing {
+    for (id, due) in armed {
         found.push(format!("timer {due} of the inbox of {id}: there is no such inbox"));
     }
     let totals = tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default();
@@ -79,7 +79,7 @@ fn inboxes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
 fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
     let cursor = inbox.cursor;
     let order = [
-        inbox.gone,
+        inbox.deleted,
         inbox.swept,
         inbox.sweep_to,
         cursor.seen,
@@ -87,8 +87,8 @@ fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
         cursor.offered,
         inbox.last,
     ];
-    let between = |mark: u64| (inbox.gone..=inbox.last).contains(&mark);
-    if !order.is_sorted() || !between(inbox.announced) || !between(inbox.told) {
+    let between = |mark: u64| (inbox.deleted..=inbox.last).contains(&mark);
+    if !order.is_sorted() || !between(inbox.announced) || !between(inbox.notified) {
         found.push(format!("inbox of {id}: its marks are out of order: {inbox:?}"));
     }
     if cursor.seen > inbox.swept && inbox.sweep_to == inbox.swept {
@@ -106,11 +106,11 @@ fn messages(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::ENVELOPES, state) {
         let ((owner, number), envelope) = row?;
         let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
-        if number <= inbox.gone || number > inbox.last {
+        if number <= inbox.deleted || number > inbox.last {
             found.push(format!("message {number} of {owner}: lies outside of {inbox:?}"));
         }
-        let place = tables::MAIL_IDS.get(state, envelope.id)?;
-        if place.is_none_or(|place| place.owner != owner || place.number != number) {
+        let location = tables::MAIL_IDS.get(state, envelope.id)?;
+        if location.is_none_or(|location| location.owner != owner || location.number != number) {
             found.push(format!("message {number} of {owner}: its id does not find it"));
         }
         if !tables::SENT.has(state, (&envelope.from, envelope.id))? {
@@ -142,11 +142,11 @@ fn messages(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
 fn nodes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let tick = clock::clock(state)?.tick;
     for row in rows!(tables::NODES, state) {
-        let (node, noted) = row?;
-        if noted.due.is_none() && !tables::MEMBERS.has(state, node)? {
-            found.push(format!("node {node}: is noted as {noted:?} and is no member"));
+        let (node, record) = row?;
+        if record.due.is_none() && !tables::MEMBERS.has(state, node)? {
+            found.push(format!("node {node}: is noted as {record:?} and is no member"));
         }
-        if let Some(due) = noted.due {
+        if let Some(due) = record.due {
             let timer = Due { due, kind: DueKind::Unread, id: format!("{node}"), generation: 1 };
             if !due::is_armed(state, &timer)? {
                 found.push(format!("node {node}: its timer for unread mail does not stand"));
@@ -155,11 +155,11 @@ fn nodes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for key in tables::UNREAD.keys(state, tables::UNREAD.all(), Direction::Forward) {
         let (node, due, _) = key?;
-        let noted = conversations::nodes::row(state, node)?;
-        let wanted = tick.saturating_add(due.saturating_sub(noted.awake(tick)));
-        let late = noted.due.is_none_or(|due| due > wanted);
-        if noted.state == NodeState::Up && late {
-            found.push(format!("node {node}: unread mail of {wanted} has the timer {noted:?}"));
+        let record = conversations::nodes::row(state, node)?;
+        let wanted = tick.saturating_add(due.saturating_sub(record.awake(tick)));
+        let late = record.due.is_none_or(|due| due > wanted);
+        if record.state == NodeState::Up && late {
+            found.push(format!("node {node}: unread mail of {wanted} has the timer {record:?}"));
         }
     }
     Ok(())
@@ -169,10 +169,10 @@ fn notices(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: u64 = 0;
     for row in rows!(tables::NOTICE_WINDOWS, state) {
         let (id, window) = row?;
-        let number = window.last.saturating_sub(window.gone);
+        let number = window.last.saturating_sub(window.deleted);
         kept = kept.saturating_add(number);
         let many = usize::try_from(number).map_or(true, |number| number > limits::NOTICES_MAX);
-        if window.gone > window.last || window.noticed > window.last || many {
+        if window.deleted > window.last || window.noticed > window.last || many {
             found.push(format!("notices of {id}: {window:?}"));
         }
         if conversations::caller_row(state, &id)?.is_none() {
@@ -182,7 +182,7 @@ fn notices(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::NOTICES, state) {
         let ((id, number), notice) = row?;
         let window = tables::NOTICE_WINDOWS.get(state, &id)?.unwrap_or_default();
-        if notice.number != number || number <= window.gone || number > window.last {
+        if notice.number != number || number <= window.deleted || number > window.last {
             found.push(format!("notice {number} of {id}: {notice:?} in {window:?}"));
         }
     }

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{count, is_past, rows, timers};
+use super::{count, is_being_deleted, rows, timers};
 use crate::chat;
 use crate::command::{Category, DueKind};
 use crate::due::{self, Due};
@@ -25,8 +25,8 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         if tables::MEETINGS_STARTED.get(state, meeting.started)?.as_ref() != Some(&id) {
             found.push(format!("meeting {id}: is not in the order of starts"));
         }
-        let place = (meeting.phase.number(), meeting.started);
-        if tables::MEETINGS_IN_PHASE.get(state, place)?.as_ref() != Some(&id) {
+        let key = (meeting.phase.number(), meeting.started);
+        if tables::MEETINGS_IN_PHASE.get(state, key)?.as_ref() != Some(&id) {
             found.push(format!("meeting {id}: is not among the {:?} ones", meeting.phase));
         }
         if meeting.may_be_default() {
@@ -35,7 +35,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
                 found.push(format!("meeting {id}: is not among those that may be the default"));
             }
         }
-        life(state, &meeting, found)?;
+        lifecycle(state, &meeting, found)?;
         draft(state, &meeting, found)?;
         members(state, &meeting, found)?;
     }
@@ -51,11 +51,11 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         }
     }
     check_timers(state, found)?;
-    rests(state, found)
+    orphaned_rows(state, found)
 }
 
 /// Its phase must agree with its end.
-fn life(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
+fn lifecycle(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let open = meeting.phase == Phase::Active;
     let ends =
@@ -109,24 +109,28 @@ fn draft(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Resul
 fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let last = chat::last_id(state, &meeting.room())?;
-    let range = tables::MEETING_MEMBERS.beginning::<String>(id);
+    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     let (mut count, mut wakes): (usize, u64) = (0, 0);
     for row in tables::MEETING_MEMBERS.rows(state, range, Direction::Forward) {
         let ((_, who), member) = row?;
         count = count.saturating_add(1);
         wakes = wakes.saturating_add(member.wakes);
-        let Member { told_messages, reminded, told_reminder, .. } = member;
-        if member.id != who || told_messages > last || told_reminder > reminded || reminded > last {
+        let Member { delivered_messages, reminded, delivered_reminder, .. } = member;
+        if member.id != who
+            || delivered_messages > last
+            || delivered_reminder > reminded
+            || reminded > last
+        {
             found.push(format!("member {who} of {id}: {member:?} with {last} messages"));
         }
-        let involved = tables::INVOLVED.has(state, (&who, id))?;
+        let involved = tables::NEWS_INDEX.has(state, (&who, id))?;
         let must = meeting.phase == Phase::Active && !member.instance;
         if (must && !involved) || (member.instance && involved) {
             found.push(format!("member {who} of {id}: involved is {involved}"));
         }
     }
     let room = meeting.room();
-    let range = tables::CURSORS.beginning::<tables::RoomKey>(chat::room_key(&room));
+    let range = tables::CURSORS.prefix_range::<tables::RoomKey>(chat::room_key(&room));
     let readers = u64::try_from(state.scan(range, Direction::Forward).count());
     let places = meetings::readers(state, id)?;
     if readers != Ok(places) || places > limits::MEETING_READERS_MAX {
@@ -164,7 +168,7 @@ fn check_timers(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault>
 }
 
 /// Rows of a meeting must belong to an existing one, or to one whose rows are being deleted.
-fn rests(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn orphaned_rows(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut named = BTreeSet::new();
     for key in
         tables::MEETING_MEMBERS.keys(state, tables::MEETING_MEMBERS.all(), Direction::Forward)
@@ -179,7 +183,7 @@ fn rests(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         named.insert(key?.0);
     }
     let mut involved = BTreeMap::<_, usize>::new();
-    for key in tables::INVOLVED.keys(state, tables::INVOLVED.all(), Direction::Forward) {
+    for key in tables::NEWS_INDEX.keys(state, tables::NEWS_INDEX.all(), Direction::Forward) {
         let (who, id) = key?;
         let count = involved.entry(who).or_default();
         *count = count.saturating_add(1);
@@ -192,16 +196,17 @@ fn rests(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for row in rows!(tables::MEETING_READERS, state) {
         let (id, _) = row?;
-        if !meetings::is_kept(state, &id)? {
+        if !meetings::exists(state, &id)? {
             found.push(format!("meeting {id}: is gone, the count of its readers is not"));
         }
     }
     for id in &named {
-        if !meetings::is_kept(state, id)? && !is_past(state, id)? {
+        if !meetings::exists(state, id)? && !is_being_deleted(state, id)? {
             found.push(format!("meeting {id}: is gone, its rows are not"));
         }
     }
-    for key in tables::MEETING_PULSES.keys(state, tables::MEETING_PULSES.all(), Direction::Forward)
+    for key in
+        tables::MEETING_ACTIVITY.keys(state, tables::MEETING_ACTIVITY.all(), Direction::Forward)
     {
         let id = key?;
         let waits = meetings::meeting(state, &id)?.and_then(|meeting| meeting.draft);

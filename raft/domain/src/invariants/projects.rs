@@ -50,14 +50,14 @@ impl Bodies {
         let stored = crate::bodies::storage(state)?;
         let mut next: BTreeMap<u64, u64> = BTreeMap::new();
         for row in rows!(tables::CHUNKS, state) {
-            let ((number, place), chunk) = row?;
+            let ((number, index), chunk) = row?;
             let size = self.bytes.get(&number).copied().unwrap_or_default();
             let at = next.entry(number).or_default();
             let wanted = size.saturating_sub(at.saturating_mul(CHUNK_BYTES)).min(CHUNK_BYTES);
-            if place != *at || crate::bodies::length(&chunk.bytes) != wanted || wanted == 0 {
-                found.push(format!("chunk {place} of body {number}: should be {at} of {wanted}"));
+            if index != *at || crate::bodies::length(&chunk.bytes) != wanted || wanted == 0 {
+                found.push(format!("chunk {index} of body {number}: should be {at} of {wanted}"));
             }
-            *at = place.saturating_add(1);
+            *at = index.saturating_add(1);
         }
         for (number, size) in &self.bytes {
             let chunks = size.div_ceil(CHUNK_BYTES);
@@ -93,7 +93,7 @@ fn projects(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> 
             found.push(format!("project {id}: its label {} is not its own", head.label));
         }
         let (mut assets, mut bytes): (u64, u64) = (0, 0);
-        let range = tables::ASSETS.beginning::<u64>(head.number);
+        let range = tables::ASSETS.prefix_range::<u64>(head.number);
         for row in tables::ASSETS.rows(state, range, Direction::Forward) {
             let (_, asset) = row?;
             assets = assets.saturating_add(1);
@@ -171,7 +171,7 @@ fn labels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn assets(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     for timer in timers(state, DueKind::Sweep)? {
-        match Sweep::read(&timer.id) {
+        match Sweep::parse(&timer.id) {
             Some(Sweep::Project(number)) => drop(bodies.swept.insert(number)),
             Some(Sweep::Body { .. }) => {}
             None => found.push(format!("timer of a sweep: {} is no name", timer.id)),
@@ -220,11 +220,11 @@ fn uploads(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> R
         let (number, upload) = row?;
         all = all.saturating_add(1);
         bodies.expect(number, upload.received, found);
-        let coming = match upload.target {
+        let reserved = match upload.target {
             UploadFor::Text => &mut bodies.storage.text_bytes_reserved,
             UploadFor::Asset { .. } => &mut bodies.storage.asset_bytes_reserved,
         };
-        *coming = coming.saturating_add(upload.size);
+        *reserved = reserved.saturating_add(upload.size);
         let whole = upload.received.is_multiple_of(CHUNK_BYTES) || upload.is_complete();
         if upload.received > upload.size || !whole {
             found.push(format!("upload {number}: has {} of {}", upload.received, upload.size));
@@ -254,7 +254,7 @@ fn check_timers(
         }
     }
     for timer in timers(state, DueKind::Sweep)? {
-        if let Some(Sweep::Body { number, left }) = Sweep::read(&timer.id) {
+        if let Some(Sweep::Body { number, left }) = Sweep::parse(&timer.id) {
             // The last chunk of a body may be short; its row has its length.
             let last = left.saturating_sub(1);
             let chunk = tables::CHUNKS.get(state, (number, last))?;

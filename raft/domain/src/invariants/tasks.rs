@@ -50,12 +50,12 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
             found.push(format!("text of task {id}: is empty, or the task is gone"));
         }
     }
-    let standing = super::timers(state, DueKind::Task)?.len();
+    let armed = super::timers(state, DueKind::Task)?.len();
     for (what, number, expected) in [
         ("total", totals.count, all),
         ("statuses", count(state, &tables::TASKS_BY_STATUS)?, all),
         ("targets", count(state, &tables::TASK_TARGETS)?, targets),
-        ("timers", u64::try_from(standing).unwrap_or(u64::MAX), timers),
+        ("timers", u64::try_from(armed).unwrap_or(u64::MAX), timers),
     ] {
         if number != expected {
             found.push(format!("tasks: {what} is {number} and should be {expected}"));

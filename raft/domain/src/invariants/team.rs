@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{is_past, rows, timers};
+use super::{is_being_deleted, rows, timers};
 use crate::alarms::{self, Alarm};
 use crate::command::DueKind;
 use crate::decisions::{self, Decision, Phase};
@@ -47,12 +47,12 @@ fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("room {room:?}: should not have {round:?}"));
         }
     }
-    for row in rows!(tables::VOICES, state) {
+    for row in rows!(tables::SPEAKER_STATES, state) {
         let (((_, room), speaker), _) = row?;
         let is_owned = if room.is_empty() {
             tables::CALLERS.has(state, &speaker)?
         } else {
-            tables::MEETINGS.has(state, &room)? || is_past(state, &room)?
+            tables::MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?
         };
         if !is_owned {
             found.push(format!("voice of {speaker} in {room:?}: nothing removes it"));
@@ -77,9 +77,9 @@ fn decisions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if open != indexed || open.len() > team::OPEN_DECISIONS_MAX {
         found.push(format!("decisions: {open:?} are open, the index has {indexed:?}"));
     }
-    let standing = timers(state, DueKind::Decision)?;
-    if !wanted.iter().eq(&standing) {
-        found.push(format!("decisions: want the timers {wanted:?}, have {standing:?}"));
+    let armed = timers(state, DueKind::Decision)?;
+    if !wanted.iter().eq(&armed) {
+        found.push(format!("decisions: want the timers {wanted:?}, have {armed:?}"));
     }
     Ok(())
 }
@@ -125,9 +125,9 @@ fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         found.push(format!("alarms: want {wanted:?}, have {set:?}"));
     }
     let timer = tables::ALARM_TICK.get(state, ())?.map(alarms::timer);
-    let standing = timers(state, DueKind::Alarm)?;
-    if timer.is_none() != set.is_empty() || standing != timer.as_slice() {
-        found.push(format!("alarms: {} want the timer {timer:?}, have {standing:?}", set.len()));
+    let armed = timers(state, DueKind::Alarm)?;
+    if timer.is_none() != set.is_empty() || armed != timer.as_slice() {
+        found.push(format!("alarms: {} want the timer {timer:?}, have {armed:?}", set.len()));
     }
     Ok(())
 }

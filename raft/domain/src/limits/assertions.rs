@@ -33,26 +33,28 @@ const _: () = assert!(RENAME_REFERRERS_MAX * 3 + 60 <= COMMAND_ROWS_MAX as u64);
 // The assets of one step of a sweep, each with a chunk and a timer.
 const _: () = assert!(SWEEP_CHUNKS_MAX * 3 + 8 <= FIRE_ROWS_MAX as u64);
 // A command that begins an upload can also drop the longest silent one.
-const _: () = assert!(UPLOADS_MOVING_MAX < UPLOADS_MAX);
+const _: () = assert!(UPLOADS_ACTIVE_MAX < UPLOADS_MAX);
 const _: () = assert!(ASSET_NAME_BYTES_MAX + 32 <= OUTCOME_BYTES_MAX);
 const _: () = assert!(ACTOR_ID_BYTES_MAX + 32 <= OUTCOME_BYTES_MAX);
 // The longest topic, summary and note fit whatever contains them.
 const _: () = assert!(SUMMARY_CHARS_MAX * 4 + 2_048 <= ENTRY_BYTES_MAX);
 const _: () = assert!(TOPIC_CHARS_MAX <= EVENT_TEXT_CHARS_MAX);
-const _: () = assert!(GUEST_STANCES_MAX + MEETING_MEMBERS_MAX < STANCES_MAX);
+const _: () = assert!(NON_MEMBER_STANCES_MAX + MEETING_MEMBERS_MAX < STANCES_MAX);
 // A reminder marks all members, and reopening a meeting changes a row of each.
 const _: () = assert!(MEETING_MEMBERS_MAX + 8 <= FIRE_ROWS_MAX);
-const _: () = assert!(TOLD_MAX * 3 <= COMMAND_ROWS_MAX);
-const _: () =
-    assert!(TOLD_MAX * (MEETING_ID_BYTES_MAX + ACTOR_ID_BYTES_MAX + 64) + 2_048 <= ENTRY_BYTES_MAX);
+const _: () = assert!(DELIVERED_NEWS_MAX * 3 <= COMMAND_ROWS_MAX);
+const _: () = assert!(
+    DELIVERED_NEWS_MAX * (MEETING_ID_BYTES_MAX + ACTOR_ID_BYTES_MAX + 64) + 2_048
+        <= ENTRY_BYTES_MAX
+);
 const _: () = assert!(14 + 1 + MEETING_SLUG_CHARS_MAX + 1 + 13 <= MEETING_ID_BYTES_MAX);
 // An inbox with 100,000 unread messages of ordinary length accepts the next one, and a full inbox
 // leaves room for others.
 const _: () = assert!(INBOX_MESSAGES_MAX > 100_000 && INBOX_BYTES_MAX > 100_000 * 2_048);
 const _: () = assert!(INBOX_MESSAGES_MAX < MAIL_KEPT_MAX && INBOX_BYTES_MAX < MAIL_BYTES_MAX);
 // The rows that one `Fire` changes: see each bound. A notice takes up to four rows.
-const _: () = assert!(TURNS_TOLD_MAX * 6 + 8 <= FIRE_ROWS_MAX);
-const _: () = assert!(UNREAD_TOLD_MAX * 4 + 12 <= FIRE_ROWS_MAX);
+const _: () = assert!(WATCHERS_NOTIFIED_MAX * 6 + 8 <= FIRE_ROWS_MAX);
+const _: () = assert!(UNREAD_NOTIFIED_MAX * 4 + 12 <= FIRE_ROWS_MAX);
 const _: () = assert!(MAIL_EXPIRED_MAX * 8 + 12 <= FIRE_ROWS_MAX);
 const _: () = assert!(MAIL_SWEPT_MAX * 4 + 12 <= FIRE_ROWS_MAX as u64);
 const _: () = assert!(CHAT_SWEPT_MAX + 8 <= FIRE_ROWS_MAX);
@@ -78,16 +80,19 @@ const _: () = assert!(
 // timer, its alarm and two steps; it may send two notifications. A dependent task changes its row,
 // two index rows, two for a step, and its timer.
 const _: () = {
-    let (letter, card, dependent) = (10, 14, 7);
-    assert!(team::ASSIGNED_MAX * (card + 2 * letter) + 12 <= FIRE_ROWS_MAX);
-    assert!(team::ALERTED_MAX * letter + 12 <= FIRE_ROWS_MAX);
-    assert!(team::DEPENDENTS_MAX * dependent + team::ALERTED_MAX * letter + 60 <= COMMAND_ROWS_MAX);
-    assert!(team::NEEDS_MAX * 2 + card + 3 * letter + 60 <= COMMAND_ROWS_MAX);
-    assert!(team::VOTERS_MAX * letter + 60 <= COMMAND_ROWS_MAX);
-    assert!(team::MENTIONS_MAX * letter + 60 <= COMMAND_ROWS_MAX);
+    let (notification, card, dependent) = (10, 14, 7);
+    assert!(team::ASSIGNED_MAX * (card + 2 * notification) + 12 <= FIRE_ROWS_MAX);
+    assert!(team::ALERTED_MAX * notification + 12 <= FIRE_ROWS_MAX);
+    assert!(
+        team::DEPENDENTS_MAX * dependent + team::ALERTED_MAX * notification + 60
+            <= COMMAND_ROWS_MAX
+    );
+    assert!(team::DEPENDENCIES_MAX * 2 + card + 3 * notification + 60 <= COMMAND_ROWS_MAX);
+    assert!(team::VOTERS_MAX * notification + 60 <= COMMAND_ROWS_MAX);
+    assert!(team::MENTIONS_MAX * notification + 60 <= COMMAND_ROWS_MAX);
 };
 // A task is deleted with all its steps.
-const _: () = assert!(team::STEPS_MAX + team::NEEDS_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);
+const _: () = assert!(team::STEPS_MAX + team::DEPENDENCIES_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);
 // The name of a room is the id of a meeting, and that fits the answer of a gate.
 const _: () = assert!(NAME_CHARS_MAX <= MEETING_ID_BYTES_MAX);
 const _: () = assert!(MEETING_ID_BYTES_MAX + 48 <= OUTCOME_BYTES_MAX);

@@ -31,17 +31,17 @@ pub const OUTPUT_CHARS_MAX: usize = 8_000;
 /// Bytes of a diff: half of an entry.
 pub const DIFF_BYTES_MAX: usize = 64 * 1_024;
 /// Dependencies of one task.
-pub const NEEDS_MAX: usize = 16;
+pub const DEPENDENCIES_MAX: usize = 16;
 /// Dependents of one task. All of them change in the entry that accepts it.
 pub const DEPENDENTS_MAX: usize = 100;
 /// Tasks that one entry scans, to detect a cycle or to assign them.
-pub const WALK_MAX: usize = 1_000;
+pub const SCAN_MAX: usize = 1_000;
 /// Tasks that one entry assigns; the next entry continues.
 pub const ASSIGNED_MAX: usize = 7;
 /// People that one entry notifies of an escalation. The others see it in the web UI.
 pub const ALERTED_MAX: usize = 24;
 /// Tasks that one caller may claim, and agents that one machine runs, at a time.
-pub const AT_WORK_MAX: usize = 4;
+pub const IN_PROGRESS_MAX: usize = 4;
 /// Folders in which one machine starts agents.
 pub const OFFERS_MAX: usize = 32;
 /// Steps that are kept in a task's history, newest first.

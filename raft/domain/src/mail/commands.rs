@@ -5,11 +5,11 @@ use alloc::format;
 
 use super::expiry::sweep;
 use super::inbox::save;
-use super::{Envelope, Inbox, MailTotals, NextMessages, Place, Subject, Text, numbers};
+use super::{Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, numbers};
 use crate::chat;
 use crate::command::Client;
 use crate::command::mail::MailCommand;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, nodes, turns};
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
@@ -20,7 +20,7 @@ use crate::{limits, tables, texts};
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &MailCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if context.caller()?.client == Client::Instance {
         let what =
             "caller: an instance has no direct messages; they need a conversation with hooks";
@@ -28,19 +28,19 @@ pub(crate) fn run(
     }
     match command {
         MailCommand::Send { to, text, expects_reply, wake, notify_when_idle } => {
-            let letter = Letter::new(text, *expects_reply, *wake);
-            send(context, to, *notify_when_idle, &letter)
+            let outgoing = Outgoing::new(text, *expects_reply, *wake);
+            send(context, to, *notify_when_idle, &outgoing)
         }
         MailCommand::Reply { message, text, expects_reply, wake } => {
-            let letter = Letter::new(text, *expects_reply, *wake);
-            reply(context, *message, &letter)
+            let outgoing = Outgoing::new(text, *expects_reply, *wake);
+            reply(context, *message, &outgoing)
         }
         MailCommand::Take { limit } => take(context, *limit),
     }
 }
 
 /// A message to be sent.
-struct Letter<'a> {
+struct Outgoing<'a> {
     text: &'a str,
     expects_reply: bool,
     wake: bool,
@@ -48,7 +48,7 @@ struct Letter<'a> {
     subject: Option<&'a Subject>,
 }
 
-impl<'a> Letter<'a> {
+impl<'a> Outgoing<'a> {
     fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
         Self { text, expects_reply, wake, reply_to: None, subject: None }
     }
@@ -62,26 +62,26 @@ fn send(
     context: &mut Context<'_, impl Store>,
     to: &str,
     notify_when_idle: bool,
-    letter: &Letter<'_>,
-) -> Result<Reply, Stop> {
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
     if !(1..=limits::ACTOR_ID_BYTES_MAX).contains(&to.len()) {
         let rule = "must be a conversation's id or name, of 1 to 200 characters";
         return Err(Rejection::invalid("to", rule).into());
     }
-    texts::check_message(letter.text)?;
-    let recipient = addressed(context.state, to)?;
+    texts::check_message(outgoing.text)?;
+    let recipient = find_recipient(context.state, to)?;
     let sender = &context.caller()?.id;
     if recipient.id == *sender {
         return Err(Rejection::invalid("to", "must be another conversation, not your own").into());
     }
     if notify_when_idle
-        && let Some(refusal) = turns::check_room(context.state, &recipient.id, sender)?
+        && let Some(refusal) = turns::check_capacity(context.state, &recipient.id, sender)?
     {
         return Err(refusal.into());
     }
-    let capacity = capacity(context.state, &recipient, letter)?;
+    let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
-    let id = deliver(context, (&caller.id, &caller.name), &recipient, letter, capacity)?;
+    let id = deliver(context, (&caller.id, &caller.name), &recipient, outgoing, capacity)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
@@ -90,7 +90,7 @@ fn send(
 
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
 /// full one is skipped, and the command still succeeds.
-pub(crate) fn tell(
+pub(crate) fn notify(
     context: &mut Context<'_, impl Store>,
     to: &str,
     subject: &Subject,
@@ -99,21 +99,21 @@ pub(crate) fn tell(
 ) -> Result<(), Fault> {
     let found = conversations::caller_row(context.state, to)?;
     let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
-    let text = texts::beginning(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
-    let letter = Letter { subject: Some(subject), ..Letter::new(&text, false, wake) };
-    match capacity(context.state, &recipient, &letter) {
+    let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
+    let outgoing = Outgoing { subject: Some(subject), ..Outgoing::new(&text, false, wake) };
+    match capacity(context.state, &recipient, &outgoing) {
         // One entry may notify many recipients, and has no room for sweeping their inboxes.
         Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
             let from = (chat::CLUSTER, chat::CLUSTER);
-            deliver(context, from, &recipient, &letter, capacity).map(drop)
+            deliver(context, from, &recipient, &outgoing, capacity).map(drop)
         }
-        Ok(_) | Err(Stop::Refused(_)) => Ok(()),
-        Err(Stop::Fault(fault)) => Err(fault),
+        Ok(_) | Err(CommandError::Refused(_)) => Ok(()),
+        Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
 
 /// Returns the conversation with an id, offline or not, or the one that holds a name.
-fn addressed(state: &impl Read, to: &str) -> Result<CallerRow, Stop> {
+fn find_recipient(state: &impl Read, to: &str) -> Result<CallerRow, CommandError> {
     // Names have no colon, and the ids of all conversations have one.
     if to.contains(':') {
         let found = conversations::caller_row(state, to)?;
@@ -132,16 +132,17 @@ fn addressed(state: &impl Read, to: &str) -> Result<CallerRow, Stop> {
 fn reply(
     context: &mut Context<'_, impl Store>,
     message: u64,
-    letter: &Letter<'_>,
-) -> Result<Reply, Stop> {
-    texts::check_message(letter.text)?;
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    texts::check_message(outgoing.text)?;
     let own = &context.caller()?.id;
     // Another caller's message looks like a missing one, so that its existence is not revealed.
-    let place = tables::MAIL_IDS.get(context.state, message)?.filter(|place| place.owner == *own);
-    let Some(Place { owner, number }) = place else {
+    let location =
+        tables::MAIL_IDS.get(context.state, message)?.filter(|location| location.owner == *own);
+    let Some(Location { owner, number }) = location else {
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
-    let mut answered = tables::ENVELOPES.must(context.state, (&owner, number))?;
+    let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
     if answered.subject.is_some() {
         let rule = "is from the cluster itself, which reads no replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
@@ -149,10 +150,10 @@ fn reply(
     let Some(recipient) = conversations::caller_row(context.state, &answered.from)? else {
         return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
-    let capacity = capacity(context.state, &recipient, letter)?;
+    let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
-    let letter = Letter { reply_to: Some(message), ..*letter };
-    let id = deliver(context, (&caller.id, &caller.name), &recipient, &letter, capacity)?;
+    let outgoing = Outgoing { reply_to: Some(message), ..*outgoing };
+    let id = deliver(context, (&caller.id, &caller.name), &recipient, &outgoing, capacity)?;
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
@@ -173,22 +174,22 @@ struct Capacity {
 fn capacity(
     state: &impl Read,
     recipient: &CallerRow,
-    letter: &Letter<'_>,
-) -> Result<Capacity, Stop> {
+    outgoing: &Outgoing<'_>,
+) -> Result<Capacity, CommandError> {
     let totals = tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default();
     let before = tables::INBOXES.get(state, &recipient.id)?;
     let inbox = before.unwrap_or_default();
     if inbox.last == u64::MAX || totals.last == u64::MAX {
         return Err(Rejection::Impossible { what: "the last number of a message".into() }.into());
     }
-    let cluster_bytes = totals.bytes.saturating_add(letter.bytes());
+    let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
     if totals.kept >= limits::MAIL_KEPT_MAX || cluster_bytes > limits::MAIL_BYTES_MAX {
         let what = "mail: the cluster keeps 1,000,000 messages and 1 GiB of text, no more fits; \
                     wait until some are read";
         return Err(Rejection::full(what).into());
     }
     let mut sweep_upto = inbox.swept;
-    let mut bytes = inbox.bytes.saturating_add(letter.bytes());
+    let mut bytes = inbox.bytes.saturating_add(outgoing.bytes());
     let is_full = |upto: u64, bytes: u64| {
         bytes > limits::INBOX_BYTES_MAX
             || inbox.last.saturating_sub(upto) >= limits::INBOX_MESSAGES_MAX
@@ -198,8 +199,8 @@ fn capacity(
             break;
         }
         sweep_upto = sweep_upto.saturating_add(1);
-        bytes =
-            bytes.saturating_sub(tables::ENVELOPES.must(state, (&recipient.id, sweep_upto))?.bytes);
+        bytes = bytes
+            .saturating_sub(tables::ENVELOPES.require(state, (&recipient.id, sweep_upto))?.bytes);
     }
     if is_full(sweep_upto, bytes) {
         let what = format!(
@@ -217,7 +218,7 @@ fn deliver(
     context: &mut Context<'_, impl Store>,
     (from, from_name): (&str, &str),
     recipient: &CallerRow,
-    letter: &Letter<'_>,
+    outgoing: &Outgoing<'_>,
     capacity: Capacity,
 ) -> Result<u64, Fault> {
     let tick = context.now.tick;
@@ -232,35 +233,35 @@ fn deliver(
         id,
         from: from.into(),
         from_name: from_name.into(),
-        reply_to: letter.reply_to,
+        reply_to: outgoing.reply_to,
         at: context.now.at,
         tick,
         away: inbox.away(&home, tick),
-        expects_reply: letter.expects_reply,
-        wake: letter.wake,
-        bytes: letter.bytes(),
+        expects_reply: outgoing.expects_reply,
+        wake: outgoing.wake,
+        bytes: outgoing.bytes(),
         node: context.node,
         incarnation: recipient.incarnation,
         answered_by: None,
-        subject: letter.subject.cloned(),
+        subject: outgoing.subject.cloned(),
     };
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
-    let text = Text { text: letter.text.to_owned() };
+    let text = Text { text: outgoing.text.to_owned() };
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
-    tables::MAIL_IDS.put(context.state, id, &Place { owner: recipient.id.clone(), number })?;
+    tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
     tables::SENT.put(context.state, (from, id), &())?;
     totals.last = id;
     totals.kept = totals.kept.saturating_add(1);
-    totals.bytes = totals.bytes.saturating_add(letter.bytes());
+    totals.bytes = totals.bytes.saturating_add(outgoing.bytes());
     tables::MAIL_TOTALS.put(context.state, (), &totals)?;
     inbox.last = number;
-    inbox.bytes = inbox.bytes.saturating_add(letter.bytes());
+    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
     Ok(id)
 }
 
-fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Stop> {
+fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, CommandError> {
     if !(1..=limits::MAIL_READ_MAX).contains(&limit) {
         return Err(Rejection::invalid("limit", "must be 1 to 50").into());
     }
@@ -271,7 +272,7 @@ fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Stop
     };
     let mut after = before;
     let NextMessages { again, fresh } =
-        offer(context.state, &reader.id, reader.incarnation, &before, limit)?;
+        next_messages(context.state, &reader.id, reader.incarnation, &before, limit)?;
     after.cursor.taken = fresh.upto;
     after.cursor.incarnation = reader.incarnation;
     after.cursor.offered = before.cursor.offered.max(fresh.upto);
@@ -282,7 +283,7 @@ fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Stop
 }
 
 /// Returns the messages that a reader's process gets next, without moving the cursor.
-pub(super) fn offer(
+pub(super) fn next_messages(
     state: &impl Read,
     reader: &str,
     incarnation: u64,
@@ -290,7 +291,7 @@ pub(super) fn offer(
     limit: u32,
 ) -> Result<NextMessages, Fault> {
     let after = chat::resume_point(&inbox.cursor, incarnation);
-    let upto = reach(state, reader, IdRange { after, upto: inbox.last }, limit)?;
+    let upto = last_to_take(state, reader, IdRange { after, upto: inbox.last }, limit)?;
     let middle = inbox.cursor.offered.clamp(after, upto);
     Ok(NextMessages {
         again: IdRange { after, upto: middle },
@@ -300,7 +301,7 @@ pub(super) fn offer(
 
 /// Returns up to which number a reader gets messages, within the bounds of number and length;
 /// always at least one.
-fn reach(state: &impl Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
+fn last_to_take(state: &impl Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
     let (mut upto, mut bytes) = (range.after, 0u64);
     let most = usize::try_from(limit).unwrap_or(usize::MAX);
     let rows = numbers(&tables::ENVELOPES, reader, range);

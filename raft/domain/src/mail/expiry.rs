@@ -4,7 +4,7 @@
 use super::inbox::{BySender, Owner, count, save};
 use super::{Inbox, MailTotals, arm_unread_timer};
 use crate::command::presence::NodeState;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, nodes};
 use crate::due::Due;
 use crate::notices::{self, Fact, NewNotice};
@@ -17,7 +17,7 @@ use crate::{limits, tables};
 pub(crate) fn report_unread(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let Ok(node) = due.id.parse() else {
         return Err(due.misnamed("unread mail").into());
     };
@@ -29,20 +29,20 @@ pub(crate) fn report_unread(
     if row.state != NodeState::Up {
         return Ok(Reply::fired(0));
     }
-    let range = tables::UNREAD.beginning::<u64>(node);
+    let range = tables::UNREAD.prefix_range::<u64>(node);
     let first = tables::UNREAD.keys(context.state, range, Direction::Forward).next().transpose()?;
     let mut changed: usize = 0;
     if let Some((_, due, owner)) = first
         && due <= row.awake(now.tick)
     {
-        changed = tell_senders(context, &owner, row.awake(now.tick))?;
+        changed = notify_senders(context, &owner, row.awake(now.tick))?;
     }
     arm_unread_timer(context, node)?;
     Ok(Reply::fired(changed))
 }
 
 /// Notifies the senders of messages in one inbox; returns the number of messages.
-fn tell_senders(
+fn notify_senders(
     context: &mut Context<'_, impl Store>,
     owner: &str,
     awake: u64,
@@ -52,14 +52,14 @@ fn tell_senders(
     let mut after = before;
     let mut senders = BySender::new();
     let mut changed: usize = 0;
-    let first = before.told.max(before.cursor.offered).saturating_add(1);
-    for number in (first..=before.last).take(limits::UNREAD_TOLD_MAX) {
-        let envelope = tables::ENVELOPES.must(context.state, (owner, number))?;
+    let first = before.notified.max(before.cursor.offered).saturating_add(1);
+    for number in (first..=before.last).take(limits::UNREAD_NOTIFIED_MAX) {
+        let envelope = tables::ENVELOPES.require(context.state, (owner, number))?;
         if before.unread_at(&envelope) > awake {
             break;
         }
         count(&mut senders, &envelope);
-        after.told = number;
+        after.notified = number;
         changed = changed.saturating_add(1);
     }
     save(context, Owner { id: owner, home }, Some(&before), after)?;
@@ -72,13 +72,16 @@ fn tell_senders(
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
 fn stored(state: &impl Store, owner: &str) -> Result<(Inbox, u64), Fault> {
-    let inbox = tables::INBOXES.must(state, owner)?;
-    Ok((inbox, tables::CALLERS.must(state, owner)?.home))
+    let inbox = tables::INBOXES.require(state, owner)?;
+    Ok((inbox, tables::CALLERS.require(state, owner)?.home))
 }
 
 /// An inbox's timer: deletes texts that were seen a day ago, or else messages that are 30 days old.
 /// The timer is set again for what is left.
-pub(crate) fn sweep_inbox(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn sweep_inbox(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let owner = due.id.as_str();
     if !tables::INBOXES.has(context.state, owner)? {
         return Ok(Reply::fired(0));
@@ -99,7 +102,7 @@ pub(crate) fn sweep_inbox(context: &mut Context<'_, impl Store>, due: &Due) -> R
         tables::MAIL_TOTALS.put(context.state, (), &totals)?;
     }
     save(context, Owner { id: owner, home }, Some(&before), after)?;
-    if after.gone >= after.last {
+    if after.deleted >= after.last {
         conversations::check_tomorrow(context.state, now.tick)?;
     }
     for (sender, (first, count)) in senders {
@@ -129,12 +132,12 @@ pub(super) fn sweep(
     inbox.sweep_to = inbox.sweep_to.max(inbox.swept);
     inbox.plan_sweep(tick);
     for _ in 0..changed {
-        if inbox.swept.saturating_sub(inbox.gone) <= limits::RECEIPTS_MAX {
+        if inbox.swept.saturating_sub(inbox.deleted) <= limits::RECEIPTS_MAX {
             break;
         }
-        let oldest = inbox.gone.saturating_add(1);
+        let oldest = inbox.deleted.saturating_add(1);
         delete_envelope(state, owner, totals, oldest)?;
-        inbox.go(oldest);
+        inbox.mark_deleted(oldest);
     }
     Ok(changed)
 }
@@ -149,9 +152,9 @@ fn expire(
     senders: &mut BySender,
 ) -> Result<usize, Fault> {
     let mut changed: usize = 0;
-    while changed < limits::MAIL_EXPIRED_MAX && inbox.gone < inbox.last {
-        let oldest = inbox.gone.saturating_add(1);
-        let envelope = tables::ENVELOPES.must(state, (owner, oldest))?;
+    while changed < limits::MAIL_EXPIRED_MAX && inbox.deleted < inbox.last {
+        let oldest = inbox.deleted.saturating_add(1);
+        let envelope = tables::ENVELOPES.require(state, (owner, oldest))?;
         if envelope.tick.saturating_add(limits::MAIL_KEPT_TICKS) > tick {
             break;
         }
@@ -162,7 +165,7 @@ fn expire(
             count(senders, &envelope);
         }
         delete_envelope(state, owner, totals, oldest)?;
-        inbox.go(oldest);
+        inbox.mark_deleted(oldest);
         changed = changed.saturating_add(1);
     }
     // These may have been the last texts that were waiting to be deleted.
@@ -177,7 +180,7 @@ fn delete_text(
     totals: &mut MailTotals,
     number: u64,
 ) -> Result<(), Fault> {
-    let bytes = tables::ENVELOPES.must(state, (owner, number))?.bytes;
+    let bytes = tables::ENVELOPES.require(state, (owner, number))?.bytes;
     tables::TEXTS.delete(state, (owner, number))?;
     inbox.bytes = inbox.bytes.saturating_sub(bytes);
     totals.bytes = totals.bytes.saturating_sub(bytes);
@@ -190,7 +193,7 @@ fn delete_envelope(
     totals: &mut MailTotals,
     number: u64,
 ) -> Result<(), Fault> {
-    let envelope = tables::ENVELOPES.must(state, (owner, number))?;
+    let envelope = tables::ENVELOPES.require(state, (owner, number))?;
     tables::ENVELOPES.delete(state, (owner, number))?;
     tables::MAIL_IDS.delete(state, envelope.id)?;
     tables::SENT.delete(state, (&envelope.from, envelope.id))?;

@@ -1,7 +1,7 @@
 //! The inbox's row: its marks, its entry in the index of unread mail, and its timer.
 //!
-//! Messages after `gone` are kept, up to `swept` without their texts. A text is deleted one to two
-//! days after it was seen, so that a repeated call still finds it. Texts are deleted in groups:
+//! Messages after `deleted` are kept, up to `swept` without their texts. A text is deleted one to
+//! two days after it was seen, so that a repeated call still finds it. Texts are deleted in groups:
 //! everything that was seen by some moment goes a day later, then everything that was seen by then.
 
 use alloc::string::{String, ToString};
@@ -19,8 +19,8 @@ use crate::entry::NodeId;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{limits, tables};
 
-/// The marks of an inbox: `gone` <= `swept` <= `sweep_to` <= `seen` <= `taken` <= `offered` <=
-/// `last`; `announced` and `told` are between `gone` and `last`.
+/// The marks of an inbox: `deleted` <= `swept` <= `sweep_to` <= `seen` <= `taken` <= `offered` <=
+/// `last`; `announced` and `notified` are between `deleted` and `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Inbox {
     /// The newest message's number.
@@ -28,7 +28,7 @@ pub(crate) struct Inbox {
     pub(crate) last: u64,
     /// The last message that is fully deleted.
     #[n(1)]
-    pub(crate) gone: u64,
+    pub(crate) deleted: u64,
     /// The last message whose first line was shown to the reader.
     #[n(2)]
     pub(crate) announced: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Inbox {
     pub(crate) cursor: Cursor,
     /// The last message whose sender was notified that it stayed unread for a day.
     #[n(4)]
-    pub(crate) told: u64,
+    pub(crate) notified: u64,
     /// The last message whose text is deleted.
     #[n(5)]
     pub(crate) swept: u64,
@@ -59,7 +59,7 @@ pub(crate) struct Inbox {
     pub(crate) away_mark: u64,
     /// Its entry in the index of unread mail.
     #[n(11)]
-    pub(crate) waits: Option<Waits>,
+    pub(crate) unread_entry: Option<UnreadEntry>,
     /// The tick of its timer, if one is set; never later than the first thing that is due.
     #[n(12)]
     pub(crate) due: Option<u64>,
@@ -67,7 +67,7 @@ pub(crate) struct Inbox {
 
 /// An entry in the index of unread mail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Waits {
+pub(crate) struct UnreadEntry {
     /// The reader's node.
     #[n(0)]
     pub(crate) node: NodeId,
@@ -85,7 +85,7 @@ impl Inbox {
 
     /// Returns up to which number messages were taken, or their senders notified.
     fn settled(&self) -> u64 {
-        self.told.max(self.cursor.offered)
+        self.notified.max(self.cursor.offered)
     }
 
     /// Returns at which uptime of the reader's node, in ticks, a message will have been unread for
@@ -111,7 +111,7 @@ impl Inbox {
     }
 
     /// Notes up to which number messages have certainly arrived.
-    pub(super) fn see(&mut self, upto: u64, tick: u64) {
+    pub(super) fn mark_seen(&mut self, upto: u64, tick: u64) {
         self.cursor.seen = upto;
         self.plan_sweep(tick);
     }
@@ -126,15 +126,15 @@ impl Inbox {
     }
 
     /// Notes that everything up to a number is deleted.
-    pub(super) fn go(&mut self, upto: u64) {
-        self.gone = upto;
+    pub(super) fn mark_deleted(&mut self, upto: u64) {
+        self.deleted = upto;
         self.swept = self.swept.max(upto);
         self.sweep_to = self.sweep_to.max(upto);
         self.cursor.seen = self.cursor.seen.max(upto);
         self.cursor.taken = self.cursor.taken.max(upto);
         self.cursor.offered = self.cursor.offered.max(upto);
         self.announced = self.announced.max(upto);
-        self.told = self.told.max(upto);
+        self.notified = self.notified.max(upto);
     }
 }
 
@@ -155,32 +155,32 @@ impl<'a> From<&'a CallerRow> for Owner<'a> {
 
 /// Returns the entry that an inbox must have in the index of unread mail: for its first message
 /// that nobody took and whose sender was not notified.
-pub(crate) fn wanted_wait(
+pub(crate) fn expected_unread_entry(
     state: &impl Read,
     id: &str,
     home: NodeId,
     inbox: &Inbox,
-) -> Result<Option<Waits>, Fault> {
+) -> Result<Option<UnreadEntry>, Fault> {
     let first = inbox.settled().saturating_add(1);
     if first > inbox.last {
         return Ok(None);
     }
-    let envelope = tables::ENVELOPES.must(state, (id, first))?;
-    Ok(Some(Waits { node: home, due: inbox.unread_at(&envelope) }))
+    let envelope = tables::ENVELOPES.require(state, (id, first))?;
+    Ok(Some(UnreadEntry { node: home, due: inbox.unread_at(&envelope) }))
 }
 
 /// Returns the tick at which something in an inbox is due: texts that were seen, or the first
 /// message's 30 days.
-pub(crate) fn wanted_timer(
+pub(crate) fn expected_timer(
     state: &impl Read,
     id: &str,
     inbox: &Inbox,
 ) -> Result<Option<u64>, Fault> {
     let sweep = (inbox.swept < inbox.sweep_to).then_some(inbox.sweep_at);
-    if inbox.gone >= inbox.last {
+    if inbox.deleted >= inbox.last {
         return Ok(sweep);
     }
-    let first = tables::ENVELOPES.must(state, (id, inbox.gone.saturating_add(1)))?;
+    let first = tables::ENVELOPES.require(state, (id, inbox.deleted.saturating_add(1)))?;
     let ends = first.tick.saturating_add(limits::MAIL_KEPT_TICKS);
     Ok(Some(sweep.map_or(ends, |sweep| sweep.min(ends))))
 }
@@ -198,18 +198,18 @@ pub(super) fn save(
     before: Option<&Inbox>,
     mut after: Inbox,
 ) -> Result<(), Fault> {
-    let waits = wanted_wait(context.state, owner.id, owner.home, &after)?;
-    let waits_anew = waits != after.waits;
-    if waits_anew {
-        if let Some(old) = after.waits {
+    let unread_entry = expected_unread_entry(context.state, owner.id, owner.home, &after)?;
+    let has_new_entry = unread_entry != after.unread_entry;
+    if has_new_entry {
+        if let Some(old) = after.unread_entry {
             tables::UNREAD.delete(context.state, (old.node, old.due, owner.id))?;
         }
-        if let Some(new) = waits {
+        if let Some(new) = unread_entry {
             tables::UNREAD.put(context.state, (new.node, new.due, owner.id), &())?;
         }
-        after.waits = waits;
+        after.unread_entry = unread_entry;
     }
-    if let Some(wanted) = wanted_timer(context.state, owner.id, &after)?
+    if let Some(wanted) = expected_timer(context.state, owner.id, &after)?
         && after.due.is_none_or(|due| due > wanted)
     {
         if let Some(old) = after.due {
@@ -221,8 +221,8 @@ pub(super) fn save(
     if before != Some(&after) {
         tables::INBOXES.put(context.state, owner.id, &after)?;
     }
-    match waits {
-        Some(new) if waits_anew => arm_unread_timer(context, new.node),
+    match unread_entry {
+        Some(new) if has_new_entry => arm_unread_timer(context, new.node),
         Some(_) | None => Ok(()),
     }
 }
@@ -237,7 +237,7 @@ pub(crate) fn arm_unread_timer(
     if row.state != NodeState::Up {
         return Ok(());
     }
-    let range = tables::UNREAD.beginning::<u64>(node);
+    let range = tables::UNREAD.prefix_range::<u64>(node);
     let first = tables::UNREAD.keys(context.state, range, Direction::Forward).next().transpose()?;
     let Some((_, due, _)) = first else { return Ok(()) };
     let wanted = context.now.tick.saturating_add(due.saturating_sub(row.awake(context.now.tick)));
@@ -278,7 +278,7 @@ pub(crate) fn report(
     after.announced = before.announced.max(announced.min(before.last));
     let seen = arrived.min(before.cursor.taken);
     if before.cursor.incarnation == reader.incarnation && seen > before.cursor.seen {
-        after.see(seen, context.now.tick);
+        after.mark_seen(seen, context.now.tick);
     }
     if after == before {
         return Ok(());
@@ -301,7 +301,7 @@ pub(crate) fn follow_reader(
 
 /// Returns whether no message to a conversation is kept.
 pub(crate) fn is_empty(state: &impl Read, reader: &str) -> Result<bool, Fault> {
-    Ok(tables::INBOXES.get(state, reader)?.is_none_or(|inbox| inbox.gone >= inbox.last))
+    Ok(tables::INBOXES.get(state, reader)?.is_none_or(|inbox| inbox.deleted >= inbox.last))
 }
 
 /// Deletes the empty inbox of a conversation that is removed.

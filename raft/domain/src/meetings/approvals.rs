@@ -52,7 +52,7 @@ pub struct StanceNote {
 
 /// Returns the members of a meeting.
 pub(super) fn members_of(state: &impl Read, meeting: &str) -> Result<Vec<Member>, Fault> {
-    let range = tables::MEETING_MEMBERS.beginning::<String>(meeting);
+    let range = tables::MEETING_MEMBERS.prefix_range::<String>(meeting);
     let rows = tables::MEETING_MEMBERS.rows(state, range, Direction::Forward);
     rows.take(limits::MEETING_MEMBERS_MAX).map(|row| Ok(row?.1)).collect()
 }
@@ -63,13 +63,13 @@ pub(crate) fn stances_on(
     meeting: &str,
     proposal: u64,
 ) -> Result<Vec<Stance>, Fault> {
-    let range = tables::STANCES.beginning::<(String, u64)>((meeting, proposal));
+    let range = tables::STANCES.prefix_range::<(String, u64)>((meeting, proposal));
     let rows = tables::STANCES.rows(state, range, Direction::Forward);
     rows.take(limits::STANCES_MAX).map(|row| Ok(row?.1)).collect()
 }
 
 /// Returns whether the current draft needs this member's endorsement.
-pub(super) fn is_asked(member: &Member, meeting: &Meeting) -> bool {
+pub(super) fn is_required_approver(member: &Member, meeting: &Meeting) -> bool {
     let can = !member.instance && member.approver == Approver::Required;
     can && meeting.draft.as_ref().is_some_and(|draft| member.joined < draft.published)
 }
@@ -77,7 +77,7 @@ pub(super) fn is_asked(member: &Member, meeting: &Meeting) -> bool {
 /// Returns the status of a meeting's current draft; `None` if it has none.
 pub(super) fn of_draft(state: &impl Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
     let Some(draft) = &meeting.draft else { return Ok(None) };
-    let asked = |member: &Member| is_asked(member, meeting);
+    let asked = |member: &Member| is_required_approver(member, meeting);
     let mut found = tally(state, &meeting.id, draft.number, asked)?;
     found.author.clone_from(&draft.author);
     found.approvers_version = draft.approvers_version;

@@ -8,9 +8,9 @@
 //!    the reminder. The required approvers are not stored: `meetings/approvals.rs` `of_draft`
 //!    derives them from the members' rows.
 //! 2. `stance` goes through `node/tools/src/messaging/meetings/stances.rs` to `drafts.rs` `stance`.
-//!    `follow_stance` posts an objection, and `agree` checks whether all endorse and nobody
-//!    objects. The last missing stance, or the departure of the member that owed it, posts the
-//!    `DECISION` and closes the meeting (`meetings/lifecycle.rs` `close`) in the same entry. So
+//!    `after_stance` posts an objection, and `close_if_agreed` checks whether all endorse and
+//!    nobody objects. The last missing stance, or the departure of the member that owed it, posts
+//!    the `DECISION` and closes the meeting (`meetings/lifecycle.rs` `close`) in the same entry. So
 //!    whichever node dies, no draft is ever endorsed by all and left undecided.
 //! 3. `Reply::Stanced` has the decision's number. The proposal's status is read from a state that
 //!    includes the entry (`Service::read_after_write`). If this node does not get the entry in
@@ -29,11 +29,11 @@ use super::approvals::{self, Approvals};
 use super::{
     Draft, Ending, Meeting, Stance, active, announce, given_or_default, lifecycle, members,
 };
-use super::{active_with_room, existing};
+use super::{active_with_capacity, existing};
 use crate::chat::{self, Message};
 use crate::command::meetings::Opinion;
 use crate::command::{Category, Client, DueKind, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::due::{self, Due};
 use crate::event::Event;
@@ -48,7 +48,7 @@ pub(super) fn post(
     context: &mut Context<'_, impl Store>,
     text: &str,
     category: Category,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let meeting = if context.version >= VERSION_REVISIONS {
         super::own_meeting(context.state, &context.caller()?.id)?
     } else {
@@ -66,12 +66,12 @@ pub(super) fn publish(
     given: &str,
     text: &str,
     reminder_minutes: u32,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if reminder_minutes > limits::REMINDER_MINUTES_MAX {
         return Err(Rejection::invalid("reminderMinutes", "must be at most 43,200").into());
     }
     let id = given_or_default(context, given)?;
-    let before = active_with_room(context.state, &id)?;
+    let before = active_with_capacity(context.state, &id)?;
     if rooms::is_named(&id) {
         let rule = "would end this room once it is agreed; use decide here, or start a meeting";
         return Err(Rejection::invalid("draft", rule).into());
@@ -79,7 +79,7 @@ pub(super) fn publish(
     let caller = context.caller()?;
     let mut displaced = Vec::new();
     if caller.client != Client::Instance {
-        displaced = members::room_for_meeting(context.state, &id, &caller.id)?;
+        displaced = members::plan_join(context.state, &id, &caller.id)?;
     }
     let number = match chat::send(context, &before.room(), text, Category::Proposal)? {
         Ok(number) => number,
@@ -97,16 +97,16 @@ pub(super) fn publish(
         quiet_ticks: u64::from(reminder_minutes).saturating_mul(60_000),
         timer: 0,
         reminded_at: None,
-        told_stances: 0,
-        told_missing: false,
+        delivered_stances: 0,
+        delivered_missing: false,
     });
     if let Some(old) = before.draft.filter(|old| old.author != caller.id) {
-        members::forget_guest(context.state, &id, &old.author)?;
+        members::release_non_member(context.state, &id, &old.author)?;
     }
     if caller.client != Client::Instance {
-        members::involve(context.state, &id, &caller.id)?;
+        members::add_to_news_index(context.state, &id, &caller.id)?;
     }
-    note_activity(context, &meeting)?;
+    record_activity(context, &meeting)?;
     schedule_reminder(context, &mut meeting)?;
     tables::MEETINGS.put(context.state, &id, &meeting)?;
     context.events.push(Event::Meeting { id: id.clone() });
@@ -138,11 +138,11 @@ pub(super) fn stance(
     context: &mut Context<'_, impl Store>,
     id: &str,
     wanted: &NewStance<'_>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     wanted.check()?;
     // An objection is posted, so there must be room for a message.
     let meeting = if wanted.opinion == Opinion::Object {
-        active_with_room(context.state, id)?
+        active_with_capacity(context.state, id)?
     } else {
         active(context.state, id)?
     };
@@ -151,7 +151,7 @@ pub(super) fn stance(
     let key = (id, proposal.id, caller.id.as_str());
     let before = tables::STANCES.get(context.state, key)?;
     if before.is_none() {
-        has_room(context.state, id, proposal.id, &caller.id)?;
+        check_capacity(context.state, id, proposal.id, &caller.id)?;
     }
     let caller = conversations::mark_active(context)?;
     let instance = caller.client == Client::Instance;
@@ -167,17 +167,22 @@ pub(super) fn stance(
         0
     } else {
         tables::STANCES.put(context.state, key, &after)?;
-        follow_stance(context, meeting, &proposal, &caller, &after)?
+        after_stance(context, meeting, &proposal, &caller, &after)?
     };
     let draft = existing(context.state, id)?.draft_number();
     Ok(Reply::Stanced { draft, counted: !instance, decision })
 }
 
 /// Checks that there is room for another stance on a proposal; guests leave room for the members.
-fn has_room(state: &impl Read, id: &str, proposal: u64, caller: &str) -> Result<(), Stop> {
+fn check_capacity(
+    state: &impl Read,
+    id: &str,
+    proposal: u64,
+    caller: &str,
+) -> Result<(), CommandError> {
     let count = approvals::stances_on(state, id, proposal)?.len();
     let member = tables::MEETING_MEMBERS.has(state, (id, caller))?;
-    let most = if member { limits::STANCES_MAX } else { limits::GUEST_STANCES_MAX };
+    let most = if member { limits::STANCES_MAX } else { limits::NON_MEMBER_STANCES_MAX };
     if count < most {
         return Ok(());
     }
@@ -201,13 +206,13 @@ fn is_same(before: Option<&Stance>, after: &Stance) -> bool {
 
 /// Follows up on a new stance: posts an objection, and closes the meeting if its draft is now
 /// agreed. Returns the decision's number, or 0.
-fn follow_stance(
+fn after_stance(
     context: &mut Context<'_, impl Store>,
     mut meeting: Meeting,
     proposal: &Message,
     caller: &CallerRow,
     stance: &Stance,
-) -> Result<u64, Stop> {
+) -> Result<u64, CommandError> {
     if stance.opinion == Opinion::Object {
         let who = name_of(caller);
         let note = stance.note.as_deref().unwrap_or_default();
@@ -218,7 +223,7 @@ fn follow_stance(
     if meeting.draft_number() != proposal.id {
         return Ok(0);
     }
-    if let Some(decision) = agree(context, &mut meeting, &caller.id)? {
+    if let Some(decision) = close_if_agreed(context, &mut meeting, &caller.id)? {
         return Ok(decision);
     }
     schedule_reminder(context, &mut meeting)?;
@@ -227,11 +232,11 @@ fn follow_stance(
 }
 
 /// Closes the meeting if its draft is agreed; returns the decision's number.
-fn agree(
+fn close_if_agreed(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
     by: &str,
-) -> Result<Option<u64>, Stop> {
+) -> Result<Option<u64>, CommandError> {
     let agreed = approvals::of_draft(context.state, meeting)?.filter(Approvals::is_consensus);
     let Some(agreed) = agreed else { return Ok(None) };
     let draft = proposal(context.state, meeting, agreed.message_id)?;
@@ -250,7 +255,7 @@ pub(super) fn approvers_changed(
     meeting: &mut Meeting,
     caller: &CallerRow,
     change: &str,
-) -> Result<u64, Stop> {
+) -> Result<u64, CommandError> {
     let Some(draft) = &mut meeting.draft else { return Ok(0) };
     draft.approvers_version = draft.approvers_version.saturating_add(1);
     let (number, version) = (draft.number, draft.approvers_version);
@@ -260,7 +265,7 @@ pub(super) fn approvers_changed(
     let text =
         format!("{who} {change}. Approvers of draft #{number}, version {version}: {required}.");
     announce(context, meeting, &text, Category::Update, &caller.id)?;
-    if let Some(decision) = agree(context, meeting, &caller.id)? {
+    if let Some(decision) = close_if_agreed(context, meeting, &caller.id)? {
         return Ok(decision);
     }
     schedule_reminder(context, meeting)?;
@@ -269,7 +274,7 @@ pub(super) fn approvers_changed(
 }
 
 /// Returns a message of the meeting, or the refusal if it is not a proposal.
-fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message, Stop> {
+fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message, CommandError> {
     let message = chat::message(state, &meeting.room(), number)?;
     let message = message.ok_or_else(|| Rejection::not_found(EntityKind::Proposal, number))?;
     if message.category == Category::Proposal {
@@ -307,13 +312,13 @@ fn names_of(state: &impl Read, ids: &[String]) -> Result<String, Fault> {
 }
 
 /// Records a new message, if a reminder is waiting for the meeting to be quiet.
-pub(super) fn note_activity(
+pub(super) fn record_activity(
     context: &mut Context<'_, impl Store>,
     meeting: &Meeting,
 ) -> Result<(), Fault> {
     let waits = |draft: &Draft| draft.quiet_ticks > 0 && draft.reminded_at.is_none();
     if meeting.draft.as_ref().is_some_and(waits) {
-        tables::MEETING_PULSES.put(context.state, &meeting.id, &context.now.tick)?;
+        tables::MEETING_ACTIVITY.put(context.state, &meeting.id, &context.now.tick)?;
     }
     Ok(())
 }
@@ -328,7 +333,7 @@ fn timer(meeting: &Meeting, due: u64) -> Due {
 fn schedule_reminder(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let Some(draft) = &meeting.draft else { return Ok(()) };
     if draft.quiet_ticks == 0 || draft.reminded_at.is_some() || draft.timer != 0 {
         return Ok(());
@@ -344,7 +349,7 @@ fn schedule_reminder(
 
 /// Returns the tick at which the meeting will have been quiet for long enough.
 fn quiet_at(state: &impl Read, meeting: &Meeting) -> Result<u64, Fault> {
-    let last = tables::MEETING_PULSES.get(state, &meeting.id)?.unwrap_or_default();
+    let last = tables::MEETING_ACTIVITY.get(state, &meeting.id)?.unwrap_or_default();
     let ticks = meeting.draft.as_ref().map_or(0, |draft| draft.quiet_ticks);
     Ok(last.saturating_add(ticks))
 }
@@ -367,12 +372,15 @@ pub(super) fn cancel_reminder(state: &mut impl Store, meeting: &Meeting) -> Resu
     if draft.timer != 0 {
         due::disarm(state, &timer(meeting, draft.timer))?;
     }
-    tables::MEETING_PULSES.delete(state, &meeting.id)
+    tables::MEETING_ACTIVITY.delete(state, &meeting.id)
 }
 
 /// Handles the timer of a draft's reminder. If the meeting was quiet, it reminds everybody whose
 /// stance is missing, once for each draft; otherwise it sets the timer again.
-pub(crate) fn remind(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn remind(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let lost = || Rejection::Impossible { what: format!("a reminder of meeting {}", due.id) };
     let mut meeting = super::meeting(context.state, &due.id)?.ok_or_else(lost)?;
     let quiet = quiet_at(context.state, &meeting)?;
@@ -396,7 +404,7 @@ pub(crate) fn remind(context: &mut Context<'_, impl Store>, due: &Due) -> Result
         if let Some(draft) = &mut meeting.draft {
             draft.reminded_at = Some(context.now.at);
         }
-        tables::MEETING_PULSES.delete(context.state, &meeting.id)?;
+        tables::MEETING_ACTIVITY.delete(context.state, &meeting.id)?;
         context.events.push(Event::Meeting { id: meeting.id.clone() });
     }
     tables::MEETINGS.put(context.state, &meeting.id, &meeting)?;

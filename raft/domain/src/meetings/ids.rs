@@ -23,7 +23,7 @@ pub(super) fn shown(id: &str) -> &str {
 /// it has none, its bytes in base64.
 fn slug(topic: &str) -> String {
     let mut slug = String::new();
-    let words = topic.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words = topic.split(|character: char| !character.is_ascii_alphanumeric());
     for word in words.filter(|word| !word.is_empty()) {
         if !slug.is_empty() {
             slug.push('-');
@@ -44,8 +44,8 @@ fn base64(bytes: &[u8]) -> String {
     for chunk in bytes.chunks(3).take(limits::MEETING_SLUG_CHARS_MAX) {
         let part = |at: usize| u32::from(chunk.get(at).copied().unwrap_or_default());
         let bits = (part(0) << 16) | (part(1) << 8) | part(2);
-        for place in 0..=chunk.len() {
-            let shift = 18u32.saturating_sub(u32::try_from(place).unwrap_or(3).saturating_mul(6));
+        for offset in 0..=chunk.len() {
+            let shift = 18u32.saturating_sub(u32::try_from(offset).unwrap_or(3).saturating_mul(6));
             let six = usize::try_from((bits >> shift) & 63).unwrap_or_default();
             out.push(LETTERS.get(six).copied().map_or('-', char::from));
         }

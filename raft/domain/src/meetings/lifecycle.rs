@@ -8,7 +8,7 @@ use super::approvals::members_of;
 use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, members};
 use super::{existing, retention};
 use crate::command::meetings::{Approver, Mode};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
@@ -16,14 +16,17 @@ use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{conversations, events, limits, tables, texts};
 
-pub(super) fn start(context: &mut Context<'_, impl Store>, topic: &str) -> Result<Reply, Stop> {
+pub(super) fn start(
+    context: &mut Context<'_, impl Store>,
+    topic: &str,
+) -> Result<Reply, CommandError> {
     check_topic(topic)?;
     let id = ids::make(context.now.at, topic, context.index);
-    if super::is_kept(context.state, &id)? {
+    if super::exists(context.state, &id)? {
         return Err(Rejection::Impossible { what: format!("a second meeting {id}") }.into());
     }
     let oldest = retention::oldest_to_remove(context.state)?;
-    let displaced = members::room_for_meeting(context.state, &id, &context.caller()?.id)?;
+    let displaced = members::plan_join(context.state, &id, &context.caller()?.id)?;
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
     begin(context, &id, topic, oldest)?;
@@ -37,9 +40,9 @@ pub(crate) fn create(
     context: &mut Context<'_, impl Store>,
     name: &str,
     topic: &str,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     check_topic(topic)?;
-    if retention::has_rest(context.state, name)? {
+    if retention::has_leftover_rows(context.state, name)? {
         let what = format!("room {name}: an old one of this name is being deleted; call again");
         return Err(Rejection::busy(what).into());
     }
@@ -53,19 +56,19 @@ fn begin(
     id: &str,
     topic: &str,
     oldest: Option<Meeting>,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     if let Some(oldest) = oldest {
         retention::remove(context, oldest)?;
     }
-    let turn = next_turn(context.state, 1)?;
+    let position = next_position(context.state, 1)?;
     let meeting = Meeting {
         id: id.to_owned(),
         topic: topic.to_owned(),
         phase: Phase::Active,
         initiator: context.caller()?.id.clone(),
-        started: turn,
+        started: position,
         started_at: context.now.at,
-        activated: turn,
+        activated: position,
         ended: 0,
         ended_at: None,
         ended_by: None,
@@ -81,7 +84,7 @@ fn begin(
 }
 
 /// Counts a start or reopening, and returns its position in their order.
-fn next_turn(state: &mut impl Store, more: u64) -> Result<u64, Fault> {
+fn next_position(state: &mut impl Store, more: u64) -> Result<u64, Fault> {
     let mut totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_add(more);
     totals.turns = totals.turns.saturating_add(1);
@@ -103,7 +106,7 @@ pub(crate) fn end(
     context: &mut Context<'_, impl Store>,
     given: &str,
     summary: &str,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if !texts::has_at_most(summary, limits::SUMMARY_CHARS_MAX) {
         let rule = "must have at most 8,000 characters; longer minutes are a document";
         return Err(Rejection::invalid("summary", rule).into());
@@ -121,7 +124,7 @@ pub(super) fn close(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
     ending: Ending,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let caller = context.caller()?;
     let before = meeting.clone();
     drafts::cancel_reminder(context.state, meeting)?;
@@ -144,7 +147,10 @@ pub(super) fn close(
     record(context, "meeting.end", meeting, detail)
 }
 
-pub(super) fn archive(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+pub(super) fn archive(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+) -> Result<Reply, CommandError> {
     let before = existing(context.state, id)?;
     let against = match before.phase {
         Phase::Active => Some(MeetingConflict::StillActive),
@@ -162,7 +168,10 @@ pub(super) fn archive(context: &mut Context<'_, impl Store>, id: &str) -> Result
     Ok(Reply::Meeting { id: id.to_owned() })
 }
 
-pub(super) fn reopen(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+pub(super) fn reopen(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+) -> Result<Reply, CommandError> {
     let before = existing(context.state, id)?;
     let against = (before.phase == Phase::Active).then_some(MeetingConflict::ActiveAlready);
     refuse(id, against)?;
@@ -175,29 +184,29 @@ pub(super) fn reopen(context: &mut Context<'_, impl Store>, id: &str) -> Result<
 pub(crate) fn activate(
     context: &mut Context<'_, impl Store>,
     before: &Meeting,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let id = before.id.as_str();
     let all = members_of(context.state, id)?;
-    let displaced = members::room_for_reopening(context.state, id, &all)?;
+    let displaced = members::plan_reopen(context.state, id, &all)?;
     for (member, meetings) in &displaced {
         members::drop_news(context.state, member, meetings)?;
     }
     retention::disarm_expiry(context.state, before)?;
     let mut meeting = before.clone();
     meeting.phase = Phase::Active;
-    meeting.activated = next_turn(context.state, 0)?;
+    meeting.activated = next_position(context.state, 0)?;
     meeting.ended = 0;
     meeting.ended_at = None;
     meeting.ended_by = None;
     meeting.ending = Ending::Open;
     meeting.kept_until = 0;
     if let Some(draft) = meeting.draft.take() {
-        members::forget_guest(context.state, id, &draft.author)?;
+        members::release_non_member(context.state, id, &draft.author)?;
     }
     write(context.state, Some(before), &meeting)?;
     for member in all {
         if !member.instance {
-            members::involve(context.state, id, &member.id)?;
+            members::add_to_news_index(context.state, id, &member.id)?;
         }
     }
     record(context, "meeting.reopen", &meeting, None)
@@ -237,7 +246,7 @@ pub(super) fn record(
     action: &str,
     meeting: &Meeting,
     detail: Option<String>,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     events::record(context, action, Some(meeting.id.clone()), detail)?;
     context.events.push(Event::Meeting { id: meeting.id.clone() });
     Ok(())

@@ -1,6 +1,6 @@
 //! Meeting members: joining, leaving, and the news delivered to them.
 //!
-//! The table `INVOLVED` lists the meetings that may have news for a conversation: as an active
+//! The table `NEWS_INDEX` lists the meetings that may have news for a conversation: as an active
 //! meeting's member, as a member that was not yet told about the end or the last messages, or as
 //! the author of the draft. Hooks only look at those meetings, so their number is bounded: by a
 //! limit on active meetings, and by dropping the ended ones that ended first when another meeting
@@ -10,11 +10,11 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::approvals::{is_asked, stances_on};
+use super::approvals::{is_required_approver, stances_on};
 use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle};
 use crate::command::Client;
 use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -34,7 +34,7 @@ pub(super) fn join(
     context: &mut Context<'_, impl Store>,
     id: &str,
     part: &Participation,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let mut meeting = active(context.state, id)?;
     let last = chat::last_id(context.state, &meeting.room())?;
     if let Since::After(number) = part.since
@@ -47,8 +47,8 @@ pub(super) fn join(
     let before = tables::MEETING_MEMBERS.get(context.state, key)?;
     let mut displaced = Vec::new();
     if before.is_none() {
-        has_room(context.state, id)?;
-        displaced = room_for_meeting(context.state, id, key.1)?;
+        check_capacity(context.state, id)?;
+        displaced = plan_join(context.state, id, key.1)?;
     }
     check_reader(context.state, &meeting, key.1)?;
     let caller = conversations::mark_active(context)?;
@@ -68,15 +68,15 @@ pub(super) fn join(
     }
     if before.is_none() {
         add(context.state, id, &member)?;
-        let detail = format!("{}, {}", word(part.mode), needed(part.approver));
+        let detail = format!("{}, {}", mode_label(part.mode), approver_label(part.approver));
         lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
         tasks::schedule_assignment(context)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, id, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });
     }
-    let was = before.as_ref().is_some_and(|before| is_asked(before, &meeting));
-    let is = is_asked(&member, &meeting);
+    let was = before.as_ref().is_some_and(|before| is_required_approver(before, &meeting));
+    let is = is_required_approver(&member, &meeting);
     let mut decision = 0;
     if was != is {
         let change = if is { "is required now" } else { "is optional now" };
@@ -86,7 +86,10 @@ pub(super) fn join(
     Ok(Reply::Joined { mode: part.mode, approver: part.approver, again, decision })
 }
 
-pub(super) fn leave(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+pub(super) fn leave(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+) -> Result<Reply, CommandError> {
     let mut meeting = existing(context.state, id)?;
     let key = (id, context.caller()?.id.as_str());
     let Some(member) = tables::MEETING_MEMBERS.get(context.state, key)? else {
@@ -97,23 +100,23 @@ pub(super) fn leave(context: &mut Context<'_, impl Store>, id: &str) -> Result<R
     if is_author(&meeting, key.1) {
         release(context.state, &meeting, key.1)?;
     } else {
-        tables::INVOLVED.delete(context.state, (key.1, id))?;
+        tables::NEWS_INDEX.delete(context.state, (key.1, id))?;
     }
     lifecycle::record(context, "meeting.leave", &meeting, None)?;
-    if meeting.phase == Phase::Active && is_asked(&member, &meeting) {
+    if meeting.phase == Phase::Active && is_required_approver(&member, &meeting) {
         drafts::approvers_changed(context, &mut meeting, &caller, "left")?;
     }
     Ok(Reply::Meeting { id: id.to_string() })
 }
 
-fn word(mode: Mode) -> &'static str {
+fn mode_label(mode: Mode) -> &'static str {
     match mode {
         Mode::Active => "active",
         Mode::Async => "async",
     }
 }
 
-fn needed(approver: Approver) -> &'static str {
+fn approver_label(approver: Approver) -> &'static str {
     match approver {
         Approver::Required => "required",
         Approver::Optional => "optional",
@@ -121,8 +124,8 @@ fn needed(approver: Approver) -> &'static str {
 }
 
 /// Checks that there is room for another member.
-fn has_room(state: &impl Read, id: &str) -> Result<(), Stop> {
-    let range = tables::MEETING_MEMBERS.beginning::<String>(id);
+fn check_capacity(state: &impl Read, id: &str) -> Result<(), CommandError> {
+    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     let most = limits::MEETING_MEMBERS_MAX;
     if tables::MEETING_MEMBERS.count(state, range, most)? < most {
         return Ok(());
@@ -134,12 +137,12 @@ fn has_room(state: &impl Read, id: &str) -> Result<(), Stop> {
 
 /// Checks that a conversation may take part in one more meeting. Returns the ended meetings to drop
 /// for that ([`drop_news`]): ending a meeting must not block its members from joining another.
-pub(super) fn room_for_meeting(
+pub(super) fn plan_join(
     state: &impl Read,
     id: &str,
     conversation: &str,
-) -> Result<Vec<String>, Stop> {
-    if tables::INVOLVED.has(state, (conversation, id))? {
+) -> Result<Vec<String>, CommandError> {
+    if tables::NEWS_INDEX.has(state, (conversation, id))? {
         return Ok(Vec::new());
     }
     let what = "caller: takes part in 128 active meetings, which is the limit; leave some \
@@ -150,14 +153,14 @@ pub(super) fn room_for_meeting(
 
 /// Checks that a meeting may be reopened, since it may then have news for all its members again.
 /// Returns, for each member, the ended meetings to drop for that.
-pub(super) fn room_for_reopening(
+pub(super) fn plan_reopen(
     state: &impl Read,
     id: &str,
     members: &[Member],
-) -> Result<Vec<(String, Vec<String>)>, Stop> {
+) -> Result<Vec<(String, Vec<String>)>, CommandError> {
     let mut all = Vec::new();
     for Member { id: member, .. } in members.iter().filter(|member| !member.instance) {
-        if tables::INVOLVED.has(state, (member, id))? {
+        if tables::NEWS_INDEX.has(state, (member, id))? {
             continue;
         }
         // Members must not be left out, so this limit is higher. One query for news still scans all
@@ -184,11 +187,11 @@ fn meetings_to_drop(
     conversation: &str,
     most: usize,
 ) -> Result<Option<Vec<String>>, Fault> {
-    let range = || tables::INVOLVED.beginning::<String>(conversation);
-    if tables::INVOLVED.count(state, range(), most)? < most {
+    let range = || tables::NEWS_INDEX.prefix_range::<String>(conversation);
+    if tables::NEWS_INDEX.count(state, range(), most)? < most {
         return Ok(Some(Vec::new()));
     }
-    let keys = tables::INVOLVED.keys(state, range(), Direction::Forward);
+    let keys = tables::NEWS_INDEX.keys(state, range(), Direction::Forward);
     let (mut active, mut ended): (usize, Vec<_>) = (0, Vec::new());
     for key in keys.take(limits::NEWS_MEETINGS_MAX) {
         let (_, id) = key?;
@@ -214,7 +217,7 @@ pub(super) fn drop_news(
     meetings: &[String],
 ) -> Result<(), Fault> {
     for id in meetings {
-        tables::INVOLVED.delete(state, (conversation, id))?;
+        tables::NEWS_INDEX.delete(state, (conversation, id))?;
     }
     Ok(())
 }
@@ -237,10 +240,10 @@ pub(super) fn new(
         wakes: 0,
         last_woken_at: None,
         // Earlier messages are not announced to it.
-        told_messages: last,
-        told_end: 0,
+        delivered_messages: last,
+        delivered_end: 0,
         reminded: 0,
-        told_reminder: 0,
+        delivered_reminder: 0,
     }
 }
 
@@ -248,23 +251,31 @@ pub(super) fn new(
 pub(super) fn add(state: &mut impl Store, id: &str, member: &Member) -> Result<(), Fault> {
     tables::MEETING_MEMBERS.put(state, (id, &member.id), member)?;
     // An instance never receives news.
-    if member.instance { Ok(()) } else { involve(state, id, &member.id) }
+    if member.instance { Ok(()) } else { add_to_news_index(state, id, &member.id) }
 }
 
 /// Notes that a meeting may have news for a conversation.
-pub(super) fn involve(state: &mut impl Store, id: &str, conversation: &str) -> Result<(), Fault> {
-    if tables::INVOLVED.has(state, (conversation, id))? {
+pub(super) fn add_to_news_index(
+    state: &mut impl Store,
+    id: &str,
+    conversation: &str,
+) -> Result<(), Fault> {
+    if tables::NEWS_INDEX.has(state, (conversation, id))? {
         return Ok(());
     }
-    tables::INVOLVED.put(state, (conversation, id), &())
+    tables::NEWS_INDEX.put(state, (conversation, id), &())
 }
 
 /// Releases the author of a draft that is no longer current, unless it is a member.
-pub(super) fn forget_guest(state: &mut impl Store, id: &str, author: &str) -> Result<(), Fault> {
+pub(super) fn release_non_member(
+    state: &mut impl Store,
+    id: &str,
+    author: &str,
+) -> Result<(), Fault> {
     if tables::MEETING_MEMBERS.has(state, (id, author))? {
         return Ok(());
     }
-    tables::INVOLVED.delete(state, (author, id))
+    tables::NEWS_INDEX.delete(state, (author, id))
 }
 
 fn is_author(meeting: &Meeting, conversation: &str) -> bool {
@@ -294,12 +305,12 @@ pub(crate) fn release(
 ) -> Result<(), Fault> {
     let key = (conversation, meeting.id.as_str());
     if meeting.phase == Phase::Active
-        || !tables::INVOLVED.has(state, key)?
+        || !tables::NEWS_INDEX.has(state, key)?
         || has_news(state, meeting, conversation)?
     {
         return Ok(());
     }
-    tables::INVOLVED.delete(state, key)
+    tables::NEWS_INDEX.delete(state, key)
 }
 
 /// Returns whether an ended meeting still has news for a conversation: its end, earlier messages of
@@ -311,12 +322,12 @@ fn has_news(state: &impl Read, meeting: &Meeting, conversation: &str) -> Result<
     let member = tables::MEETING_MEMBERS.get(state, (&meeting.id, conversation))?;
     let Some(member) = member.filter(|member| !member.instance) else { return Ok(false) };
     let ender = meeting.ended_by.as_deref() == Some(conversation);
-    if !ender && member.told_end < meeting.ended {
+    if !ender && member.delivered_end < meeting.ended {
         return Ok(true);
     }
     let room = meeting.room();
     let read = chat::read_up_to(state, &room, conversation)?;
-    chat::has_news(state, &room, member.told_messages.max(read), conversation)
+    chat::has_news(state, &room, member.delivered_messages.max(read), conversation)
 }
 
 /// Returns whether a conversation is the draft's author and was not told about a stance on it.
@@ -329,15 +340,17 @@ fn has_stance_news(
         return Ok(false);
     };
     let stances = stances_on(state, &meeting.id, draft.number)?;
-    Ok(stances.iter().any(|stance| stance.id != conversation && stance.taken > draft.told_stances))
+    Ok(stances
+        .iter()
+        .any(|stance| stance.id != conversation && stance.taken > draft.delivered_stances))
 }
 
 /// Records the news that the node delivered to its conversations.
-pub(super) fn told(
+pub(super) fn mark_delivered(
     context: &mut Context<'_, impl Store>,
     marks: &[DeliveredNews],
-) -> Result<Reply, Stop> {
-    if marks.len() > limits::TOLD_MAX {
+) -> Result<Reply, CommandError> {
+    if marks.len() > limits::DELIVERED_NEWS_MAX {
         return Err(Rejection::invalid("told", "must be at most 240").into());
     }
     for mark in marks {
@@ -347,12 +360,12 @@ pub(super) fn told(
         if row.is_none_or(|row| row.home != context.node) {
             continue;
         }
-        note(context, &meeting, mark)?;
+        apply_mark(context, &meeting, mark)?;
     }
     Ok(Reply::Done)
 }
 
-fn note(
+fn apply_mark(
     context: &mut Context<'_, impl Store>,
     before: &Meeting,
     mark: &DeliveredNews,
@@ -368,9 +381,10 @@ fn note(
     if let Some(before) = member {
         let mut after = before.clone();
         let last = chat::last_id(context.state, &meeting.room())?;
-        after.told_messages = before.told_messages.max(mark.messages.min(last));
-        after.told_end = before.told_end.max(mark.ended.min(meeting.ended));
-        after.told_reminder = before.told_reminder.max(mark.reminder.min(before.reminded));
+        after.delivered_messages = before.delivered_messages.max(mark.messages.min(last));
+        after.delivered_end = before.delivered_end.max(mark.ended.min(meeting.ended));
+        after.delivered_reminder =
+            before.delivered_reminder.max(mark.reminder.min(before.reminded));
         if mark.woke {
             after.wakes = before.wakes.saturating_add(1);
             after.last_woken_at = Some(context.now.at);
@@ -380,8 +394,8 @@ fn note(
         }
     }
     if let Some(draft) = meeting.draft.as_mut().filter(|_| author) {
-        draft.told_stances = draft.told_stances.max(mark.stances.min(context.index));
-        draft.told_missing |= draft.reminded_at.is_some() && mark.reminder == number;
+        draft.delivered_stances = draft.delivered_stances.max(mark.stances.min(context.index));
+        draft.delivered_missing |= draft.reminded_at.is_some() && mark.reminder == number;
     }
     if mark.woke {
         meeting.wakes = meeting.wakes.saturating_add(1);

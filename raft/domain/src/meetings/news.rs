@@ -51,8 +51,8 @@ pub fn news(
     if tasks::has_task_in_progress(state, conversation)? {
         return Ok(Vec::new());
     }
-    let range = tables::INVOLVED.beginning::<String>(conversation);
-    let keys: Vec<_> = tables::INVOLVED
+    let range = tables::NEWS_INDEX.prefix_range::<String>(conversation);
+    let keys: Vec<_> = tables::NEWS_INDEX
         .keys(state, range, Direction::Forward)
         .take(limits::NEWS_MEETINGS_MAX)
         .collect::<Result<_, Fault>>()?;
@@ -76,7 +76,7 @@ fn of_meeting(
 ) -> Result<Option<News>, Fault> {
     let mut member = tables::MEETING_MEMBERS.get(state, (&meeting.id, conversation))?;
     if let Some(told) = shown.iter().find(|told| told.meeting == meeting.id) {
-        note_told(&mut meeting, member.as_mut(), told);
+        apply_delivered(&mut meeting, member.as_mut(), told);
     }
     let messages = match &member {
         Some(member) => messages(state, &meeting, member)?,
@@ -84,13 +84,13 @@ fn of_meeting(
     };
     let ended = meeting.phase != Phase::Active
         && meeting.ended_by.as_deref() != Some(conversation)
-        && member.as_ref().is_some_and(|member| member.told_end < meeting.ended);
-    let standing = match meeting.phase {
+        && member.as_ref().is_some_and(|member| member.delivered_end < meeting.ended);
+    let approval_status = match meeting.phase {
         Phase::Active => approvals::of_draft(state, &meeting)?,
         Phase::Closed | Phase::Archived => None,
     };
-    let reminded = is_reminded(&meeting, member.as_ref(), standing.as_ref());
-    let (stances, missing) = of_author(state, conversation, &meeting, standing.as_ref())?;
+    let reminded = is_reminded(&meeting, member.as_ref(), approval_status.as_ref());
+    let (stances, missing) = of_author(state, conversation, &meeting, approval_status.as_ref())?;
     let speaks = messages.count > 0 || messages.more;
     if !(speaks || ended || reminded || !stances.is_empty() || !missing.is_empty()) {
         return Ok(None);
@@ -116,16 +116,16 @@ fn of_meeting(
 
 /// Raises the marks of a conversation to the delivered news, as
 /// [`crate::command::MeetingCommand::MarkDelivered`] will do in the state.
-fn note_told(meeting: &mut Meeting, member: Option<&mut Member>, told: &DeliveredNews) {
+fn apply_delivered(meeting: &mut Meeting, member: Option<&mut Member>, told: &DeliveredNews) {
     if let Some(member) = member {
-        member.told_messages = member.told_messages.max(told.messages);
-        member.told_reminder = member.told_reminder.max(told.reminder);
-        member.told_end = member.told_end.max(told.ended);
+        member.delivered_messages = member.delivered_messages.max(told.messages);
+        member.delivered_reminder = member.delivered_reminder.max(told.reminder);
+        member.delivered_end = member.delivered_end.max(told.ended);
     }
     let draft = meeting.draft.as_mut().filter(|draft| draft.author == told.conversation);
     if let Some(draft) = draft {
-        draft.told_stances = draft.told_stances.max(told.stances);
-        draft.told_missing |= told.reminder >= draft.number;
+        draft.delivered_stances = draft.delivered_stances.max(told.stances);
+        draft.delivered_missing |= told.reminder >= draft.number;
     }
 }
 
@@ -137,16 +137,20 @@ fn messages(
 ) -> Result<MessageSummary, Fault> {
     let room = meeting.room();
     let read = chat::read_up_to(state, &room, &member.id)?;
-    chat::news(state, &room, member.told_messages.max(read), &member.id)
+    chat::news(state, &room, member.delivered_messages.max(read), &member.id)
 }
 
 /// Returns whether to tell a member that its stance on the draft is missing.
-fn is_reminded(meeting: &Meeting, member: Option<&Member>, standing: Option<&Approvals>) -> bool {
-    let (Some(member), Some(standing)) = (member, standing) else { return false };
+fn is_reminded(
+    meeting: &Meeting,
+    member: Option<&Member>,
+    approval_status: Option<&Approvals>,
+) -> bool {
+    let (Some(member), Some(approval_status)) = (member, approval_status) else { return false };
     let number = meeting.draft_number();
     member.reminded == number
-        && member.told_reminder < number
-        && standing.waiting.binary_search(&member.id).is_ok()
+        && member.delivered_reminder < number
+        && approval_status.waiting.binary_search(&member.id).is_ok()
 }
 
 /// Returns the news for the draft's author: the stances of others, and the missing ones.
@@ -154,18 +158,18 @@ fn of_author(
     state: &impl Read,
     conversation: &str,
     meeting: &Meeting,
-    standing: Option<&Approvals>,
+    approval_status: Option<&Approvals>,
 ) -> Result<(Vec<Stance>, Vec<String>), Fault> {
     let draft = meeting.draft.as_ref().filter(|draft| draft.author == conversation);
     let Some(draft) = draft else { return Ok((Vec::new(), Vec::new())) };
     let mut stances = stances_on(state, &meeting.id, draft.number)?;
-    stances.retain(|stance| stance.id != conversation && stance.taken > draft.told_stances);
+    stances.retain(|stance| stance.id != conversation && stance.taken > draft.delivered_stances);
     let mut missing = Vec::new();
     if draft.reminded_at.is_some()
-        && !draft.told_missing
-        && let Some(standing) = standing
+        && !draft.delivered_missing
+        && let Some(approval_status) = approval_status
     {
-        missing.clone_from(&standing.waiting);
+        missing.clone_from(&approval_status.waiting);
     }
     Ok((stances, missing))
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::{Meeting, Phase, members};
 use crate::command::{DueKind, Room};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -34,12 +34,12 @@ pub(super) fn disarm_expiry(state: &mut impl Store, meeting: &Meeting) -> Result
 }
 
 /// Returns the meeting that has to be removed for a new one, if any.
-pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Stop> {
+pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, CommandError> {
     let totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     if totals.kept < limits::MEETINGS_MAX {
         return Ok(None);
     }
-    let range = tables::MEETINGS_IN_PHASE.beginning::<u8>(Phase::Archived.number());
+    let range = tables::MEETINGS_IN_PHASE.prefix_range::<u8>(Phase::Archived.number());
     let first = tables::MEETINGS_IN_PHASE.rows(state, range, Direction::Forward).next();
     let Some(oldest) = first.transpose()? else {
         let what = "meetings: the cluster keeps 10,000; archive old ones (archive_meeting) first";
@@ -50,16 +50,19 @@ pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Sto
 }
 
 /// Removes an archived meeting: from now on nothing shows it.
-pub(super) fn remove(context: &mut Context<'_, impl Store>, meeting: Meeting) -> Result<(), Stop> {
+pub(super) fn remove(
+    context: &mut Context<'_, impl Store>,
+    meeting: Meeting,
+) -> Result<(), CommandError> {
     disarm_expiry(context.state, &meeting)?;
     if let Some(draft) = &meeting.draft {
-        members::forget_guest(context.state, &meeting.id, &draft.author)?;
+        members::release_non_member(context.state, &meeting.id, &draft.author)?;
     }
     tables::MEETINGS.delete(context.state, &meeting.id)?;
     tables::MEETINGS_STARTED.delete(context.state, meeting.started)?;
     tables::MEETINGS_IN_PHASE.delete(context.state, (meeting.phase.number(), meeting.started))?;
     tables::ROOMS.delete(context.state, chat::room_key(&meeting.room()))?;
-    tables::ROUNDS.discard(context.state, chat::room_key(&meeting.room()))?;
+    tables::ROUNDS.delete_if_present(context.state, chat::room_key(&meeting.room()))?;
     tables::MEETING_READERS.delete(context.state, &meeting.id)?;
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
@@ -73,7 +76,10 @@ pub(super) fn remove(context: &mut Context<'_, impl Store>, meeting: Meeting) ->
 }
 
 /// Handles the timer of an archived meeting that was kept for long enough: removes it.
-pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn expire(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let meeting = super::meeting(context.state, &due.id)?;
     let Some(meeting) = meeting.filter(|meeting| meeting.kept_until == due.due) else {
         let what = format!("a timer of meeting {}", due.id);
@@ -84,13 +90,16 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
 }
 
 /// Deletes a batch of an expired meeting's rows, and schedules another step if any are left.
-pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn sweep(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     // The name of a room that left nothing behind may be in use again.
-    if super::is_kept(context.state, &due.id)? {
+    if super::exists(context.state, &due.id)? {
         return Ok(Reply::fired(0));
     }
     let rows_max = limits::FIRE_ROWS_MAX.saturating_sub(8);
-    let (keys, all) = rest_of(context.state, &due.id, rows_max)?;
+    let (keys, all) = leftover_keys(context.state, &due.id, rows_max)?;
     for key in &keys {
         context.state.delete(key)?;
     }
@@ -101,20 +110,24 @@ pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<
 }
 
 /// Returns whether rows of an expired meeting are left.
-pub(super) fn has_rest(state: &impl Read, id: &str) -> Result<bool, Fault> {
-    Ok(!rest_of(state, id, 1)?.0.is_empty())
+pub(super) fn has_leftover_rows(state: &impl Read, id: &str) -> Result<bool, Fault> {
+    Ok(!leftover_keys(state, id, 1)?.0.is_empty())
 }
 
 /// Returns keys of an expired meeting's rows, as many as one step may delete, and whether those are
-/// all. The rows in `INVOLVED` come before the members that lead to them, and messages from the
+/// all. The rows in `NEWS_INDEX` come before the members that lead to them, and messages from the
 /// newest to the oldest.
-fn rest_of(state: &impl Read, id: &str, rows_max: usize) -> Result<(Vec<Vec<u8>>, bool), Fault> {
+fn leftover_keys(
+    state: &impl Read,
+    id: &str,
+    rows_max: usize,
+) -> Result<(Vec<Vec<u8>>, bool), Fault> {
     let mut keys = Vec::new();
-    let range = tables::MEETING_MEMBERS.beginning::<String>(id);
+    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     for key in tables::MEETING_MEMBERS.keys(state, range, Direction::Forward) {
         let (_, member) = key?;
-        if tables::INVOLVED.has(state, (&member, id))? {
-            keys.push(tables::INVOLVED.key((&member, id)));
+        if tables::NEWS_INDEX.has(state, (&member, id))? {
+            keys.push(tables::NEWS_INDEX.key((&member, id)));
         }
         keys.push(tables::MEETING_MEMBERS.key((id, &member)));
         if keys.len() >= rows_max {
@@ -125,11 +138,11 @@ fn rest_of(state: &impl Read, id: &str, rows_max: usize) -> Result<(Vec<Vec<u8>>
     let room = Room::Meeting(id.into());
     let room = chat::room_key(&room);
     let ranges = [
-        tables::MEETING_SPEAKERS.beginning::<String>(id),
-        tables::STANCES.beginning::<String>(id),
-        tables::VOICES.beginning::<tables::RoomKey>(room),
-        tables::CURSORS.beginning::<tables::RoomKey>(room),
-        tables::MESSAGES.beginning::<tables::RoomKey>(room),
+        tables::MEETING_SPEAKERS.prefix_range::<String>(id),
+        tables::STANCES.prefix_range::<String>(id),
+        tables::SPEAKER_STATES.prefix_range::<tables::RoomKey>(room),
+        tables::CURSORS.prefix_range::<tables::RoomKey>(room),
+        tables::MESSAGES.prefix_range::<tables::RoomKey>(room),
     ];
     let mut bytes: usize = 0;
     for range in ranges {

@@ -103,7 +103,7 @@ pub fn newest<'a, R: Read>(
         Some(phase) => {
             let table = &tables::MEETINGS_IN_PHASE;
             let end = before.map(|started| table.key((phase.number(), started)));
-            let range = until(table.beginning::<u8>(phase.number()), end);
+            let range = until(table.prefix_range::<u8>(phase.number()), end);
             let rows = table.rows(state, range, Direction::Reverse);
             (Some(rows.map(|row| Ok(row?.1))), None)
         }
@@ -115,18 +115,18 @@ pub fn newest<'a, R: Read>(
         }
     };
     let ids = of_phase.into_iter().flatten().chain(all.into_iter().flatten());
-    let view = |id: Result<String, Fault>| full(state, tables::MEETINGS.must(state, &id?)?);
+    let view = |id: Result<String, Fault>| full(state, tables::MEETINGS.require(state, &id?)?);
     Ok(ids.map(view))
 }
 
 fn full(state: &impl Read, meeting: Meeting) -> Result<View, Fault> {
-    let range = tables::MEETING_SPEAKERS.beginning::<String>(&meeting.id);
+    let range = tables::MEETING_SPEAKERS.prefix_range::<String>(&meeting.id);
     let speakers = tables::MEETING_SPEAKERS.keys(state, range, Direction::Forward);
     let participants = speakers
         .take(limits::MEETING_SHOWN_MAX)
         .map(|key| Ok(key?.1))
         .collect::<Result<_, Fault>>()?;
-    let members = shown(state, &meeting.id)?;
+    let members = member_views(state, &meeting.id)?;
     let messages = chat::last_id(state, &meeting.room())?;
     let proposal = approvals::of_draft(state, &meeting)?;
     Ok(View { meeting, participants, members, messages, proposal })
@@ -137,14 +137,14 @@ fn full(state: &impl Read, meeting: Meeting) -> Result<View, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn members(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
-    if !super::is_kept(state, id)? {
+    if !super::exists(state, id)? {
         return Ok(Vec::new());
     }
-    shown(state, id)
+    member_views(state, id)
 }
 
 /// Returns the members of an existing meeting.
-fn shown(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
+fn member_views(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     let mut found = Vec::new();
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::Head;
 use crate::bodies::{self, Body, Storage, UploadFor};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -44,7 +44,7 @@ pub struct Asset {
 impl Asset {
     /// Returns whether a name refers to this file, as its stored or its original name. A different
     /// name that is cleaned to the same one still refers to another file.
-    fn is_called(&self, name: &str) -> bool {
+    fn has_name(&self, name: &str) -> bool {
         name == self.name || self.given.as_deref().is_none_or(|given| given == name)
     }
 
@@ -75,7 +75,7 @@ pub fn asset(state: &impl Read, project: &str, name: &str) -> Result<Option<Asse
     match (tables::PROJECTS.get(state, project)?, clean_name(name)) {
         (Some(head), Some(clean)) => {
             let found = tables::ASSETS.get(state, (head.number, &clean))?;
-            Ok(found.filter(|asset| asset.is_called(name)))
+            Ok(found.filter(|asset| asset.has_name(name)))
         }
         _ => Ok(None),
     }
@@ -98,7 +98,7 @@ pub fn name_collision(
 pub(super) fn upload_collision(
     context: &Context<'_, impl Store>,
     upload: u64,
-) -> Result<Option<Rejection>, Stop> {
+) -> Result<Option<Rejection>, CommandError> {
     let upload = bodies::complete(context, upload)?;
     let UploadFor::Asset { project, name, given } = &upload.target else { return Ok(None) };
     let stored = tables::ASSETS.get(context.state, (*project, name))?;
@@ -112,7 +112,7 @@ pub(super) fn upload_collision(
 /// A fault if the state cannot be read.
 pub fn assets(state: &impl Read, project: &str) -> Result<Option<Vec<Asset>>, Fault> {
     let Some(head) = tables::PROJECTS.get(state, project)? else { return Ok(None) };
-    let range = tables::ASSETS.beginning::<u64>(head.number);
+    let range = tables::ASSETS.prefix_range::<u64>(head.number);
     let rows = tables::ASSETS.rows(state, range, Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect::<Result<_, Fault>>().map(Some)
 }
@@ -121,11 +121,11 @@ pub fn assets(state: &impl Read, project: &str) -> Result<Option<Vec<Asset>>, Fa
 /// nothing is left of it, or it is longer than 200 bytes.
 #[must_use]
 pub fn clean_name(name: &str) -> Option<String> {
-    let unsafe_in_a_path = |letter: char| {
-        letter.is_control()
-            || matches!(letter, '\\' | '/' | ':' | '*' | '?' | '"' | '<' | '>' | '|')
+    let unsafe_in_a_path = |character: char| {
+        character.is_control()
+            || matches!(character, '\\' | '/' | ':' | '*' | '?' | '"' | '<' | '>' | '|')
     };
-    let clean = |letter| if unsafe_in_a_path(letter) { '_' } else { letter };
+    let clean = |character| if unsafe_in_a_path(character) { '_' } else { character };
     let name: String = name.chars().map(clean).collect();
     let name = name.replace("..", "_");
     let fits = (1..=limits::ASSET_NAME_BYTES_MAX).contains(&name.len());
@@ -140,7 +140,7 @@ fn check_name(name: &str) -> Result<String, Rejection> {
 }
 
 /// Returns a project, or the refusal if there is no such one.
-fn existing(state: &impl Read, project: &str) -> Result<Head, Stop> {
+fn existing(state: &impl Read, project: &str) -> Result<Head, CommandError> {
     let head = tables::PROJECTS.get(state, project)?;
     Ok(head.ok_or_else(|| Rejection::not_found(EntityKind::Project, project))?)
 }
@@ -150,7 +150,7 @@ pub(super) fn written(
     state: &impl Read,
     project: &str,
     name: &str,
-) -> Result<Option<Written>, Stop> {
+) -> Result<Option<Written>, CommandError> {
     existing(state, project)?;
     Ok(asset(state, project, name)?.map(Asset::written))
 }
@@ -159,7 +159,7 @@ pub(super) fn written(
 pub(super) fn written_before(
     context: &Context<'_, impl Store>,
     upload: u64,
-) -> Result<Option<Written>, Stop> {
+) -> Result<Option<Written>, CommandError> {
     let upload = bodies::complete(context, upload)?;
     let UploadFor::Asset { project, name, .. } = &upload.target else { return Ok(None) };
     Ok(tables::ASSETS.get(context.state, (*project, name))?.map(Asset::written))
@@ -183,9 +183,13 @@ impl Names<'_> {
 
 /// Returns the present asset with a name; if there is none, checks that there is room for a new
 /// one.
-fn check_place(state: &impl Read, head: &Head, names: &Names<'_>) -> Result<Option<Asset>, Stop> {
+fn check_slot(
+    state: &impl Read,
+    head: &Head,
+    names: &Names<'_>,
+) -> Result<Option<Asset>, CommandError> {
     let before = tables::ASSETS.get(state, (head.number, names.kept))?;
-    let is_other = |before: &Asset| names.given.is_some_and(|given| !before.is_called(given));
+    let is_other = |before: &Asset| names.given.is_some_and(|given| !before.has_name(given));
     if before.as_ref().is_some_and(is_other) {
         let what = format!(
             "fileName: another file has the name under which this one would be kept; choose \
@@ -210,16 +214,16 @@ pub(super) fn target(
     context: &Context<'_, impl Store>,
     project: &str,
     given: &str,
-) -> Result<UploadFor, Stop> {
+) -> Result<UploadFor, CommandError> {
     let name = check_name(given)?;
     let head = existing(context.state, project)?;
-    let given = noted(context, given);
-    check_place(context.state, &head, &Names { given, kept: &name })?;
+    let given = recorded_name(context, given);
+    check_slot(context.state, &head, &Names { given, kept: &name })?;
     Ok(UploadFor::Asset { project: head.number, name, given: given.map(String::from) })
 }
 
 /// Returns the name that a file is given, if this state version notes it.
-fn noted<'a>(context: &Context<'_, impl Store>, given: &'a str) -> Option<&'a str> {
+fn recorded_name<'a>(context: &Context<'_, impl Store>, given: &'a str) -> Option<&'a str> {
     (context.version >= VERSION_REVISIONS).then_some(given)
 }
 
@@ -228,7 +232,7 @@ pub(super) fn put(
     project: &str,
     given: &str,
     bytes: &[u8],
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let name = check_name(given)?;
     let size = bodies::length(bytes);
     if size > limits::CHUNK_BYTES {
@@ -236,8 +240,8 @@ pub(super) fn put(
         return Err(Rejection::invalid("bytes", rule).into());
     }
     let head = existing(context.state, project)?;
-    let names = Names { given: noted(context, given), kept: &name };
-    let before = check_place(context.state, &head, &names)?;
+    let names = Names { given: recorded_name(context, given), kept: &name };
+    let before = check_slot(context.state, &head, &names)?;
     let given = names.first_given(before.as_ref());
     let mut storage = bodies::storage(context.state)?;
     let freed = before.as_ref().map_or(0, |old| old.body.size);
@@ -250,10 +254,13 @@ pub(super) fn put(
     let sha256 = Sha256::digest(bytes).into();
     let updated_at = revisions::time(context, before.as_ref().map(|before| before.updated_at));
     let asset = Asset { name, body, sha256, updated_at, updated_by: by, given };
-    place(context, head, before, asset, storage)
+    store_asset(context, head, before, asset, storage)
 }
 
-pub(super) fn commit(context: &mut Context<'_, impl Store>, number: u64) -> Result<Reply, Stop> {
+pub(super) fn commit(
+    context: &mut Context<'_, impl Store>,
+    number: u64,
+) -> Result<Reply, CommandError> {
     let upload = bodies::complete(context, number)?;
     let UploadFor::Asset { project, name, given } = &upload.target else {
         let rule = format!("must be of an asset; upload {number} is a text");
@@ -265,7 +272,7 @@ pub(super) fn commit(context: &mut Context<'_, impl Store>, number: u64) -> Resu
     };
     let head = existing(context.state, &id)?;
     let names = Names { given: given.as_deref(), kept: name };
-    let before = check_place(context.state, &head, &names)?;
+    let before = check_slot(context.state, &head, &names)?;
     let given = names.first_given(before.as_ref());
     let by = conversations::mark_active(context)?.id.clone();
     bodies::close(context.state, number, &upload)?;
@@ -279,19 +286,19 @@ pub(super) fn commit(context: &mut Context<'_, impl Store>, number: u64) -> Resu
         updated_by: by,
         given,
     };
-    place(context, head, before, asset, storage)
+    store_asset(context, head, before, asset, storage)
 }
 
 /// Stores an asset, and deletes the one that it replaces.
-fn place(
+fn store_asset(
     context: &mut Context<'_, impl Store>,
     mut head: Head,
     before: Option<Asset>,
     asset: Asset,
     mut storage: Storage,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if let Some(old) = &before {
-        take_away(&mut head, &mut storage, old);
+        subtract(&mut head, &mut storage, old);
         bodies::discard(context, old.body)?;
     }
     storage.assets = storage.assets.saturating_add(1);
@@ -306,7 +313,7 @@ fn place(
     Ok(revisions::answer(context, before, &asset.updated_by, Reply::Named { name: asset.name }))
 }
 
-fn take_away(head: &mut Head, storage: &mut Storage, asset: &Asset) {
+fn subtract(head: &mut Head, storage: &mut Storage, asset: &Asset) {
     storage.assets = storage.assets.saturating_sub(1);
     storage.asset_bytes = storage.asset_bytes.saturating_sub(asset.body.size);
     head.assets = head.assets.saturating_sub(1);
@@ -321,7 +328,7 @@ fn save(
     action: &str,
     name: &str,
 ) -> Result<(), Fault> {
-    let id = tables::PROJECT_NUMBERS.must(context.state, head.number)?;
+    let id = tables::PROJECT_NUMBERS.require(context.state, head.number)?;
     tables::STORAGE.put(context.state, (), storage)?;
     tables::PROJECTS.put(context.state, &id, head)?;
     events::record(context, action, Some(id.clone()), Some(name.into()))?;
@@ -333,17 +340,17 @@ pub(super) fn delete(
     context: &mut Context<'_, impl Store>,
     project: &str,
     given: &str,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let name = &check_name(given)?;
     let mut head = existing(context.state, project)?;
     let found = tables::ASSETS.get(context.state, (head.number, name))?;
-    let is_meant = |asset: &Asset| context.version < VERSION_REVISIONS || asset.is_called(given);
+    let is_meant = |asset: &Asset| context.version < VERSION_REVISIONS || asset.has_name(given);
     let Some(asset) = found.filter(is_meant) else {
         return Err(Rejection::not_found(EntityKind::Asset, name).into());
     };
     let by = conversations::mark_active(context)?.id.clone();
     let mut storage = bodies::storage(context.state)?;
-    take_away(&mut head, &mut storage, &asset);
+    subtract(&mut head, &mut storage, &asset);
     head.updated_at = context.now.at;
     head.updated_by = by;
     tables::ASSETS.delete(context.state, (head.number, name))?;
@@ -353,7 +360,7 @@ pub(super) fn delete(
 }
 
 /// Drops the assets of a deleted project: for readers at once, their rows by timers.
-pub(super) fn leave(context: &mut Context<'_, impl Store>, head: &Head) -> Result<(), Fault> {
+pub(super) fn delete_all(context: &mut Context<'_, impl Store>, head: &Head) -> Result<(), Fault> {
     if head.assets == 0 {
         return Ok(());
     }
@@ -364,7 +371,10 @@ pub(super) fn leave(context: &mut Context<'_, impl Store>, head: &Head) -> Resul
     bodies::sweep_project(context, head.number)
 }
 
-pub(super) fn set_quota(context: &mut Context<'_, impl Store>, bytes: u64) -> Result<Reply, Stop> {
+pub(super) fn set_quota(
+    context: &mut Context<'_, impl Store>,
+    bytes: u64,
+) -> Result<Reply, CommandError> {
     if bytes > limits::ASSETS_QUOTA_MAX {
         let rule = "must be at most 64 GiB (68719476736 bytes): every node holds all of it";
         return Err(Rejection::invalid("quota", rule).into());

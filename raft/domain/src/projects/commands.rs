@@ -7,7 +7,7 @@ use super::{Head, ProjectTotals, assets, check_id, manifest, references};
 use crate::bodies::{self, Body, NewUpload, UploadFor};
 use crate::command::ProjectCommand;
 use crate::command::projects::{Content, Manifest, Patch, UploadTarget};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::projects::manifest::{Stored, stored};
 use crate::rejection::{EntityKind, Rejection};
@@ -20,7 +20,7 @@ use crate::{VERSION_ASSET_NAMES, VERSION_REVISIONS, conversations, events, limit
 pub(crate) fn run_unconditional(
     context: &mut Context<'_, impl Store>,
     command: &ProjectCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     if context.version >= VERSION_ASSET_NAMES {
         let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
             assets::name_collision(context.state, project, name)?
@@ -37,7 +37,7 @@ pub(crate) fn run_unconditional(
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &ProjectCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         ProjectCommand::Sync { manifest, docs } => sync(context, manifest, docs),
         ProjectCommand::Update { id, patch } => update(context, id, patch),
@@ -55,8 +55,8 @@ pub(crate) fn run(
             let wanted = NewUpload { target, size: *size, sha256 };
             bodies::begin(context, wanted)
         }
-        ProjectCommand::UploadChunk { upload, place, bytes } => {
-            bodies::chunk(context, *upload, *place, bytes)
+        ProjectCommand::UploadChunk { upload, index, bytes } => {
+            bodies::chunk(context, *upload, *index, bytes)
         }
         ProjectCommand::CommitAsset { upload } => assets::commit(context, *upload),
         ProjectCommand::AbandonUpload { upload } => bodies::abandon(context, *upload),
@@ -68,7 +68,7 @@ pub(crate) fn run(
 pub(crate) fn written(
     context: &Context<'_, impl Store>,
     command: &ProjectCommand,
-) -> Result<Option<Written>, Stop> {
+) -> Result<Option<Written>, CommandError> {
     match command {
         ProjectCommand::Sync { manifest, .. } => {
             Ok(stored(context.state, &manifest.id)?.map(|before| before.written()))
@@ -97,7 +97,7 @@ fn totals(state: &impl Read) -> Result<ProjectTotals, Fault> {
 }
 
 /// Returns a project, or the refusal if there is no such one.
-fn existing(state: &impl Read, id: &str) -> Result<Stored, Stop> {
+fn existing(state: &impl Read, id: &str) -> Result<Stored, CommandError> {
     Ok(stored(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Project, id))?)
 }
 
@@ -105,7 +105,7 @@ fn sync(
     context: &mut Context<'_, impl Store>,
     manifest: &Manifest,
     docs: &Content,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     manifest::check("manifest", manifest)?;
     let before = stored(context.state, &manifest.id)?;
     let replaced = before.as_ref().map(|before| before.details.docs);
@@ -136,7 +136,7 @@ fn write(
     let mut totals = totals(context.state)?;
     let mut head = match before {
         Some(before) => before.head.clone(),
-        None => enter(context.state, &mut totals, &manifest.id)?,
+        None => new_head(context.state, &mut totals, &manifest.id)?,
     };
     head.name.clone_from(&manifest.name);
     head.description.clone_from(&manifest.description);
@@ -156,10 +156,10 @@ fn write(
 }
 
 /// Gives a new project its number and its label.
-fn enter(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result<Head, Fault> {
+fn new_head(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result<Head, Fault> {
     totals.last_number = totals.last_number.saturating_add(1);
     totals.projects = totals.projects.saturating_add(1);
-    let label = references::enter(state, totals, id)?;
+    let label = references::add_project(state, totals, id)?;
     let number = totals.last_number;
     tables::PROJECT_NUMBERS.put(state, number, &id.into())?;
     Ok(Head {
@@ -174,7 +174,11 @@ fn enter(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result
     })
 }
 
-fn update(context: &mut Context<'_, impl Store>, id: &str, patch: &Patch) -> Result<Reply, Stop> {
+fn update(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    patch: &Patch,
+) -> Result<Reply, CommandError> {
     if *patch == Patch::default() {
         let rule = "must give at least one field of a manifest; its id stays";
         return Err(Rejection::invalid("patch", rule).into());
@@ -191,7 +195,11 @@ fn update(context: &mut Context<'_, impl Store>, id: &str, patch: &Patch) -> Res
     Ok(Reply::Done)
 }
 
-fn rename(context: &mut Context<'_, impl Store>, from: &str, to: &str) -> Result<Reply, Stop> {
+fn rename(
+    context: &mut Context<'_, impl Store>,
+    from: &str,
+    to: &str,
+) -> Result<Reply, CommandError> {
     let mut head = existing(context.state, from)?.head;
     check_id("newId", to)?;
     if from == to {
@@ -224,18 +232,18 @@ fn rename(context: &mut Context<'_, impl Store>, from: &str, to: &str) -> Result
     Ok(Reply::Done)
 }
 
-fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
+fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
     let Stored { head, details } = existing(context.state, id)?;
     conversations::mark_active(context)?;
     let mut totals = totals(context.state)?;
     totals.projects = totals.projects.saturating_sub(1);
-    references::leave(context.state, &mut totals, head.label)?;
+    references::remove_project(context.state, &mut totals, head.label)?;
     tables::PROJECT_TOTALS.put(context.state, (), &totals)?;
     tables::PROJECTS.delete(context.state, id)?;
     tables::PROJECT_NUMBERS.delete(context.state, head.number)?;
     tables::MANIFESTS.delete(context.state, head.number)?;
     bodies::drop_text(context, details.docs)?;
-    assets::leave(context, &head)?;
+    assets::delete_all(context, &head)?;
     events::record(context, "project.delete", Some(id.into()), None)?;
     context.events.push(Event::Project { id: id.into() });
     Ok(Reply::Done)

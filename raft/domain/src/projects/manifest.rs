@@ -23,7 +23,7 @@ pub(super) struct Stored {
 /// Returns a stored project.
 pub(super) fn stored(state: &impl Read, id: &str) -> Result<Option<Stored>, Fault> {
     let Some(head) = tables::PROJECTS.get(state, id)? else { return Ok(None) };
-    let details = tables::MANIFESTS.must(state, head.number)?;
+    let details = tables::MANIFESTS.require(state, head.number)?;
     Ok(Some(Stored { head, details }))
 }
 
@@ -92,23 +92,23 @@ pub(super) fn check(of: &str, manifest: &Manifest) -> Result<(), Rejection> {
     line(of, "name", &manifest.name)?;
     text(of, "description", &manifest.description, limits::DESCRIPTION_CHARS_MAX)?;
     items(of, "techStack", manifest.tech_stack.len())?;
-    for (place, word) in manifest.tech_stack.iter().enumerate() {
-        short(of, format_args!("techStack[{place}]"), word)?;
+    for (index, word) in manifest.tech_stack.iter().enumerate() {
+        short(of, format_args!("techStack[{index}]"), word)?;
     }
     check_references(of, manifest)?;
     short(of, "repositoryUrl", &manifest.repository_url)?;
     short(of, "localPath", &manifest.local_path)?;
     items(of, "endpoints", manifest.endpoints.len())?;
-    for (place, endpoint) in manifest.endpoints.iter().enumerate() {
-        short(of, format_args!("endpoints[{place}].name"), &endpoint.name)?;
-        short(of, format_args!("endpoints[{place}].url"), &endpoint.url)?;
-        short(of, format_args!("endpoints[{place}].description"), &endpoint.description)?;
+    for (index, endpoint) in manifest.endpoints.iter().enumerate() {
+        short(of, format_args!("endpoints[{index}].name"), &endpoint.name)?;
+        short(of, format_args!("endpoints[{index}].url"), &endpoint.url)?;
+        short(of, format_args!("endpoints[{index}].description"), &endpoint.description)?;
     }
     items(of, "apiSpec", manifest.api_spec.len())?;
-    for (place, operation) in manifest.api_spec.iter().enumerate() {
-        short(of, format_args!("apiSpec[{place}].method"), &operation.method)?;
-        short(of, format_args!("apiSpec[{place}].path"), &operation.path)?;
-        short(of, format_args!("apiSpec[{place}].summary"), &operation.summary)?;
+    for (index, operation) in manifest.api_spec.iter().enumerate() {
+        short(of, format_args!("apiSpec[{index}].method"), &operation.method)?;
+        short(of, format_args!("apiSpec[{index}].path"), &operation.path)?;
+        short(of, format_args!("apiSpec[{index}].summary"), &operation.summary)?;
     }
     if let Some(billing) = &manifest.billing {
         short(of, "billing.plain", &billing.plain)?;
@@ -129,8 +129,8 @@ pub(super) fn check(of: &str, manifest: &Manifest) -> Result<(), Rejection> {
 fn check_references(of: &str, manifest: &Manifest) -> Result<(), Rejection> {
     items(of, "relations", manifest.relations.len())?;
     let mut named = BTreeSet::new();
-    for (place, relation) in manifest.relations.iter().enumerate() {
-        check_id(&format!("{of}.relations[{place}].targetId"), &relation.target)?;
+    for (index, relation) in manifest.relations.iter().enumerate() {
+        check_id(&format!("{of}.relations[{index}].targetId"), &relation.target)?;
         named.insert(relation.target.as_str());
     }
     let dependencies = manifest.api_dependencies.iter().flatten();

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Shown;
+use super::HeadView;
 use crate::bodies::{self, Body};
 use crate::command::projects::Manifest;
 use crate::projects::manifest::{Stored, stored};
@@ -92,11 +92,11 @@ pub fn search(state: &impl Read, query: &str, limit: usize) -> Result<Vec<Found>
             break;
         }
         let (key, value) = row?;
-        let shown: Shown<'_> = codec::decode_value(&key, &value)?;
+        let view: HeadView<'_> = codec::decode_value(&key, &value)?;
         let id = tables::PROJECTS.parse(&key)?;
-        let texts = [id.as_str(), shown.name, shown.description];
+        let texts = [id.as_str(), view.name, view.description];
         if texts.iter().any(|text| text.to_lowercase().contains(&wanted)) {
-            let (name, description) = (shown.name.into(), shown.description.into());
+            let (name, description) = (view.name.into(), view.description.into());
             found.push(Found { id, name, description });
         }
     }

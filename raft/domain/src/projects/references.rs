@@ -79,21 +79,21 @@ impl References {
     /// Replaces one label by another in all references, because they now stand for the same id.
     /// Duplicate relations are merged, and a version that was given for the label `from` wins.
     /// Returns how many relations were merged.
-    fn turn(&mut self, from: u64, to: u64) -> u64 {
+    fn retarget(&mut self, from: u64, to: u64) -> u64 {
         let before = core::mem::take(&mut self.relations);
-        let mut gone: u64 = 0;
+        let mut merged: u64 = 0;
         for link in &before {
-            let turned = link.target == from;
-            let after = if turned { Link { target: to, ..*link } } else { *link };
-            let other = Link { target: if turned { to } else { from }, ..*link };
+            let is_retargeted = link.target == from;
+            let after = if is_retargeted { Link { target: to, ..*link } } else { *link };
+            let other = Link { target: if is_retargeted { to } else { from }, ..*link };
             let of_both = after.target == to && before.contains(&other);
             if of_both && self.relations.contains(&after) {
-                gone = gone.saturating_add(1);
+                merged = merged.saturating_add(1);
             } else {
                 self.relations.push(after);
             }
         }
-        let Some(dependencies) = &mut self.dependencies else { return gone };
+        let Some(dependencies) = &mut self.dependencies else { return merged };
         if dependencies.iter().any(|dependency| dependency.target == from) {
             dependencies.retain(|dependency| dependency.target != to);
         }
@@ -102,14 +102,14 @@ impl References {
                 dependency.target = to;
             }
         }
-        gone
+        merged
     }
 }
 
 /// Returns the label of an id, if it has one.
 pub(crate) fn find(state: &impl Read, id: &str) -> Result<Option<(u64, Label)>, Fault> {
     match tables::LABEL_NUMBERS.get(state, id)? {
-        Some(number) => Ok(Some((number, tables::LABELS.must(state, number)?))),
+        Some(number) => Ok(Some((number, tables::LABELS.require(state, number)?))),
         None => Ok(None),
     }
 }
@@ -123,26 +123,26 @@ pub(crate) fn of(state: &impl Read, source: u64) -> Result<References, Fault> {
 pub(super) fn fill(state: &impl Read, source: u64, manifest: &mut Manifest) -> Result<(), Fault> {
     let references = of(state, source)?;
     for link in references.relations {
-        let target = tables::LABELS.must(state, link.target)?.id;
+        let target = tables::LABELS.require(state, link.target)?.id;
         manifest.relations.push(Relation { target, kind: link.kind });
     }
     let Some(dependencies) = references.dependencies else { return Ok(()) };
     let mut found = BTreeMap::new();
     for dependency in dependencies {
-        found.insert(tables::LABELS.must(state, dependency.target)?.id, dependency.version);
+        found.insert(tables::LABELS.require(state, dependency.target)?.id, dependency.version);
     }
     manifest.api_dependencies = Some(found);
     Ok(())
 }
 
 /// Gives a new project its label: that of its id, or a new one.
-pub(super) fn enter(
+pub(super) fn add_project(
     state: &mut impl Store,
     totals: &mut ProjectTotals,
     id: &str,
 ) -> Result<u64, Fault> {
-    let number = give(state, totals, id)?;
-    let mut label = tables::LABELS.must(state, number)?;
+    let number = get_or_create(state, totals, id)?;
+    let mut label = tables::LABELS.require(state, number)?;
     label.project = true;
     totals.dangling = totals.dangling.saturating_sub(label.relations);
     tables::LABELS.put(state, number, &label)?;
@@ -150,7 +150,7 @@ pub(super) fn enter(
 }
 
 /// Removes a project's references and its label; the label stays while others refer to it.
-pub(super) fn leave(
+pub(super) fn remove_project(
     state: &mut impl Store,
     totals: &mut ProjectTotals,
     source: u64,
@@ -158,10 +158,10 @@ pub(super) fn leave(
     let before = of(state, source)?;
     replace(state, totals, source, &before, &References::default())?;
     tables::REFERENCES.delete(state, source)?;
-    let mut label = tables::LABELS.must(state, source)?;
+    let mut label = tables::LABELS.require(state, source)?;
     label.project = false;
     totals.dangling = totals.dangling.saturating_add(label.relations);
-    keep(state, source, &label)
+    save_label(state, source, &label)
 }
 
 /// Stores the references of a manifest.
@@ -173,13 +173,13 @@ pub(super) fn save(
 ) -> Result<(), Fault> {
     let mut after = References::default();
     for relation in &manifest.relations {
-        let target = give(state, totals, &relation.target)?;
+        let target = get_or_create(state, totals, &relation.target)?;
         after.relations.push(Link { target, kind: relation.kind });
     }
     if let Some(dependencies) = &manifest.api_dependencies {
         let mut found = Vec::with_capacity(dependencies.len());
         for (id, version) in dependencies {
-            let target = give(state, totals, id)?;
+            let target = get_or_create(state, totals, id)?;
             found.push(Dependency { target, version: version.clone() });
         }
         after.dependencies = Some(found);
@@ -190,7 +190,11 @@ pub(super) fn save(
 }
 
 /// Returns the label of an id, and creates it if necessary.
-fn give(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result<u64, Fault> {
+fn get_or_create(
+    state: &mut impl Store,
+    totals: &mut ProjectTotals,
+    id: &str,
+) -> Result<u64, Fault> {
     if let Some(number) = tables::LABEL_NUMBERS.get(state, id)? {
         return Ok(number);
     }
@@ -202,7 +206,7 @@ fn give(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result<
 }
 
 /// Writes a label, or deletes it if it has no project and nothing refers to it.
-fn keep(state: &mut impl Store, number: u64, label: &Label) -> Result<(), Fault> {
+fn save_label(state: &mut impl Store, number: u64, label: &Label) -> Result<(), Fault> {
     if label.project || label.referrers > 0 {
         return tables::LABELS.put(state, number, label);
     }
@@ -226,7 +230,7 @@ fn replace(
         if old == new {
             continue;
         }
-        let mut label = tables::LABELS.must(state, target)?;
+        let mut label = tables::LABELS.require(state, target)?;
         if old.is_none() {
             tables::REFERRERS.put(state, (target, source), &())?;
             label.referrers = label.referrers.saturating_add(1);
@@ -242,7 +246,7 @@ fn replace(
         if !label.project {
             totals.dangling = moved(totals.dangling);
         }
-        keep(state, target, &label)?;
+        save_label(state, target, &label)?;
     }
     Ok(())
 }
@@ -259,7 +263,7 @@ pub(super) fn rename(
     if let Some((old, _)) = find(state, to)? {
         merge(state, totals, old, number)?;
     }
-    let mut label = tables::LABELS.must(state, number)?;
+    let mut label = tables::LABELS.require(state, number)?;
     tables::LABEL_NUMBERS.delete(state, &label.id)?;
     label.id = to.into();
     tables::LABEL_NUMBERS.put(state, to, &number)?;
@@ -273,15 +277,15 @@ fn merge(
     from: u64,
     to: u64,
 ) -> Result<(), Fault> {
-    let range = tables::REFERRERS.beginning::<u64>(from);
+    let range = tables::REFERRERS.prefix_range::<u64>(from);
     let sources: Vec<_> =
         tables::REFERRERS.keys(state, range, Direction::Forward).collect::<Result<_, _>>()?;
-    let old = tables::LABELS.must(state, from)?;
-    let mut label = tables::LABELS.must(state, to)?;
-    let mut gone: u64 = 0;
+    let old = tables::LABELS.require(state, from)?;
+    let mut label = tables::LABELS.require(state, to)?;
+    let mut merged: u64 = 0;
     for (_, source) in sources {
         let mut references = of(state, source)?;
-        gone = gone.saturating_add(references.turn(from, to));
+        merged = merged.saturating_add(references.retarget(from, to));
         tables::REFERENCES.put(state, source, &references)?;
         tables::REFERRERS.delete(state, (from, source))?;
         if !tables::REFERRERS.has(state, (to, source))? {
@@ -289,8 +293,8 @@ fn merge(
             label.referrers = label.referrers.saturating_add(1);
         }
     }
-    label.relations = label.relations.saturating_add(old.relations).saturating_sub(gone);
-    totals.relations = totals.relations.saturating_sub(gone);
+    label.relations = label.relations.saturating_add(old.relations).saturating_sub(merged);
+    totals.relations = totals.relations.saturating_sub(merged);
     totals.dangling = totals.dangling.saturating_sub(old.relations);
     tables::LABELS.put(state, to, &label)?;
     tables::LABEL_NUMBERS.delete(state, &old.id)?;

@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Shown, references};
+use super::{HeadView, references};
 use crate::command::projects::RelationKind;
 use crate::projects::references::Label;
 use crate::store::{Direction, Fault, Read};
@@ -77,9 +77,9 @@ pub fn topology(state: &impl Read) -> Result<Topology, Fault> {
     Ok(Topology { projects, relations, dangling: totals.dangling })
 }
 
-fn summary(id: String, shown: Shown<'_>) -> Summary {
-    let (name, description) = (shown.name.into(), shown.description.into());
-    Summary { id, name, description, updated_at: shown.updated_at }
+fn summary(id: String, view: HeadView<'_>) -> Summary {
+    let (name, description) = (view.name.into(), view.description.into());
+    Summary { id, name, description, updated_at: view.updated_at }
 }
 
 /// Returns a project and everything that its outgoing relations lead to; `None` if there is no such
@@ -96,7 +96,7 @@ pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>
     let mut waiting = VecDeque::from([start]);
     let mut found = ProjectGraph::default();
     while let Some(source) = waiting.pop_front() {
-        let from = take(state, &mut known, source)?.id;
+        let from = cached_label(state, &mut known, source)?.id;
         found.projects.push(head(state, &from)?);
         for link in references::of(state, source)?.relations {
             if found.edges.len().saturating_add(found.dangling.len())
@@ -106,7 +106,7 @@ pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>
                 break;
             }
             let first = !known.contains_key(&link.target);
-            let label = take(state, &mut known, link.target)?;
+            let label = cached_label(state, &mut known, link.target)?;
             let (to, kind) = (label.id, link.kind);
             let edge = Edge { from: from.clone(), to, kind };
             if !label.project {
@@ -123,11 +123,15 @@ pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>
 }
 
 /// Returns a label, and remembers it.
-fn take(state: &impl Read, known: &mut BTreeMap<u64, Label>, number: u64) -> Result<Label, Fault> {
+fn cached_label(
+    state: &impl Read,
+    known: &mut BTreeMap<u64, Label>,
+    number: u64,
+) -> Result<Label, Fault> {
     if let Some(label) = known.get(&number) {
         return Ok(label.clone());
     }
-    let label = tables::LABELS.must(state, number)?;
+    let label = tables::LABELS.require(state, number)?;
     known.insert(number, label.clone());
     Ok(label)
 }

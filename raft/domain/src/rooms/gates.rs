@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 
 use crate::chat::{self, room_key};
 use crate::command::Room;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::team;
 use crate::rejection::Rejection;
@@ -85,10 +85,10 @@ pub(crate) struct Round {
     earlier: Vec<u32>,
     /// The number of messages that woke a reader by a mention.
     #[n(5)]
-    pub(super) calls: u32,
+    pub(super) mentions: u32,
     /// The tick of an agent's last mention.
     #[n(6)]
-    pub(super) call_tick: u64,
+    pub(super) mention_tick: u64,
     /// The number of votes that agents have started.
     #[n(7)]
     motions: u32,
@@ -99,7 +99,7 @@ pub(crate) struct Round {
 
 /// The rate-limit state of one speaker in a room.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Voice {
+pub(crate) struct SpeakerState {
     /// The start of the minute in which the speaker's attempts are counted.
     #[n(0)]
     minute_tick: u64,
@@ -145,11 +145,11 @@ pub fn is_on(state: &impl Read, room: &Room) -> Result<bool, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn held(state: &impl Read, room: &Room, most: usize) -> Result<Vec<(String, Held)>, Fault> {
-    let range = tables::VOICES.beginning::<tables::RoomKey>(room_key(room));
+    let range = tables::SPEAKER_STATES.prefix_range::<tables::RoomKey>(room_key(room));
     let mut found = Vec::new();
-    for row in tables::VOICES.rows(state, range, Direction::Forward).take(team::WALK_MAX) {
-        let ((_, speaker), voice) = row?;
-        found.extend(voice.held.map(|held| (speaker, held)));
+    for row in tables::SPEAKER_STATES.rows(state, range, Direction::Forward).take(team::SCAN_MAX) {
+        let ((_, speaker), speaker_state) = row?;
+        found.extend(speaker_state.held.map(|held| (speaker, held)));
     }
     found.sort_by_key(|(_, held)| core::cmp::Reverse(held.at));
     found.truncate(most);
@@ -189,11 +189,11 @@ fn is_gated(state: &impl Read, room: &Room, round: &Round) -> Result<bool, Fault
     }
 }
 
-pub(super) fn switch(
+pub(super) fn set_enabled(
     context: &mut Context<'_, impl Store>,
     room: &Room,
     on: bool,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     people::check_person(context)?;
     if let Room::Meeting(id) = room {
         meetings::existing(context.state, id)?;
@@ -209,12 +209,12 @@ pub(super) fn switch(
 
 /// Takes the caller's message through the gates; `id` is the number that it would get. Returns the
 /// answer if it is held.
-pub(crate) fn pass(
+pub(crate) fn check_message(
     context: &mut Context<'_, impl Store>,
     room: &Room,
     id: u64,
     text: &str,
-) -> Result<Option<Reply>, Stop> {
+) -> Result<Option<Reply>, CommandError> {
     if context.version < VERSION_TEAMS {
         return Ok(None);
     }
@@ -225,42 +225,47 @@ pub(crate) fn pass(
         tables::ROUNDS.put(context.state, key, &round)?;
         return Ok(None);
     }
-    let mut voice = tables::VOICES.get(context.state, (key, from))?.unwrap_or_default();
+    let mut speaker_state =
+        tables::SPEAKER_STATES.get(context.state, (key, from))?.unwrap_or_default();
     if !is_gated(context.state, room, &round)? {
-        if voice.held.take().is_some() {
-            tables::VOICES.put(context.state, (key, from), &voice)?;
+        if speaker_state.held.take().is_some() {
+            tables::SPEAKER_STATES.put(context.state, (key, from), &speaker_state)?;
         }
         return Ok(None);
     }
     let read = chat::cursor(context.state, room, from)?.map_or(0, |cursor| cursor.taken);
     let latest = id.saturating_sub(1);
-    let unread = IdRange { after: read.max(voice.shown).max(voice.last), upto: latest };
-    let gate = if !voice.attempt(now.tick) {
+    let unread =
+        IdRange { after: read.max(speaker_state.shown).max(speaker_state.last), upto: latest };
+    let gate = if !speaker_state.attempt(now.tick) {
         Some(Gate::Rate)
-    } else if is_repeated(context.state, room, [voice.last, latest], text)? {
+    } else if is_repeated(context.state, room, [speaker_state.last, latest], text)? {
         Some(Gate::Repeated)
     } else if unread.after < latest && chat::has_news(context.state, room, unread.after, from)? {
-        voice.shown = latest;
+        speaker_state.shown = latest;
         Some(Gate::Unread)
     } else {
         round.admit(from, now.tick)
     };
-    voice.held = gate.map(|gate| Held { gate, text: text.into(), at: now.at });
+    speaker_state.held = gate.map(|gate| Held { gate, text: text.into(), at: now.at });
     if let Some(gate) = gate {
         tally::count(context.state, gate.counter())?;
         context.events.push(Event::Team);
     } else {
-        voice.last = id;
+        speaker_state.last = id;
         tables::ROUNDS.put(context.state, key, &round)?;
     }
-    tables::VOICES.put(context.state, (key, from), &voice)?;
+    tables::SPEAKER_STATES.put(context.state, (key, from), &speaker_state)?;
     let unread = if gate == Some(Gate::Unread) { unread } else { IdRange::default() };
     Ok(gate.map(|gate| Reply::Held { gate, room: room.clone(), unread }))
 }
 
 /// Counts a vote that an agent starts, or refuses it. Each vote wakes the whole room, so agents
 /// could otherwise use votes to bypass the gates.
-pub(crate) fn pass_motion(context: &mut Context<'_, impl Store>, room: &Room) -> Result<(), Stop> {
+pub(crate) fn check_motion(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+) -> Result<(), CommandError> {
     let (mut round, tick) = (round(context.state, room)?, context.now.tick);
     if tick.saturating_sub(round.motion_tick) >= team::PRESENT_TICKS {
         round.motions = 0;
@@ -275,16 +280,16 @@ pub(crate) fn pass_motion(context: &mut Context<'_, impl Store>, room: &Room) ->
 }
 
 fn is_repeated(state: &impl Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
-    let is_same = |said: &str| said.trim().lines().eq(text.trim().lines());
+    let is_same = |posted: &str| posted.trim().lines().eq(text.trim().lines());
     for id in ids {
-        if chat::message(state, room, id)?.is_some_and(|said| is_same(&said.text)) {
+        if chat::message(state, room, id)?.is_some_and(|posted| is_same(&posted.text)) {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-impl Voice {
+impl SpeakerState {
     /// Counts an attempt, and returns whether it is within the rate.
     fn attempt(&mut self, tick: u64) -> bool {
         if self.attempts == 0 || tick.saturating_sub(self.minute_tick) >= team::MINUTE_TICKS {
@@ -311,7 +316,7 @@ impl Round {
             self.earlier.push(self.messages);
             self.earlier.drain(..self.earlier.len().saturating_sub(team::ROUNDS_KEPT));
         }
-        (self.person_tick, self.messages, self.calls, self.motions) = (Some(tick), 0, 0, 0);
+        (self.person_tick, self.messages, self.mentions, self.motions) = (Some(tick), 0, 0, 0);
         self.speakers.clear();
     }
 

@@ -5,10 +5,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::workers::is_resting;
+use super::workers::is_machine_over_budget;
 use super::{Action, Stage, Step, StepKind, Work, dependents, notifications, promises, scheduler};
 use crate::command::board::Evidence;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::caller_row;
 use crate::event::Event;
 use crate::limits::{PROGRESS_MAX, team};
@@ -30,7 +30,7 @@ pub(super) struct Card {
 
 impl Card {
     /// Loads a task, or returns the refusal if it has no criteria.
-    pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, Stop> {
+    pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, CommandError> {
         let task = tasks::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let what =
@@ -57,7 +57,7 @@ impl Card {
     }
 
     /// Checks that the caller is a person, the task's author or its approver.
-    pub(super) fn check_in_charge(&self) -> Result<(), Rejection> {
+    pub(super) fn check_can_manage(&self) -> Result<(), Rejection> {
         let is_named =
             self.by == self.task.created_by || self.work.approver.as_ref() == Some(&self.by);
         if self.is_by_person() || is_named {
@@ -67,7 +67,7 @@ impl Card {
     }
 
     /// Adds a step to the task's history.
-    pub(super) fn note(
+    pub(super) fn add_step(
         &mut self,
         context: &mut Context<'_, impl Store>,
         kind: StepKind,
@@ -78,7 +78,7 @@ impl Card {
         let step = Step { at: context.now.at, by, kind, text: text.into(), evidence };
         self.work.steps = self.work.steps.saturating_add(1);
         if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
-            tables::STEPS.discard(context.state, (self.task.id, oldest))?;
+            tables::STEPS.delete_if_present(context.state, (self.task.id, oldest))?;
         }
         tables::STEPS.put(context.state, (self.task.id, self.work.steps), &step)
     }
@@ -95,7 +95,7 @@ impl Card {
     }
 
     /// Gives it as much time as a lease has, from now.
-    pub(super) fn wait(&mut self, tick: u64) {
+    pub(super) fn set_deadline(&mut self, tick: u64) {
         self.work.until_tick = Some(tick.saturating_add(self.work.lease_ticks));
     }
 
@@ -109,20 +109,20 @@ impl Card {
         (work.began_tick, work.began_at) = (context.now.tick, context.now.at);
         // People have no hooks that would show their progress.
         if !work.owner.as_deref().is_some_and(people::is_person) {
-            self.wait(context.now.tick);
+            self.set_deadline(context.now.tick);
         }
         notifications::assigned(context, self)
     }
 
     /// Gives it to a conversation or person.
-    pub(super) fn give(
+    pub(super) fn assign_to(
         &mut self,
         context: &mut Context<'_, impl Store>,
         to: &str,
     ) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
         let name = people::name_of(context.state, to)?;
-        self.note(context, StepKind::Assigned, &format!("to {name}"), None)?;
+        self.add_step(context, StepKind::Assigned, &format!("to {name}"), None)?;
         self.begin(context)
     }
 
@@ -134,23 +134,28 @@ impl Card {
                 None | Some(Stage::Done) => {}
                 Some(Stage::Cancelled) => {
                     let why = format!("it depends on task {needed}, which is cancelled");
-                    return self.set_aside(context, &why);
+                    return self.escalate_silently(context, &why);
                 }
                 Some(_) => self.work.stage = Stage::Waiting,
             }
         }
         if self.work.stage == Stage::Ready && !self.work.former.is_empty() {
-            self.wait(context.now.tick);
+            self.set_deadline(context.now.tick);
         }
         Ok(())
     }
 
     /// Queues the task, and begins it immediately if it is ready and has an owner.
-    pub(super) fn launch(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    pub(super) fn enqueue_and_begin(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+    ) -> Result<(), Fault> {
         self.enqueue(context)?;
         let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
-            Some(owner) if !is_resting(context.state, &owner)? => self.give(context, &owner),
+            Some(owner) if !is_machine_over_budget(context.state, &owner)? => {
+                self.assign_to(context, &owner)
+            }
             _ => Ok(()),
         }
     }
@@ -161,20 +166,28 @@ impl Card {
         context: &mut Context<'_, impl Store>,
         why: &str,
     ) -> Result<(), Fault> {
-        self.set_aside(context, why)?;
+        self.escalate_silently(context, why)?;
         notifications::notify_escalated(context, self, why)
     }
 
     /// Does the same without a notification.
-    fn set_aside(&mut self, context: &mut Context<'_, impl Store>, why: &str) -> Result<(), Fault> {
+    fn escalate_silently(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+        why: &str,
+    ) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
         self.work.attention_reason = Some(why.into());
         tally::count(context.state, "tasks_escalated")?;
-        self.note(context, StepKind::Escalated, why, None)
+        self.add_step(context, StepKind::Escalated, why, None)
     }
 
     /// Counts how it has ended for its owner.
-    pub(super) fn score(&self, state: &mut impl Store, is_done: bool) -> Result<(), Fault> {
+    pub(super) fn record_outcome(
+        &self,
+        state: &mut impl Store,
+        is_done: bool,
+    ) -> Result<(), Fault> {
         let Some(owner) = &self.work.owner else { return Ok(()) };
         if self.work.epoch == 0 || !tables::CALLERS.has(state, owner)? {
             return Ok(());
@@ -186,7 +199,10 @@ impl Card {
     }
 
     /// Writes the task, and requeues its dependents if it became finished or was reopened.
-    pub(super) fn save(mut self, context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
+    pub(super) fn save(
+        mut self,
+        context: &mut Context<'_, impl Store>,
+    ) -> Result<Reply, CommandError> {
         promises::settle(context, &mut self)?;
         self.write(context)?;
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
@@ -195,15 +211,18 @@ impl Card {
         Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
     }
 
-    fn enqueue_dependents(&self, context: &mut Context<'_, impl Store>) -> Result<(), Stop> {
-        let mut letters_left = 0..team::ALERTED_MAX;
+    fn enqueue_dependents(
+        &self,
+        context: &mut Context<'_, impl Store>,
+    ) -> Result<(), CommandError> {
+        let mut notifications_left = 0..team::ALERTED_MAX;
         for id in dependents(context.state, self.task.id)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
             if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
                 other.enqueue(context)?;
                 other.write(context)?;
                 if let Some(why) = &other.work.attention_reason
-                    && letters_left.next().is_some()
+                    && notifications_left.next().is_some()
                 {
                     notifications::notify_escalated(context, &other, why)?;
                 }
@@ -220,7 +239,7 @@ impl Card {
         } else if self.task.status.is_finished() && !after.status.is_finished() {
             after.progress = 0;
         }
-        after.updated_at = tasks::later(&self.task, context.now);
+        after.updated_at = tasks::next_updated_at(&self.task, context.now);
         after.updated_by.clone_from(&self.by);
         let name = caller_row(context.state, &self.by)?.map(|row| row.name);
         after.updated_by_name = name.unwrap_or_default();
@@ -259,7 +278,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
         scheduler::has_priority(work)
             .then(|| tables::STAGES.key((scheduler::PRIORITY_STAGE, task.id))),
     );
-    keys.extend(work.workers().iter().map(|worker| tables::AT_WORK.key((worker, task.id))));
+    keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
     keys
 }
@@ -267,7 +286,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 /// Deletes the board's rows of a deleted task.
 pub(super) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
     let mut keys = index_keys(task);
-    for row in state.scan(tables::STEPS.beginning::<u64>(task.id), Direction::Forward) {
+    for row in state.scan(tables::STEPS.prefix_range::<u64>(task.id), Direction::Forward) {
         keys.push(row?.0);
     }
     keys.iter().try_for_each(|key| state.delete(key))

@@ -8,7 +8,7 @@ use super::{Stage, Task, task, transitions, with_target};
 use crate::clock::Clock;
 use crate::command::Client;
 use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -18,7 +18,7 @@ use crate::{limits, meetings, tables, texts};
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
     command: &TaskCommand,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     match command {
         TaskCommand::Create { source_meeting, metadata, ttl, title, text } => {
             let wanted = NewTask {
@@ -45,7 +45,7 @@ pub(crate) struct NewTask<'a> {
     pub(crate) text: Option<&'a str>,
 }
 
-fn check_words(title: Option<&str>, text: Option<&str>) -> Result<(), Rejection> {
+fn check_title_and_text(title: Option<&str>, text: Option<&str>) -> Result<(), Rejection> {
     if let Some(title) = title {
         texts::check_line("title", title, limits::TASK_TITLE_CHARS_MAX)?;
     }
@@ -76,9 +76,9 @@ fn check_metadata(metadata: &Metadata) -> Result<(), Rejection> {
 }
 
 /// Checks that the meeting that a task came out of exists; the task may outlive it.
-fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Stop> {
+fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), CommandError> {
     match meeting {
-        Some(id) if !meetings::is_kept(state, id)? => {
+        Some(id) if !meetings::exists(state, id)? => {
             Err(Rejection::not_found(EntityKind::Meeting, id).into())
         }
         Some(_) | None => Ok(()),
@@ -89,8 +89,8 @@ fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Stop> {
 pub(crate) fn new(
     context: &mut Context<'_, impl Store>,
     wanted: &NewTask<'_>,
-) -> Result<Task, Stop> {
-    check_words(wanted.title, wanted.text)?;
+) -> Result<Task, CommandError> {
+    check_title_and_text(wanted.title, wanted.text)?;
     wanted.metadata.map_or(Ok(()), check_metadata)?;
     if let Some(ttl) = wanted.ttl
         && !(1..=limits::TASK_TTL_TICKS_MAX).contains(&ttl)
@@ -143,7 +143,7 @@ fn check_change(change: &TaskChange) -> Result<(), Rejection> {
                     error_message and metadata";
         return Err(Rejection::invalid("update", rule));
     }
-    check_words(change.title.as_deref(), change.text.as_deref())?;
+    check_title_and_text(change.title.as_deref(), change.text.as_deref())?;
     if change.progress.is_some_and(|progress| progress > limits::PROGRESS_MAX) {
         return Err(Rejection::invalid("progress", "must be from 0 to 1"));
     }
@@ -164,7 +164,7 @@ fn update(
     id: u64,
     expected: &Expected,
     change: &TaskChange,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     check_change(change)?;
     let before = as_expected(context.state, id, expected)?;
     let caller = conversations::mark_active(context)?;
@@ -190,7 +190,7 @@ fn update(
     if change.title.is_some() {
         after.title.clone_from(&change.title);
     }
-    sign(&mut after, &caller, context.now);
+    set_author(&mut after, &caller, context.now);
     save(context, Some(&before), &after)?;
     save_text(context.state, id, change.text.as_deref())?;
     Ok(answer(context.state, &after)?)
@@ -200,7 +200,7 @@ fn cancel(
     context: &mut Context<'_, impl Store>,
     id: u64,
     expected: &Expected,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let before = as_expected(context.state, id, expected)?;
     if before.status.is_finished() {
         return Err(changed(&before).into());
@@ -212,13 +212,13 @@ fn cancel(
     let caller = conversations::mark_active(context)?;
     let mut after = before.clone();
     after.set_stage(Stage::Cancelled, context.now);
-    sign(&mut after, &caller, context.now);
+    set_author(&mut after, &caller, context.now);
     save(context, Some(&before), &after)?;
     Ok(answer(context.state, &after)?)
 }
 
 /// Returns a task, or a refusal if it does not have the expected state.
-fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, Stop> {
+fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, CommandError> {
     let Some(task) = task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());
     };
@@ -239,15 +239,15 @@ fn changed(task: &Task) -> Rejection {
 }
 
 /// Records the author and time of a change to a task.
-fn sign(task: &mut Task, caller: &CallerRow, now: Clock) {
+fn set_author(task: &mut Task, caller: &CallerRow, now: Clock) {
     task.updated_by.clone_from(&caller.id);
     task.updated_by_name = shown_name(caller);
-    task.updated_at = later(task, now);
+    task.updated_at = next_updated_at(task, now);
 }
 
 /// Returns the time of a change. It is always later than that of the previous one, so that the two
 /// can be told apart.
-pub(crate) fn later(task: &Task, now: Clock) -> u64 {
+pub(crate) fn next_updated_at(task: &Task, now: Clock) -> u64 {
     now.at.max(task.updated_at.saturating_add(1))
 }
 

@@ -53,23 +53,24 @@ pub(super) fn shows_something(evidence: &Evidence, version: u32) -> bool {
 
 /// Strips Chinese acknowledgements from the start of a line, until an intention or other text.
 fn is_chinese_filler(line: &str) -> bool {
-    let is_punctuation = |letter| {
-        matches!(letter, '\u{3000}'..='\u{3003}' | '！' | '，' | '：' | '；' | '～' | '…' | '—')
+    let is_punctuation = |character| {
+        matches!(character, '\u{3000}'..='\u{3003}' | '！' | '，' | '：' | '；' | '～' | '…' | '—')
     };
     let mut rest = line;
     while !rest.is_empty() {
         if CHINESE_INTENTION_PREFIXES.split(' ').any(|phrase| rest.starts_with(phrase)) {
             return true;
         }
-        let after_nod = CHINESE_FILLER_WORDS.split(' ').filter_map(|nod| rest.strip_prefix(nod));
-        let shorter = after_nod.min_by_key(|after| after.len());
+        let after_filler =
+            CHINESE_FILLER_WORDS.split(' ').filter_map(|filler| rest.strip_prefix(filler));
+        let shorter = after_filler.min_by_key(|after| after.len());
         if let Some(shorter) = shorter.or_else(|| rest.strip_prefix(is_punctuation)) {
             rest = shorter;
             continue;
         }
         // English words and emoji may appear between the Chinese ones.
         let is_chinese =
-            |letter| is_punctuation(letter) || matches!(letter, '\u{4e00}'..='\u{9fff}');
+            |character| is_punctuation(character) || matches!(character, '\u{4e00}'..='\u{9fff}');
         let (other, after) = rest.split_at(rest.find(is_chinese).unwrap_or(rest.len()));
         if other.is_empty() || !is_filler(other) {
             return false;
@@ -82,17 +83,19 @@ fn is_chinese_filler(line: &str) -> bool {
 fn is_filler(text: &str) -> bool {
     let text: String = text.trim().to_ascii_lowercase();
     let is_emoji =
-        |letter| matches!(letter, '\u{2600}'..='\u{27bf}' | '\u{fe0f}' | '\u{1f300}'..='\u{1faff}');
-    let is_gap =
-        |letter: char| is_emoji(letter) || texts::is_blank(letter) || letter.is_ascii_punctuation();
-    let is_nod = |words: &str| {
+        |c| matches!(c, '\u{2600}'..='\u{27bf}' | '\u{fe0f}' | '\u{1f300}'..='\u{1faff}');
+    let is_gap = |character: char| {
+        is_emoji(character) || texts::is_blank(character) || character.is_ascii_punctuation()
+    };
+    let is_acknowledgement = |words: &str| {
         words
             .split(is_gap)
-            .all(|word| word.is_empty() || FILLER_WORDS.split(' ').any(|nod| nod == word))
+            .all(|word| word.is_empty() || FILLER_WORDS.split(' ').any(|filler| filler == word))
     };
-    let is_intention =
-        |begins: &&str| text.split_once(begins).is_some_and(|(before, _)| is_nod(before));
-    is_nod(&text) || INTENTION_PREFIXES.iter().any(is_intention)
+    let is_intention = |begins: &&str| {
+        text.split_once(begins).is_some_and(|(before, _)| is_acknowledgement(before))
+    };
+    is_acknowledgement(&text) || INTENTION_PREFIXES.iter().any(is_intention)
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use alloc::string::ToString;
 
-use super::commands::later;
+use super::commands::next_updated_at;
 use super::{Stage, Task, card, leases, number, task};
 use crate::chat;
 use crate::command::DueKind;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::limits;
@@ -64,7 +64,10 @@ pub(crate) fn save(
 }
 
 /// Handles a task's timer: an open task fails, a finished one is deleted.
-pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+pub(crate) fn expire(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let Ok(id) = due.id.parse() else {
         return Err(due.misnamed("a task").into());
     };
@@ -80,7 +83,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     let mut after = before.clone();
     after.set_stage(Stage::Failed, now);
     after.error_message = Some("TTL expired".into());
-    after.updated_at = later(&before, now);
+    after.updated_at = next_updated_at(&before, now);
     after.updated_by = chat::CLUSTER.into();
     after.updated_by_name.clear();
     save(context, Some(&before), &after)?;

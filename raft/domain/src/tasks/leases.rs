@@ -6,7 +6,7 @@ use alloc::string::String;
 use super::card::Card;
 use super::{Action, Stage, StepKind, Work, notifications, review};
 use crate::command::board::Observation;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::limits::team;
 use crate::rejection::Rejection;
@@ -40,7 +40,7 @@ pub(super) fn release(
     why: &str,
 ) -> Result<(), Fault> {
     let is_second = !card.work.former.is_empty();
-    card.note(context, StepKind::Released, why, None)?;
+    card.add_step(context, StepKind::Released, why, None)?;
     if is_second {
         let last = if why.is_empty() { "it was given back" } else { why };
         return card.escalate(context, &format!("two have not finished it: {last}"));
@@ -64,20 +64,20 @@ pub(super) fn expire(
     context: &mut Context<'_, impl Store>,
     id: u64,
     due: &Due,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
     if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
-        card.wait(tick);
+        card.set_deadline(tick);
         card.work.is_deadline_extended = true;
     } else if card.work.stage == Stage::InProgress {
         let why = "the lease has ended without progress";
         tally::count(context.state, "leases_ended")?;
-        card.score(context.state, false)?;
+        card.record_outcome(context.state, false)?;
         notifications::notify_unassigned(context, &card, why)?;
         release(context, &mut card, why)?;
     } else if card.work.stage == Stage::Review {
-        review::ask_people(context, &mut card, "its approver has not answered")?;
+        review::open_review_to_people(context, &mut card, "its approver has not answered")?;
     } else {
         card.escalate(context, "its owner has not finished it, and nobody else has taken it")?;
     }
@@ -86,13 +86,13 @@ pub(super) fn expire(
 }
 
 /// Applies an observation from the node on which a task is worked on.
-pub(super) fn saw(
+pub(super) fn observe(
     context: &mut Context<'_, impl Store>,
     task: u64,
     epoch: u64,
     tokens: Option<u64>,
     what: &Observation,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
     card.check_stage(Action::Renew, "nobody works on it")?;
@@ -121,11 +121,11 @@ pub(super) fn saw(
         }
         Observation::Ended { text, evidence } => {
             card.by = card.work.owner.clone().unwrap_or(card.by);
-            let text = texts::beginning(text, team::NOTE_CHARS_MAX);
-            review::hand_in(context, &mut card, &text, evidence)?;
+            let text = texts::truncate(text, team::NOTE_CHARS_MAX);
+            review::submit(context, &mut card, &text, evidence)?;
         }
         Observation::Failed { why, was_stopped } => {
-            let why = texts::beginning(why, team::NOTE_CHARS_MAX);
+            let why = texts::truncate(why, team::NOTE_CHARS_MAX);
             if *was_stopped {
                 card.escalate(context, &why)?;
             } else {
@@ -141,7 +141,7 @@ fn check_observer(
     context: &Context<'_, impl Store>,
     card: &Card,
     what: &Observation,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let node = match (&card.work.started, &card.work.owner, what) {
         (Some(started), _, _) => Some(started.node),
         (None, Some(owner), Observation::Progress | Observation::Cost) => {

@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use super::card::Card;
 use super::{Stage, StepKind, Work, leases, scheduler};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read, Store};
@@ -18,9 +18,9 @@ use crate::{agents, cluster, tables};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn started_for(state: &impl Read, agent: &str, session: &str) -> Result<Option<Task>, Fault> {
-    let range = tables::AT_WORK.beginning::<String>(&format!("{agent}:{session}"));
-    for key in tables::AT_WORK.keys(state, range, Direction::Forward).take(team::WALK_MAX) {
-        let task = tables::TASKS.must(state, key?.1)?;
+    let range = tables::IN_PROGRESS.prefix_range::<String>(&format!("{agent}:{session}"));
+    for key in tables::IN_PROGRESS.keys(state, range, Direction::Forward).take(team::SCAN_MAX) {
+        let task = tables::TASKS.require(state, key?.1)?;
         if task.work.as_ref().is_some_and(|work| work.started.is_some()) {
             return Ok(Some(task));
         }
@@ -45,17 +45,17 @@ pub(crate) fn follow_session(
     context: &mut Context<'_, impl Store>,
     (agent, session): (&str, &str),
     to: NodeId,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let Some(task) = started_for(context.state, agent, session)? else { return Ok(()) };
     let mut card = Card::load(context, task.id)?;
-    let place = cluster::display_name(context.state, to)?;
-    card.note(
+    let machine_name = cluster::display_name(context.state, to)?;
+    card.add_step(
         context,
         StepKind::Assigned,
-        &format!("to {place}, where its agent has moved"),
+        &format!("to {machine_name}, where its agent has moved"),
         None,
     )?;
-    if scheduler::find_room(context.state, &mut card.work)? == Some(true) {
+    if scheduler::find_capacity(context.state, &mut card.work)? == Some(true) {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
         card.work.epoch = card.work.epoch.saturating_add(1);
         leases::renew(&mut card, context.now.tick);

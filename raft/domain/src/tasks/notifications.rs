@@ -30,7 +30,7 @@ pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Faul
         }
     }
     let text = tasks::text(state, task.id)?;
-    parts.extend(text.map(|text| texts::beginning(&text, team::OUTPUT_CHARS_MAX)));
+    parts.extend(text.map(|text| texts::truncate(&text, team::OUTPUT_CHARS_MAX)));
     parts.push(criteria(work));
     Ok(parts.join("\n\n"))
 }
@@ -42,11 +42,11 @@ fn criteria(work: &Work) -> String {
 /// Returns the opening of a notification about a task.
 pub(super) fn heading(card: &Card) -> String {
     let title = card.task.title.as_deref().unwrap_or_default();
-    format!("Task {} ({})", card.task.id, texts::beginning(title, 40))
+    format!("Task {} ({})", card.task.id, texts::truncate(title, 40))
 }
 
 /// Returns a last paragraph about tools, unless the reader is a person.
-pub(super) fn for_models(to: &str, advice: &str) -> String {
+pub(super) fn tool_advice(to: &str, advice: &str) -> String {
     if people::is_person(to) { String::new() } else { format!("\n\nThe tool {advice}") }
 }
 
@@ -67,9 +67,9 @@ pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Re
         card.task.title.as_deref().unwrap_or_default(),
         people::name_of(context.state, &card.task.created_by)?,
         brief(context.state, &card.task, &card.work)?,
-        for_models(to, &advice),
+        tool_advice(to, &advice),
     );
-    mail::tell(context, to, &Subject::Work(id, epoch), &text, true)
+    mail::notify(context, to, &Subject::Work(id, epoch), &text, true)
 }
 
 /// Tells a working owner to stop. An owner that has already stopped is not woken.
@@ -82,37 +82,41 @@ pub(super) fn notify_unassigned(
         return Ok(());
     };
     let text = format!("{} is yours no more: {why}", heading(card));
-    mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
+    mail::notify(context, to, &Subject::Task(card.task.id), &text, false)
 }
 
 pub(super) fn notify_submitted(
     context: &mut Context<'_, impl Store>,
     card: &Card,
-    said: &str,
+    comment: &str,
     evidence: &Evidence,
 ) -> Result<(), Fault> {
     let Some(to) = &card.work.reviewer else { return Ok(()) };
     let (id, epoch) = (card.task.id, card.work.epoch);
     let mut text = format!("{} waits for your review.\n\n{}", heading(card), criteria(&card.work));
     let says = format!("{} says", people::name_of(context.state, &card.by)?);
-    let files = texts::beginning(&evidence.files.join("\n"), team::NOTE_CHARS_MAX);
-    let parts =
-        [(&*says, said), ("Files", &files), ("Output", &evidence.output), ("Diff", &evidence.diff)];
+    let files = texts::truncate(&evidence.files.join("\n"), team::NOTE_CHARS_MAX);
+    let parts = [
+        (&*says, comment),
+        ("Files", &files),
+        ("Output", &evidence.output),
+        ("Diff", &evidence.diff),
+    ];
     for (title, part) in parts.into_iter().filter(|(_, part)| !part.is_empty()) {
-        text.push_str(&format!("\n\n{title}:\n{}", texts::beginning(part, team::OUTPUT_CHARS_MAX)));
+        text.push_str(&format!("\n\n{title}:\n{}", texts::truncate(part, team::OUTPUT_CHARS_MAX)));
     }
     let advice = format!(
         "board takes action accept or return, with taskId {id}, epoch {epoch}, and why as text."
     );
-    text.push_str(&for_models(to, &advice));
-    mail::tell(context, to, &Subject::Review(id), &text, true)
+    text.push_str(&tool_advice(to, &advice));
+    mail::notify(context, to, &Subject::Review(id), &text, true)
 }
 
 pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
     let Some(to) = owner(card) else { return Ok(()) };
-    let advice = for_models(to, "principles keeps what it has taught, with action learn.");
+    let advice = tool_advice(to, "principles keeps what it has taught, with action learn.");
     let text = format!("{} is accepted.{advice}", heading(card));
-    mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
+    mail::notify(context, to, &Subject::Task(card.task.id), &text, false)
 }
 
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every
@@ -123,5 +127,5 @@ pub(super) fn notify_escalated(
     why: &str,
 ) -> Result<(), Fault> {
     let text = format!("{} needs a person: {why}", heading(card));
-    mail::tell(context, &card.task.created_by, &Subject::Review(card.task.id), &text, false)
+    mail::notify(context, &card.task.created_by, &Subject::Review(card.task.id), &text, false)
 }

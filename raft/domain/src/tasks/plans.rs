@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::card::{Card, stage_of};
 use super::{Action, Stage, Work, dependents};
 use crate::command::board::Plan;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -16,11 +16,14 @@ use crate::store::{Read, Store};
 use crate::tasks::{self, NewTask};
 use crate::{people, tables, texts};
 
-pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Result<Reply, Stop> {
+pub(super) fn create(
+    context: &mut Context<'_, impl Store>,
+    plan: &Plan,
+) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
-    let title = texts::said("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
+    let title = texts::trimmed_line("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
     let named = |part, name: &Option<String>| {
-        name.as_ref().map(|name| people::named_as(context.state, part, name)).transpose()
+        name.as_ref().map(|name| people::resolve(context.state, part, name)).transpose()
     };
     let work = Work {
         criteria: criteria(&plan.criteria)?,
@@ -48,10 +51,10 @@ pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Resu
     let id = card.task.id;
     card.work.needs = needs(context.state, id, &plan.needs)?;
     if !plan.is_risky {
-        card.launch(context)?;
+        card.enqueue_and_begin(context)?;
     }
     card.save(context)?;
-    Ok(tasks::answer(context.state, &tables::TASKS.must(context.state, id)?)?)
+    Ok(tasks::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
 }
 
 /// Replaces a task's dependencies.
@@ -59,12 +62,12 @@ pub(super) fn depend(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     given: &[u64],
-) -> Result<(), Stop> {
-    card.check_in_charge()?;
+) -> Result<(), CommandError> {
+    card.check_can_manage()?;
     card.check_stage(Action::Depend, "only one that has not begun can wait for others")?;
     card.work.needs = needs(context.state, card.task.id, given)?;
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
-        card.launch(context)?;
+        card.enqueue_and_begin(context)?;
     }
     Ok(())
 }
@@ -94,16 +97,17 @@ fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
         let rule = "must be 1 to 20 lines that say by what the task is accepted";
         return Err(Rejection::invalid("criteria", rule));
     }
-    let checked = |(place, line): (usize, &String)| {
-        texts::said(&format!("criteria[{place}]"), line, team::LINE_CHARS_MAX).map(String::from)
+    let checked = |(index, line): (usize, &String)| {
+        texts::trimmed_line(&format!("criteria[{index}]"), line, team::LINE_CHARS_MAX)
+            .map(String::from)
     };
     given.iter().enumerate().map(checked).collect()
 }
 
-fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> {
+fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, CommandError> {
     let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
     let needs: BTreeSet<u64> = given.iter().copied().collect();
-    if needs.len() > team::NEEDS_MAX {
+    if needs.len() > team::DEPENDENCIES_MAX {
         return refuse("must be at most 16 tasks; gather more in one between them".into());
     }
     for needed in &needs {
@@ -125,7 +129,7 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> 
         if needs.contains(&other) {
             return refuse(format!("task {other} waits for task {task}, which makes a cycle"));
         }
-        if behind.len() >= team::WALK_MAX {
+        if behind.len() >= team::SCAN_MAX {
             return refuse("over 1,000 tasks wait for this one; write a new one".into());
         }
         if behind.insert(other) {

@@ -9,7 +9,7 @@ use super::card::{Card, stage_of};
 use super::{Action, Promise, PromiseStatus, Stage, StepKind, dependents, notifications};
 use crate::alarms::{self, Alarm};
 use crate::command::board::TimeSpec;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::rejection::{EntityKind, Rejection};
@@ -22,7 +22,7 @@ pub(super) fn make(
     card: &mut Card,
     by: Option<&str>,
     at: Option<TimeSpec>,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     card.check_stage(Action::Promise, "there is nothing to promise")?;
     if let Some(given) =
         card.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
@@ -31,10 +31,10 @@ pub(super) fn make(
         return Err(card.conflict(&why).into());
     }
     let by = by.map_or(Ok(card.by.clone()), |name| {
-        people::named_as(context.state, EntityKind::Owner, name)
+        people::resolve(context.state, EntityKind::Owner, name)
     })?;
     let at = match at {
-        Some(when) => alarms::moment(context.now, when)?,
+        Some(when) => alarms::resolve_time(context.now, when)?,
         None => asked(card)?.at,
     };
     let left = at.saturating_sub(context.now.at);
@@ -45,18 +45,18 @@ pub(super) fn make(
     let (status, alarm_at) = if by == card.by {
         // A third party's date would block the owner's.
         if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
-            card.check_in_charge()?;
+            card.check_can_manage()?;
         }
-        card.note(context, StepKind::Promised, &format!("for {date}"), None)?;
+        card.add_step(context, StepKind::Promised, &format!("for {date}"), None)?;
         (PromiseStatus::Confirmed, at.saturating_sub(left / 4))
     } else {
-        card.check_in_charge()?;
+        card.check_can_manage()?;
         let text = format!(
             "{}: can you promise it for {date}?{}",
             notifications::heading(card),
-            notifications::for_models(&by, "board with action promise says yes, with decline no."),
+            notifications::tool_advice(&by, "board with action promise says yes, with decline no."),
         );
-        mail::tell(context, &by, &Subject::Promise(card.task.id), &text, true)?;
+        mail::notify(context, &by, &Subject::Promise(card.task.id), &text, true)?;
         (PromiseStatus::Asked, at)
     };
     card.work.promise =
@@ -64,10 +64,13 @@ pub(super) fn make(
     Ok(())
 }
 
-pub(super) fn decline(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
+pub(super) fn decline(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+) -> Result<(), CommandError> {
     card.work.promise =
         Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(card)? });
-    Ok(card.note(context, StepKind::Promised, "declined", None)?)
+    Ok(card.add_step(context, StepKind::Promised, "declined", None)?)
 }
 
 /// Returns the promise for which the caller was asked.
@@ -97,8 +100,8 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
             tally::count(context.state, "promises_kept")?;
         } else if status == PromiseStatus::Broken {
             tally::count(context.state, "promises_broken")?;
-            card.note(context, StepKind::Promised, "broken", None)?;
-            nag(context, card, &mut promise)?;
+            card.add_step(context, StepKind::Promised, "broken", None)?;
+            notify_broken(context, card, &mut promise)?;
         }
     }
     promise.alarm_at = promise.alarm_at.filter(|_| !stage.status().is_finished());
@@ -112,7 +115,7 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
 pub(crate) fn fire_promise_alarm(
     context: &mut Context<'_, impl Store>,
     task: u64,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     let mut card = Card::load(context, task)?;
     let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
@@ -123,9 +126,9 @@ pub(crate) fn fire_promise_alarm(
                 notifications::heading(&card),
                 calendar::text(promise.at)
             );
-            mail::tell(context, &promise.by, &Subject::Task(task), &text, true)?;
+            mail::notify(context, &promise.by, &Subject::Task(task), &text, true)?;
         } else if promise.status == PromiseStatus::Broken {
-            nag(context, &card, &mut promise)?;
+            notify_broken(context, &card, &mut promise)?;
         }
     }
     card.work.promise = Some(promise);
@@ -133,7 +136,7 @@ pub(crate) fn fire_promise_alarm(
 }
 
 /// Reports a broken promise, and repeats that later if other tasks are waiting.
-fn nag(
+fn notify_broken(
     context: &mut Context<'_, impl Store>,
     card: &Card,
     promise: &mut Promise,
@@ -156,5 +159,5 @@ fn nag(
         notifications::heading(card),
         calendar::text(promise.at)
     );
-    mail::tell(context, &promise.by, &Subject::Task(card.task.id), &text, true)
+    mail::notify(context, &promise.by, &Subject::Task(card.task.id), &text, true)
 }

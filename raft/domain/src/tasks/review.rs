@@ -7,26 +7,26 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::{Action, Stage, StepKind, evidence, last_submission, leases, notifications, scheduler};
 use crate::command::board::Evidence;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read, Store};
 use crate::{people, tally};
 
 /// Brings a task to review. Without evidence it stays in progress, twice; then a person sees it.
-pub(super) fn hand_in(
+pub(super) fn submit(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     text: &str,
     evidence: &Evidence,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     evidence::check(evidence)?;
     let is_shown = evidence::shows_something(evidence, context.version);
     if !is_shown && card.work.refusals < team::STRIKES_MAX {
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
         let why = "nothing shows that it is done: no file, no diff, no output";
-        card.note(context, StepKind::Refused, why, None)?;
+        card.add_step(context, StepKind::Refused, why, None)?;
         if card.work.started.is_some() {
             // Its turn is over, so it needs another one.
             match leases::over_limit(&card.work) {
@@ -38,20 +38,24 @@ pub(super) fn hand_in(
     }
     card.enter(Stage::Review, context.now.tick);
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
-    card.note(context, StepKind::Submitted, text, Some(evidence))?;
+    card.add_step(context, StepKind::Submitted, text, Some(evidence))?;
     if !is_shown {
-        return Ok(ask_people(context, card, "it was handed in three times without evidence")?);
+        return Ok(open_review_to_people(
+            context,
+            card,
+            "it was handed in three times without evidence",
+        )?);
     }
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
-        card.wait(context.now.tick);
+        card.set_deadline(context.now.tick);
     }
     Ok(notifications::notify_submitted(context, card, text, evidence)?)
 }
 
 /// Opens the review to any person.
-pub(super) fn ask_people(
+pub(super) fn open_review_to_people(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     why: &str,
@@ -81,16 +85,16 @@ pub(super) fn accept(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     why: &str,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     check_reviewer(card, Action::Accept)?;
     if why.is_empty() && !card.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
     card.enter(Stage::Done, context.now.tick);
     card.work.reason = Some(reason(context.state, card, why)?);
-    card.score(context.state, true)?;
+    card.record_outcome(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
-    card.note(context, StepKind::Accepted, why, None)?;
+    card.add_step(context, StepKind::Accepted, why, None)?;
     Ok(notifications::accepted(context, card)?)
 }
 
@@ -114,16 +118,16 @@ fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
     ))
 }
 
-pub(super) fn send_back(
+pub(super) fn request_changes(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     why: &str,
-) -> Result<(), Stop> {
+) -> Result<(), CommandError> {
     check_reviewer(card, Action::Return)?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
-    card.note(context, StepKind::Returned, why, None)?;
+    card.add_step(context, StepKind::Returned, why, None)?;
     Ok(rework(context, card)?)
 }
 
@@ -131,13 +135,13 @@ pub(super) fn reopen(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     why: &str,
-) -> Result<(), Stop> {
-    card.check_in_charge()?;
+) -> Result<(), CommandError> {
+    card.check_can_manage()?;
     card.check_stage(Action::Reopen, "only a done one can be reopened")?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must give the new evidence against it").into());
     }
-    card.note(context, StepKind::Reopened, why, None)?;
+    card.add_step(context, StepKind::Reopened, why, None)?;
     Ok(rework(context, card)?)
 }
 
@@ -149,7 +153,7 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
         card.work.former.clear();
     }
     if card.work.returns > team::STRIKES_MAX {
-        card.score(context.state, false)?;
+        card.record_outcome(context.state, false)?;
         return card.escalate(context, "it was returned three times");
     }
     if let Some(why) = leases::over_limit(&card.work) {

@@ -11,14 +11,14 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::rows::machine;
-use super::workers::is_resting;
+use super::workers::is_machine_over_budget;
 use super::{
     History, Stage, Started, StepKind, Work, WorkerConfig, load, moved_to, worker_configs,
 };
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, node_state};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
@@ -57,7 +57,7 @@ pub(super) fn schedule_assignment_from(
     {
         return Ok(());
     }
-    let range = tables::DUE.beginning::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
+    let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
     let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
     match set {
         Some((.., from)) if from <= first => return Ok(()),
@@ -79,7 +79,7 @@ pub(super) fn resume(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
 ) -> Result<bool, Fault> {
-    match find_room(context.state, &mut card.work)? {
+    match find_capacity(context.state, &mut card.work)? {
         None => card.escalate(context, "its machine starts no agents for it any more")?,
         Some(true) => card.begin(context)?,
         Some(false) => return Ok(false),
@@ -90,17 +90,17 @@ pub(super) fn resume(
 /// Places a task on the machine where its started agent is now, and returns whether that one may
 /// work; `None` if the machine does not offer the project. A task without such an agent needs no
 /// room.
-pub(super) fn find_room(state: &impl Read, work: &mut Work) -> Result<Option<bool>, Fault> {
+pub(super) fn find_capacity(state: &impl Read, work: &mut Work) -> Result<Option<bool>, Fault> {
     let moved = moved_to(state, work)?;
     let Some(Started { node, project }) = &mut work.started else { return Ok(Some(true)) };
     *node = moved.unwrap_or(*node);
     let config = tables::WORKER_CONFIGS.get(state, *node)?.unwrap_or_default();
     let load = load(state, &machine(*node))?;
-    Ok(config.offer_for(project).map(|offer| !config.is_over_budget && has_room(offer, load)))
+    Ok(config.offer_for(project).map(|offer| !config.is_over_budget && has_capacity(offer, load)))
 }
 
 /// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
-pub(crate) fn note_status(
+pub(crate) fn on_status_change(
     context: &mut Context<'_, impl Store>,
     before: &CallerRow,
     after: &CallerRow,
@@ -117,11 +117,11 @@ fn timer(first: u64) -> Due {
 /// Returns the oldest task under a number in the index of stages, from this one on.
 fn next(state: &impl Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> {
     let start = tables::STAGES.key((stage, first));
-    let range = KeyRange { start, ..tables::STAGES.beginning::<u8>(stage) };
+    let range = KeyRange { start, ..tables::STAGES.prefix_range::<u8>(stage) };
     tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
 }
 
-fn has_room(offer: &Offer, load: usize) -> bool {
+fn has_capacity(offer: &Offer, load: usize) -> bool {
     u32::try_from(load).is_ok_and(|load| load < offer.max_agents)
 }
 
@@ -135,13 +135,13 @@ fn is_idle(row: &CallerRow) -> bool {
 pub(crate) fn assign_ready(
     context: &mut Context<'_, impl Store>,
     due: &Due,
-) -> Result<Reply, Stop> {
-    let mut hands = Candidates::load(context.state)?;
-    let (mut first, mut handed) = (due.generation, 0_usize);
-    for looked in 0..=team::WALK_MAX {
-        let among = if hands.is_any_free() { Stage::Ready.number() } else { PRIORITY_STAGE };
+) -> Result<Reply, CommandError> {
+    let mut candidates = Candidates::load(context.state)?;
+    let (mut first, mut assigned) = (due.generation, 0_usize);
+    for scanned in 0..=team::SCAN_MAX {
+        let among = if candidates.is_any_free() { Stage::Ready.number() } else { PRIORITY_STAGE };
         let Some(id) = next(context.state, among, first)? else { break };
-        if looked >= team::WALK_MAX || handed >= team::ASSIGNED_MAX {
+        if scanned >= team::SCAN_MAX || assigned >= team::ASSIGNED_MAX {
             schedule_assignment_from(context, id)?;
             break;
         }
@@ -151,12 +151,17 @@ pub(crate) fn assign_ready(
             if !resume(context, &mut card)? {
                 continue;
             }
-        } else if let Some(owner) = hands.conversation_for(context.state, &card)? {
-            card.give(context, &owner)?;
-        } else if let Some(started) = hands.machine_for(&card) {
-            let place = cluster::display_name(context.state, started.node)?;
+        } else if let Some(owner) = candidates.conversation_for(context.state, &card)? {
+            card.assign_to(context, &owner)?;
+        } else if let Some(started) = candidates.machine_for(&card) {
+            let machine_name = cluster::display_name(context.state, started.node)?;
             (card.work.started, card.work.refusals) = (Some(started), 0);
-            card.note(context, StepKind::Assigned, &format!("to a new agent on {place}"), None)?;
+            card.add_step(
+                context,
+                StepKind::Assigned,
+                &format!("to a new agent on {machine_name}"),
+                None,
+            )?;
             card.begin(context)?;
         } else {
             continue;
@@ -165,10 +170,10 @@ pub(crate) fn assign_ready(
             tally::count(context.state, "tasks_handed_out")?;
         }
         card.save(context)?;
-        handed = handed.saturating_add(1);
-        hands = Candidates::load(context.state)?;
+        assigned = assigned.saturating_add(1);
+        candidates = Candidates::load(context.state)?;
     }
-    Ok(Reply::fired(handed))
+    Ok(Reply::fired(assigned))
 }
 
 /// The candidates for a task, each with its number of tasks in progress.
@@ -206,7 +211,7 @@ impl Candidates {
 
     fn is_any_free(&self) -> bool {
         let starts = |(_, config, load): &(NodeId, WorkerConfig, usize)| {
-            config.offers.iter().any(|offer| has_room(offer, *load))
+            config.offers.iter().any(|offer| has_capacity(offer, *load))
         };
         self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.iter().any(starts)
     }
@@ -216,12 +221,12 @@ impl Candidates {
     fn conversation_for(&self, state: &impl Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
         if let Some(owner) = &work.owner {
-            return Ok((!is_resting(state, owner)?).then(|| owner.clone()));
+            return Ok((!is_machine_over_budget(state, owner)?).then(|| owner.clone()));
         }
         for (row, load) in &self.conversations {
             let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
             let is_free =
-                if work.former.is_empty() { *load == 0 } else { *load < team::AT_WORK_MAX };
+                if work.former.is_empty() { *load == 0 } else { *load < team::IN_PROGRESS_MAX };
             if judges
                 || !is_free
                 || work.former.contains(&row.id)
@@ -246,7 +251,7 @@ impl Candidates {
             .filter(|_| work.is_confirmed && work.owner.is_none())
             .filter_map(|(node, config, load)| {
                 let offer = config.offer_for(&work.project)?;
-                has_room(offer, *load)
+                has_capacity(offer, *load)
                     .then(|| (work.former.contains(&machine(*node)), *load, *node, &offer.project))
             });
         fitting.min().map(|(_, _, node, project)| Started { node, project: project.clone() })

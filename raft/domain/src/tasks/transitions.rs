@@ -3,13 +3,13 @@
 use alloc::format;
 
 use super::card::{Card, stage_of};
-use super::workers::is_resting;
+use super::workers::is_machine_over_budget;
 use super::{
     Action, Stage, StepKind, leases, load, notifications, plans, promises, review, scheduler,
 };
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -23,7 +23,7 @@ pub(super) fn run(
     epoch: Option<u64>,
     text: &str,
     what: &Move,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let text = text.trim_matches(texts::is_blank);
     let mut card = Card::load(context, task)?;
@@ -41,9 +41,9 @@ pub(super) fn run(
             let why = "end your turn: your last answer is handed in, with what you have changed";
             return Err(card.conflict(why).into());
         }
-        Move::Submit(evidence) => review::hand_in(context, &mut card, text, evidence)?,
+        Move::Submit(evidence) => review::submit(context, &mut card, text, evidence)?,
         Move::Accept => review::accept(context, &mut card, text)?,
-        Move::Return => review::send_back(context, &mut card, text)?,
+        Move::Return => review::request_changes(context, &mut card, text)?,
         Move::Reopen => review::reopen(context, &mut card, text)?,
         Move::Assign { owner, tokens_max } => {
             assign(context, &mut card, owner.as_deref(), *tokens_max)?;
@@ -62,7 +62,7 @@ pub(super) fn follow_update(
     context: &mut Context<'_, impl Store>,
     task: Task,
     change: &TaskChange,
-) -> Result<Task, Stop> {
+) -> Result<Task, CommandError> {
     if task.work.is_none() {
         return Ok(task);
     }
@@ -75,7 +75,7 @@ pub(super) fn follow_update(
     let is_own = card.work.workers().contains(&card.by);
     match change.status.status() {
         None | Some(TaskStatus::Running) if is_own => leases::renew(&mut card, context.now.tick),
-        None => card.check_in_charge()?,
+        None => card.check_can_manage()?,
         Some(TaskStatus::Running) => claim(context, &mut card)?,
         Some(_) => {
             let why = "it has criteria, so call board with action hand_in, release or cancel";
@@ -83,11 +83,11 @@ pub(super) fn follow_update(
         }
     }
     card.save(context)?;
-    Ok(tables::TASKS.must(context.state, task.id)?)
+    Ok(tables::TASKS.require(context.state, task.id)?)
 }
 
 /// Checks that the caller is currently working on the task.
-fn check_own(state: &impl Read, card: &Card) -> Result<(), Stop> {
+fn check_own(state: &impl Read, card: &Card) -> Result<(), CommandError> {
     if card.work.workers().contains(&card.by) {
         return Ok(());
     }
@@ -99,7 +99,11 @@ fn check_own(state: &impl Read, card: &Card) -> Result<(), Stop> {
     Err(card.conflict(&why).into())
 }
 
-fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -> Result<(), Stop> {
+fn confirm(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    text: &str,
+) -> Result<(), CommandError> {
     people::check_person(context)?;
     let why = "there is nothing to confirm";
     card.check_stage(Action::Confirm, why)?;
@@ -107,14 +111,14 @@ fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -
         return Err(card.conflict(why).into());
     }
     card.work.is_confirmed = true;
-    card.note(context, StepKind::Confirmed, text, None)?;
+    card.add_step(context, StepKind::Confirmed, text, None)?;
     if card.work.stage == Stage::Unconfirmed {
-        card.launch(context)?;
+        card.enqueue_and_begin(context)?;
     }
     Ok(scheduler::schedule_assignment(context)?)
 }
 
-fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
+fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
     let by = card.by.clone();
     if let Some(owner) = card.work.owner.as_ref().filter(|owner| **owner != by) {
         let why = format!("it is {}'s; take another", people::name_of(context.state, owner)?);
@@ -122,14 +126,14 @@ fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), S
     }
     card.check_stage(Action::Claim, "only a ready one can be claimed")?;
     plans::check_owner(&card.work, Some(&by))?;
-    if !card.is_by_person() && load(context.state, &by)? >= team::AT_WORK_MAX {
+    if !card.is_by_person() && load(context.state, &by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full("caller: works on 4 tasks; hand one in, or release it").into());
     }
-    if is_resting(context.state, &by)? {
+    if is_machine_over_budget(context.state, &by)? {
         let what = "caller: its machine has used up today's tokens; a person can raise the limit";
         return Err(Rejection::full(what).into());
     }
-    Ok(card.give(context, &by)?)
+    Ok(card.assign_to(context, &by)?)
 }
 
 fn assign(
@@ -137,14 +141,14 @@ fn assign(
     card: &mut Card,
     owner: Option<&str>,
     tokens_max: Option<u64>,
-) -> Result<(), Stop> {
-    card.check_in_charge()?;
+) -> Result<(), CommandError> {
+    card.check_can_manage()?;
     card.check_stage(Action::Assign, "it cannot be assigned now")?;
     if tokens_max.is_some() || !matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         people::check_person(context)?;
     }
     let owner =
-        owner.map(|name| people::named_as(context.state, EntityKind::Owner, name)).transpose()?;
+        owner.map(|name| people::resolve(context.state, EntityKind::Owner, name)).transpose()?;
     plans::check_owner(&card.work, owner.as_deref())?;
     card.work.tokens_max = tokens_max.or(card.work.tokens_max);
     if let Some(why) = leases::over_limit(&card.work) {
@@ -163,12 +167,16 @@ fn assign(
         }
     }
     (card.work.owner, card.work.started) = (owner, None);
-    card.launch(context)?;
+    card.enqueue_and_begin(context)?;
     Ok(scheduler::schedule_assignment(context)?)
 }
 
-fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> Result<(), Stop> {
-    card.check_in_charge()?;
+fn cancel(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), CommandError> {
+    card.check_can_manage()?;
     card.check_stage(Action::Cancel, "it cannot be cancelled any more")?;
     if why.chars().count() < team::REASON_CHARS_MIN {
         let rule = "must say why it is cancelled, in at least 10 characters";
@@ -176,9 +184,9 @@ fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> 
     }
     notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;
     if card.task.status == TaskStatus::Running {
-        card.score(context.state, false)?;
+        card.record_outcome(context.state, false)?;
     }
     card.enter(Stage::Cancelled, context.now.tick);
     card.work.reason = Some(why.into());
-    Ok(card.note(context, StepKind::Cancelled, why, None)?)
+    Ok(card.add_step(context, StepKind::Cancelled, why, None)?)
 }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::{plans, scheduler};
 use crate::command::board::Offer;
-use crate::context::{Context, Stop};
+use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::{self, team};
@@ -57,15 +57,19 @@ pub fn worker_configs(state: &impl Read) -> Result<BTreeMap<NodeId, WorkerConfig
     WORKER_CONFIGS.rows(state, WORKER_CONFIGS.all(), Direction::Forward).collect()
 }
 
-pub(super) fn offer(context: &mut Context<'_, impl Store>, offer: &Offer) -> Result<Reply, Stop> {
+pub(super) fn offer(
+    context: &mut Context<'_, impl Store>,
+    offer: &Offer,
+) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
-    let project = plans::project(texts::said("project", &offer.project, team::LINE_CHARS_MAX)?)?;
-    let mut config = own(context)?;
+    let project =
+        plans::project(texts::trimmed_line("project", &offer.project, team::LINE_CHARS_MAX)?)?;
+    let mut config = own_config(context)?;
     config.offers.retain(|known| known.project != project);
     if offer.max_agents > 0 {
         texts::check_line("folder", &offer.folder, limits::CWD_BYTES_MAX)?;
         texts::check_line("agent", &offer.agent, limits::AGENT_NAME_CHARS_MAX)?;
-        if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::AT_WORK_MAX) {
+        if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::IN_PROGRESS_MAX) {
             return Err(Rejection::invalid("most", "must be 0 to 4").into());
         }
         if config.offers.len() >= team::OFFERS_MAX {
@@ -79,31 +83,34 @@ pub(super) fn offer(context: &mut Context<'_, impl Store>, offer: &Offer) -> Res
     save(context, &config)
 }
 
-pub(super) fn limit(
+pub(super) fn set_token_limit(
     context: &mut Context<'_, impl Store>,
     tokens_a_day: Option<u64>,
-) -> Result<Reply, Stop> {
+) -> Result<Reply, CommandError> {
     people::check_person(context)?;
     let detail = tokens_a_day.map_or_else(|| "none".into(), |most| format!("{most} tokens a day"));
     events::record(context, "board.limit", None, Some(detail))?;
     // Until the machine has counted, it gets nothing.
-    let config =
-        WorkerConfig { tokens_a_day, is_over_budget: tokens_a_day.is_some(), ..own(context)? };
+    let config = WorkerConfig {
+        tokens_a_day,
+        is_over_budget: tokens_a_day.is_some(),
+        ..own_config(context)?
+    };
     save(context, &config)
 }
 
 /// Returns whether the id belongs to a conversation whose machine has used up its daily tokens.
-pub(super) fn is_resting(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(super) fn is_machine_over_budget(state: &impl Read, id: &str) -> Result<bool, Fault> {
     let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
     let config = row.map(|row| WORKER_CONFIGS.get(state, row.home)).transpose()?.flatten();
     Ok(config.is_some_and(|config| config.is_over_budget))
 }
 
-pub(super) fn rest(
+pub(super) fn set_over_budget(
     context: &mut Context<'_, impl Store>,
     is_over_budget: bool,
-) -> Result<Reply, Stop> {
-    let before = own(context)?;
+) -> Result<Reply, CommandError> {
+    let before = own_config(context)?;
     save(
         context,
         &WorkerConfig { is_over_budget: is_over_budget && before.tokens_a_day.is_some(), ..before },
@@ -115,17 +122,20 @@ pub(crate) fn forget_member(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
 ) -> Result<(), Fault> {
-    WORKER_CONFIGS.discard(context.state, node)?;
+    WORKER_CONFIGS.delete_if_present(context.state, node)?;
     scheduler::schedule_assignment(context)
 }
 
-fn own(context: &Context<'_, impl Store>) -> Result<WorkerConfig, Fault> {
+fn own_config(context: &Context<'_, impl Store>) -> Result<WorkerConfig, Fault> {
     Ok(WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default())
 }
 
-fn save(context: &mut Context<'_, impl Store>, config: &WorkerConfig) -> Result<Reply, Stop> {
+fn save(
+    context: &mut Context<'_, impl Store>,
+    config: &WorkerConfig,
+) -> Result<Reply, CommandError> {
     if config.offers.is_empty() && config.tokens_a_day.is_none() {
-        WORKER_CONFIGS.discard(context.state, context.node)?;
+        WORKER_CONFIGS.delete_if_present(context.state, context.node)?;
     } else {
         WORKER_CONFIGS.put(context.state, context.node, config)?;
     }

@@ -89,7 +89,7 @@ impl Iterator for Sequence {
     type Item = Entry;
 
     fn next(&mut self) -> Option<Entry> {
-        self.pass();
+        self.advance_time();
         let (node, proposal) = self.proposal();
         let stamp = Stamp { tick: self.tick, at: self.at, node };
         let entry = Entry { index: self.index, stamp, proposal };
@@ -97,7 +97,7 @@ impl Iterator for Sequence {
         // If its own state fails, the sequence ends, and the test sees too few entries.
         let outcome = apply(&mut self.state, &entry, &mut events).ok()?;
         self.index = self.index.saturating_add(1);
-        self.learn(&entry, outcome.is_ok());
+        self.observe(&entry, outcome.is_ok());
         Some(entry)
     }
 }
@@ -128,7 +128,7 @@ impl Sequence {
     }
 
     /// Lets time pass: mostly a little, sometimes a minute, rarely a day, a month or a year.
-    fn pass(&mut self) {
+    fn advance_time(&mut self) {
         const HOUR: u64 = 60 * 60 * 1000;
         let passed = match self.random.below(200) {
             0 => match self.random.below(10) {
@@ -146,7 +146,7 @@ impl Sequence {
     }
 
     /// Notes new members and boots, and proposals that may be retried.
-    fn learn(&mut self, entry: &Entry, done: bool) {
+    fn observe(&mut self, entry: &Entry, done: bool) {
         if done && let Command::Cluster(ClusterCommand::Admit { .. }) = entry.proposal.command {
             let members = cluster::members(&self.state).unwrap_or_default();
             if members.iter().any(|member| member.id == entry.index) {
@@ -167,68 +167,68 @@ impl Sequence {
 
     fn proposal(&mut self) -> (NodeId, Proposal) {
         if !matches!(cluster::info(&self.state), Ok(Some(_))) {
-            return self.make(0, Actor::Node, found());
+            return self.wrap(0, Actor::Node, found());
         }
         if self.begins_upgraded
-            && let Some(command) = self.upgrade_at_once()
+            && let Some(command) = self.next_upgrade()
         {
-            return self.make(0, Actor::Node, command);
+            return self.wrap(0, Actor::Node, command);
         }
         if self.is_due() && self.random.chance(20) {
             let member = self.some_member();
             let command = self.fire();
-            return self.make(member, Actor::Node, command);
+            return self.wrap(member, Actor::Node, command);
         }
-        if let Some(proposal) = self.teamwork() {
+        if let Some(proposal) = self.team_proposal() {
             return proposal;
         }
-        let going_on = match self.random.below(100) {
+        let follow_up = match self.random.below(100) {
             // The same call again, with or without other contents.
-            0..=9 => return self.again(),
+            0..=9 => return self.retry(),
             10..=11 => {
-                let (node, mut proposal) = self.again();
+                let (node, mut proposal) = self.retry();
                 proposal.command = self.chat();
                 return (node, proposal);
             }
             12..=31 => {
                 let node = self.some_node();
                 let command = self.node_command(node);
-                return self.make(node, Actor::Node, command);
+                return self.wrap(node, Actor::Node, command);
             }
             32..=33 => return self.hostile(),
-            34..=41 => self.upload_goes_on(),
-            42..=48 => self.agreement(),
+            34..=41 => self.continue_upload(),
+            42..=48 => self.consensus_step(),
             _ => None,
         };
-        match going_on {
-            Some((id, command)) => self.speak(id, command),
-            None => self.talk(),
+        match follow_up {
+            Some((id, command)) => self.as_caller(id, command),
+            None => self.caller_proposal(),
         }
     }
 
     /// Makes a command of a caller.
-    fn talk(&mut self) -> (NodeId, Proposal) {
+    fn caller_proposal(&mut self) -> (NodeId, Proposal) {
         let (client, id) = self.some_caller();
         let known = crate::conversations::caller_row(&self.state, &id);
         let command = match known {
             Ok(None) if self.random.chance(80) => self.register(client),
             _ => self.conversation_command(client, &id),
         };
-        self.speak(id, command)
+        self.as_caller(id, command)
     }
 
     /// Wraps a caller's command, mostly as its home node would.
-    fn speak(&mut self, id: String, command: Command) -> (NodeId, Proposal) {
+    fn as_caller(&mut self, id: String, command: Command) -> (NodeId, Proposal) {
         let row = crate::conversations::caller_row(&self.state, &id).ok().flatten();
-        let home = row.and_then(|row| self.place(row.home));
+        let home = row.and_then(|row| self.position_of(row.home));
         let node = match home {
             Some(home) if self.random.chance(95) => home,
             _ => self.some_node(),
         };
-        self.make(node, Actor::Caller(id), command)
+        self.wrap(node, Actor::Caller(id), command)
     }
 
-    fn place(&self, node: NodeId) -> Option<usize> {
+    fn position_of(&self, node: NodeId) -> Option<usize> {
         self.nodes.iter().position(|known| known.id == node)
     }
 
@@ -237,21 +237,21 @@ impl Sequence {
         usize::try_from(self.random.below(length)).unwrap_or_default()
     }
 
-    fn again(&mut self) -> (NodeId, Proposal) {
+    fn retry(&mut self) -> (NodeId, Proposal) {
         match self.random.one(&self.past) {
             Some(old) => old.clone(),
-            None => self.make(0, Actor::Node, found()),
+            None => self.wrap(0, Actor::Node, found()),
         }
     }
 
     /// Wraps a command as the node at this position would.
-    fn make(&mut self, place: usize, actor: Actor, command: Command) -> (NodeId, Proposal) {
+    fn wrap(&mut self, position: usize, actor: Actor, command: Command) -> (NodeId, Proposal) {
         let by_client = self.random.chance(20);
         let lag = self.random.below(4);
         let mut id = cluster::FIRST_NODE;
         let mut answered = Answered { boot: 0, below: 0 };
         let mut request = RequestId::Client(String::new());
-        if let Some(node) = self.nodes.get_mut(place) {
+        if let Some(node) = self.nodes.get_mut(position) {
             if let Command::System(SystemCommand::Started { boot, nonce, .. }) = &command
                 && *boot > node.boot
             {
@@ -329,10 +329,10 @@ impl Sequence {
         }
     }
 
-    fn node_command(&mut self, place: usize) -> Command {
+    fn node_command(&mut self, position: usize) -> Command {
         match self.random.below(100) {
             0..=19 => self.fire(),
-            20..=27 => self.started(place),
+            20..=27 => self.started(position),
             28..=33 => self.transition(),
             34..=40 => self.report(),
             41..=43 => self.node_states(),
@@ -346,8 +346,8 @@ impl Sequence {
                 Command::System(SystemCommand::Upgrade { to })
             }
             51..=52 => self.quota(),
-            53..=58 => self.told(),
-            59..=64 => Command::Agents(self.agent(place)),
+            53..=58 => self.delivered_news(),
+            59..=64 => Command::Agents(self.agent(position)),
             _ => Command::Cluster(self.cluster()),
         }
     }
@@ -370,8 +370,8 @@ impl Sequence {
     }
 
     /// Makes a start: mostly the next boot, sometimes the same or an older one.
-    fn started(&mut self, place: usize) -> Command {
-        let known = self.nodes.get(place).map_or((0, 0), |node| (node.boot, node.nonce));
+    fn started(&mut self, position: usize) -> Command {
+        let known = self.nodes.get(position).map_or((0, 0), |node| (node.boot, node.nonce));
         let (boot, nonce) = match self.random.below(10) {
             0 => (known.0.saturating_sub(1), known.1),
             1 => (known.0, known.1.saturating_add(1)),
@@ -422,13 +422,13 @@ impl Sequence {
                 ClusterCommand::Voters { voters }
             }
             89..=93 => {
-                let place = self.some_node();
-                let node = self.nodes.get(place).map_or(0, |node| node.id);
+                let position = self.some_node();
+                let node = self.nodes.get(position).map_or(0, |node| node.id);
                 ClusterCommand::Remove { node }
             }
             94 => {
-                let place = self.some_node();
-                let node = self.nodes.get(place).map_or(0, |node| node.id);
+                let position = self.some_node();
+                let node = self.nodes.get(position).map_or(0, |node| node.id);
                 ClusterCommand::Appoint { node }
             }
             95..=97 => {
@@ -451,10 +451,10 @@ impl Sequence {
 
     /// Makes a command that no honest node sends.
     fn hostile(&mut self) -> (NodeId, Proposal) {
-        let place = self.some_node();
+        let position = self.some_node();
         let command = self.chat();
         let long = "\0ü".repeat(self.length(300));
-        let (node, mut proposal) = self.make(place, Actor::Caller(long.clone()), command);
+        let (node, mut proposal) = self.wrap(position, Actor::Caller(long.clone()), command);
         match self.random.below(7) {
             0 => proposal.version = u32::MAX,
             1 => proposal.request = RequestId::Client(long),

@@ -92,7 +92,7 @@ fn damaged_rows_are_faults_or_harmless() {
         {
             let mut overlay = Overlay::new(&store);
             overlay.put(&key, damaged).unwrap();
-            let asked = ask(&overlay);
+            let asked = run_queries(&overlay);
             let applied = rest.iter().try_for_each(|entry| {
                 apply(&mut overlay, entry, &mut Vec::new()).map(|_outcome| ())
             });
@@ -103,7 +103,7 @@ fn damaged_rows_are_faults_or_harmless() {
 }
 
 /// Runs every query.
-fn ask(state: &impl Read) -> Result<(), Fault> {
+fn run_queries(state: &impl Read) -> Result<(), Fault> {
     let room = Room::Global;
     invariants::check(state)?;
     cluster::info(state)?;

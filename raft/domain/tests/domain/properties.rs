@@ -163,7 +163,7 @@ fn run(entries: &[Entry], borders: u64) -> (MemoryStore, Vec<Result<Reply, Rejec
 
 /// Applies one entry as a batch of its own; returns its answer, and whether the content is
 /// unchanged.
-fn one(store: &mut MemoryStore, entry: &Entry) -> (Result<Reply, Rejection>, bool) {
+fn apply_one(store: &mut MemoryStore, entry: &Entry) -> (Result<Reply, Rejection>, bool) {
     let before = digest::read(store).unwrap().content;
     let mut outcomes = testing::apply_batch(store, std::slice::from_ref(entry)).unwrap();
     (outcomes.pop().unwrap(), digest::read(store).unwrap().content == before)
@@ -295,7 +295,7 @@ proptest! {
     fn invariants_hold_after_every_entry(seed: u64) {
         let mut store = MemoryStore::default();
         for entry in Sequence::new(seed).take(300) {
-            let _answered = one(&mut store, &entry);
+            let _answered = apply_one(&mut store, &entry);
             let found = invariants::check(&store).unwrap();
             prop_assert!(found.is_empty(), "after {entry:?}: {found:#?}");
         }
@@ -315,7 +315,7 @@ proptest! {
     fn a_refusal_changes_no_content(seed: u64) {
         let mut store = MemoryStore::default();
         for entry in Sequence::new(seed).take(400) {
-            let (outcome, same) = one(&mut store, &entry);
+            let (outcome, same) = apply_one(&mut store, &entry);
             prop_assert!(outcome.is_ok() || same, "{entry:?} gave {outcome:?}");
         }
     }
@@ -327,7 +327,7 @@ proptest! {
         let mut random = Random::new(retry);
         let mut repeated = 0;
         for entry in &entries {
-            let (first, _) = one(&mut store, entry);
+            let (first, _) = apply_one(&mut store, entry);
             // Refusals that leave the request id free are decided again; everything else comes from
             // the record.
             let kept = !matches!(
@@ -341,7 +341,7 @@ proptest! {
                 let mut again = entry.clone();
                 again.index += 100_000;
                 again.stamp.tick += random.below(1_000);
-                let (second, same) = one(&mut store, &again);
+                let (second, same) = apply_one(&mut store, &again);
                 prop_assert!(same, "{entry:?} had a second effect: {second:?}");
                 let expired = second == Err(Rejection::RequestExpired);
                 prop_assert!(first == second || expired, "{entry:?}: {first:?}, {second:?}");
@@ -365,7 +365,7 @@ proptest! {
             let is_called = command.origin() == Origin::Caller;
             let actor = if is_called { Actor::Caller(caller.id.clone()) } else { Actor::Node };
             entry = following(&entry, caller.home, actor, command);
-            let (outcome, same) = one(&mut store, &entry);
+            let (outcome, same) = apply_one(&mut store, &entry);
             prop_assert!(outcome.is_ok() || same, "{entry:?} gave {outcome:?}");
             let kept = outcome.as_ref().map_or_else(codec::encode_value, codec::encode_value);
             prop_assert!(kept.len() <= nexus_domain::limits::OUTCOME_BYTES_MAX, "{outcome:?}");
@@ -382,7 +382,7 @@ proptest! {
         let mut entries = testing::entries(seed, 60);
         entries.extend(hostile);
         for entry in &entries {
-            let (outcome, same) = one(&mut store, entry);
+            let (outcome, same) = apply_one(&mut store, entry);
             prop_assert!(outcome.is_ok() || same, "{entry:?} gave {outcome:?}");
             let found = invariants::check(&store).unwrap();
             prop_assert!(found.is_empty(), "after {entry:?}: {found:#?}");
@@ -423,11 +423,11 @@ proptest! {
 
     #[test]
     fn damaged_entries_are_refused_or_read(
-        entry in common::entry(), place: proptest::sample::Index, value: u8,
+        entry in common::entry(), offset: proptest::sample::Index, value: u8,
     ) {
         let mut bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
-        let place = place.index(bytes.len());
-        bytes[place] = value;
+        let offset = offset.index(bytes.len());
+        bytes[offset] = value;
         if let Ok(read) = codec::decode_entry(entry.index, &bytes) {
             // Whatever can be read is in canonical form.
             prop_assert_eq!(codec::encode_entry(&read.stamp, &read.proposal), bytes);
@@ -440,13 +440,13 @@ proptest! {
 fn kept_answers_are_small() {
     let mut store = MemoryStore::default();
     let mut entry = Sequence::new(3).next().unwrap();
-    one(&mut store, &entry).0.unwrap();
+    apply_one(&mut store, &entry).0.unwrap();
     let RequestId::Node { node, boot, .. } = entry.proposal.request else { panic!("{entry:?}") };
     entry.index += 1;
     entry.proposal.request = RequestId::Node { node, boot, counter: 1_000 };
     let id = "ü".repeat(20_000);
     entry.proposal.command = Command::Cluster(ClusterCommand::Withdraw { id });
-    one(&mut store, &entry).0.unwrap_err();
+    apply_one(&mut store, &entry).0.unwrap_err();
     let rows = store.scan(KeyRange::prefix(&[3]), Direction::Forward);
     let longest = rows.map(|row| row.unwrap().1.len()).max().unwrap();
     // The record also has a hash of the call.

@@ -180,8 +180,8 @@ mod tests {
                 quiet_ticks: 0,
                 timer: 0,
                 reminded_at: None,
-                told_stances: 0,
-                told_missing: false,
+                delivered_stances: 0,
+                delivered_missing: false,
             }),
             kept_until: 0,
         };

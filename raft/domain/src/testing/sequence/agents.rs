@@ -12,7 +12,7 @@ use crate::{SUPPORTED, agents, cluster, system};
 
 impl Sequence {
     /// Returns the next step towards the newest state version, until the cluster has it.
-    pub(super) fn upgrade_at_once(&mut self) -> Option<Command> {
+    pub(super) fn next_upgrade(&mut self) -> Option<Command> {
         let version = system::state_version(&self.state).ok()?;
         if version >= SUPPORTED {
             self.begins_upgraded = false;
@@ -29,8 +29,8 @@ impl Sequence {
     }
 
     /// Makes what a node notes about the agents on its machine.
-    pub(super) fn agent(&mut self, place: usize) -> AgentCommand {
-        let node = self.nodes.get(place).map_or(0, |node| node.id);
+    pub(super) fn agent(&mut self, position: usize) -> AgentCommand {
+        let node = self.nodes.get(position).map_or(0, |node| node.id);
         let id = self.some_approval(node);
         let (run, agent) = (format!("run{}", self.random.below(9)), "claude".into());
         let session = format!("session{}", self.random.below(2));
@@ -45,8 +45,8 @@ impl Sequence {
 
     /// Makes what a person decides about agents.
     pub(super) fn decision(&mut self) -> AgentCommand {
-        let place = self.some_member();
-        let node = self.nodes.get(place).map_or(0, |node| node.id);
+        let position = self.some_member();
+        let node = self.nodes.get(position).map_or(0, |node| node.id);
         let who = match self.random.below(4) {
             0 => Grantee::Everybody,
             1 => Grantee::Member(node),

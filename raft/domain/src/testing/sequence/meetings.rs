@@ -40,7 +40,7 @@ impl Sequence {
     }
 
     /// Makes a node's report of what it told whom, and whom it woke.
-    pub(super) fn told(&mut self) -> Command {
+    pub(super) fn delivered_news(&mut self) -> Command {
         let mut told = Vec::new();
         for _ in 0..self.random.below(5) {
             let (_, id) = self.some_caller();
@@ -66,18 +66,18 @@ impl Sequence {
                 woke,
             });
         }
-        told.truncate(crate::limits::TOLD_MAX);
+        told.truncate(crate::limits::DELIVERED_NEWS_MAX);
         Command::Meeting(MeetingCommand::MarkDelivered { told })
     }
 
     /// Makes a command that brings a draft closer to consensus: a missing endorsement, or the
     /// withdrawal of an objection.
-    pub(super) fn agreement(&mut self) -> Option<(String, Command)> {
+    pub(super) fn consensus_step(&mut self) -> Option<(String, Command)> {
         let meeting = self.some_meeting();
         let proposal = meetings::meeting(&self.state, &meeting).ok()??.draft_number();
         let now = meetings::approvals(&self.state, &meeting, proposal).ok()??;
         let (id, opinion) = match (now.objections.first(), now.waiting.first()) {
-            (Some(said), _) => (said.id.clone(), Opinion::Withdraw),
+            (Some(objection), _) => (objection.id.clone(), Opinion::Withdraw),
             (None, Some(id)) => (id.clone(), Opinion::Endorse),
             (None, None) => return None,
         };

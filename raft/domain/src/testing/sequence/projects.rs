@@ -154,13 +154,13 @@ impl Sequence {
     }
 
     /// Continues an open upload, mostly as its owner; sometimes begins another one.
-    pub(super) fn upload_goes_on(&mut self) -> Option<(String, Command)> {
+    pub(super) fn continue_upload(&mut self) -> Option<(String, Command)> {
         let open = bodies::uploads(&self.state).unwrap_or_default();
         let (number, upload) = self.random.one(&open)?.clone();
         let command = if self.random.chance(35) {
             Command::Project(self.begin())
         } else {
-            self.go_on(number, &upload)
+            self.upload_step(number, &upload)
         };
         let owner = if self.random.chance(95) { upload.owner } else { self.some_caller().1 };
         Some((owner, command))
@@ -187,7 +187,7 @@ impl Sequence {
         ProjectCommand::BeginUpload { target, size, sha256 }
     }
 
-    fn go_on(&mut self, upload: u64, known: &Upload) -> Command {
+    fn upload_step(&mut self, upload: u64, known: &Upload) -> Command {
         if self.random.chance(5) {
             return Command::Project(ProjectCommand::AbandonUpload { upload });
         }
@@ -197,10 +197,10 @@ impl Sequence {
                 UploadFor::Text => self.document(Content::Uploaded(upload)),
             };
         }
-        let place = known.next().saturating_add(u64::from(self.random.chance(3)));
+        let index = known.next().saturating_add(u64::from(self.random.chance(3)));
         let length = known.size.saturating_sub(known.received).min(CHUNK_BYTES);
         let bytes = content(length.saturating_sub(u64::from(self.random.chance(3))));
-        Command::Project(ProjectCommand::UploadChunk { upload, place, bytes })
+        Command::Project(ProjectCommand::UploadChunk { upload, index, bytes })
     }
 
     fn document(&mut self, content: Content) -> Command {

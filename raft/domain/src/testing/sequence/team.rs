@@ -23,7 +23,7 @@ const PERSON: &str = "person:0";
 
 impl Sequence {
     /// Makes about every third proposal, once the state version allows it.
-    pub(super) fn teamwork(&mut self) -> Option<(NodeId, Proposal)> {
+    pub(super) fn team_proposal(&mut self) -> Option<(NodeId, Proposal)> {
         if system::state_version(&self.state).ok()? < VERSION_TEAMS || !self.random.chance(32) {
             return None;
         }
@@ -51,16 +51,20 @@ impl Sequence {
                         task,
                         work @ Work { started: Some(started), stage: Stage::InProgress, .. },
                     )) => {
-                        let saw = Command::Board(self.sighting(*task, work.epoch));
-                        return Some(self.make(self.place(started.node)?, Actor::Node, saw));
+                        let observe = Command::Board(self.observation(*task, work.epoch));
+                        return Some(self.wrap(
+                            self.position_of(started.node)?,
+                            Actor::Node,
+                            observe,
+                        ));
                     }
                     Some((task, work)) => self.task_command(*task, work, &mut by),
                 }
             }
         };
         if matches!(command, Command::Board(BoardCommand::SetOverBudget(_))) {
-            let place = self.some_member();
-            return Some(self.make(place, Actor::Node, command));
+            let position = self.some_member();
+            return Some(self.wrap(position, Actor::Node, command));
         }
         let home = conversations::caller_row(&self.state, &by).ok()?.map_or(0, |row| row.home);
         if !tables::MEMBERS.has(&self.state, home).ok()? {
@@ -69,10 +73,10 @@ impl Sequence {
             } else {
                 Client::Other
             });
-            let place = self.some_member();
-            return Some(self.make(place, Actor::Caller(by), register));
+            let position = self.some_member();
+            return Some(self.wrap(position, Actor::Caller(by), register));
         }
-        Some(self.speak(by, command))
+        Some(self.as_caller(by, command))
     }
 
     fn teammate(&mut self) -> String {
@@ -88,7 +92,7 @@ impl Sequence {
     }
 
     /// Returns one of the last numbers that a counter has given.
-    fn lately(&mut self, counter: &str) -> u64 {
+    fn recent_id(&mut self, counter: &str) -> u64 {
         let last = tables::TALLY.get(&self.state, counter).ok().flatten().unwrap_or_default();
         last.saturating_sub(self.random.below(2))
     }
@@ -118,7 +122,7 @@ impl Sequence {
     }
 
     fn decision_command(&mut self, by: &mut String) -> DecisionCommand {
-        let decision = self.lately("decisions_opened");
+        let decision = self.recent_id("decisions_opened");
         let option = format!("{}", self.random.below(3));
         let known = decisions::decision(&self.state, decision).ok().flatten();
         match (self.random.below(8), known) {
@@ -162,7 +166,7 @@ impl Sequence {
 
     fn reminder_command(&mut self) -> ReminderCommand {
         if self.random.chance(40) {
-            return ReminderCommand::Cancel(self.lately("reminders_set"));
+            return ReminderCommand::Cancel(self.recent_id("reminders_set"));
         }
         ReminderCommand::Set { to: self.maybe_teammate(), text: "tea".into(), at: self.soon() }
     }
@@ -205,7 +209,7 @@ impl Sequence {
         Evidence { output: output.into(), ..Evidence::default() }
     }
 
-    fn sighting(&mut self, task: u64, epoch: u64) -> BoardCommand {
+    fn observation(&mut self, task: u64, epoch: u64) -> BoardCommand {
         let what = match self.random.below(8) {
             0 => Observation::Progress,
             1 => Observation::Cost,
@@ -243,8 +247,8 @@ impl Sequence {
             (9..=11, _) => Move::Reopen,
             (number, Stage::Done | Stage::Cancelled | Stage::Failed) => {
                 return Command::Principle(match number {
-                    12..=14 => PrincipleCommand::Pin(self.lately("lessons_learnt")),
-                    15..=17 => PrincipleCommand::Retire(self.lately("lessons_learnt")),
+                    12..=14 => PrincipleCommand::Pin(self.recent_id("lessons_learnt")),
+                    15..=17 => PrincipleCommand::Retire(self.recent_id("lessons_learnt")),
                     _ => PrincipleCommand::Learn { task, text: format!("rule {number}") },
                 });
             }

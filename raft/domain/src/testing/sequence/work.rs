@@ -30,15 +30,15 @@ impl Sequence {
 
     /// Returns the position of a node that, mostly, is still a member.
     pub(super) fn some_member(&mut self) -> usize {
-        let mut place = self.some_node();
+        let mut position = self.some_node();
         for _ in 0..4 {
-            let node = self.nodes.get(place).map_or(0, |node| node.id);
+            let node = self.nodes.get(position).map_or(0, |node| node.id);
             if matches!(cluster::member(&self.state, node), Ok(Some(_))) {
                 break;
             }
-            place = self.some_node();
+            position = self.some_node();
         }
-        place
+        position
     }
 
     /// Makes a command of this conversation.
@@ -72,8 +72,8 @@ impl Sequence {
             50..=64 => {
                 let inbox = tables::INBOXES.get(&self.state, own).ok().flatten();
                 let number = inbox.unwrap_or_default().last.saturating_sub(self.random.below(8));
-                let letter = tables::ENVELOPES.get(&self.state, (own, number)).ok().flatten();
-                let message = letter.map_or_else(|| self.random.below(9), |letter| letter.id);
+                let envelope = tables::ENVELOPES.get(&self.state, (own, number)).ok().flatten();
+                let message = envelope.map_or_else(|| self.random.below(9), |envelope| envelope.id);
                 MailCommand::Reply { message, text, expects_reply, wake }
             }
             _ => {
@@ -93,7 +93,7 @@ impl Sequence {
                 let source_meeting = self.random.chance(20).then(|| self.some_meeting());
                 let metadata = self.metadata();
                 let ttl = self.random.chance(40).then(|| self.random.below(30 * 60 * 60 * 1000));
-                let (title, text) = self.words();
+                let (title, text) = self.title_and_text();
                 TaskCommand::Create { source_meeting, metadata, ttl, title, text }
             }
             30..=84 => {
@@ -105,7 +105,7 @@ impl Sequence {
                 let result_uri = self.random.chance(10).then(|| "https://x.example".to_string());
                 let error_message = self.random.chance(10).then(|| "went wröng".to_string());
                 let metadata = self.metadata();
-                let (title, text) = self.words();
+                let (title, text) = self.title_and_text();
                 let change = TaskChange {
                     status,
                     progress,
@@ -122,7 +122,7 @@ impl Sequence {
     }
 
     /// Makes a task's title and text; mostly none, since the log begins with state version 1.
-    fn words(&mut self) -> (Option<String>, Option<String>) {
+    fn title_and_text(&mut self) -> (Option<String>, Option<String>) {
         let title = self.random.chance(20).then(|| "Write it döwn".to_string());
         let text = self.random.chance(20).then(|| "word ".repeat(self.length(5)));
         (title, text)
@@ -166,7 +166,7 @@ impl Sequence {
                 announced: self.random.below(inbox.last.saturating_add(3)),
                 noticed: self.random.below(6),
                 arrived: inbox.cursor.taken.saturating_sub(self.random.below(2)),
-                runs_anew: self.random.chance(2).then_some(true),
+                is_resumed: self.random.chance(2).then_some(true),
             });
         }
         Command::Conversation(ConversationCommand::Report { reports })
@@ -177,8 +177,8 @@ impl Sequence {
         let states = [NodeState::Up, NodeState::Up, NodeState::Asleep, NodeState::Down];
         let mut changes = Vec::new();
         for _ in 0..self.random.below(4) {
-            let place = self.some_node();
-            let node = self.nodes.get(place).map_or(0, |node| node.id);
+            let position = self.some_node();
+            let node = self.nodes.get(position).map_or(0, |node| node.id);
             let state = self.random.one(&states).copied().unwrap_or_default();
             changes.push(NodeChange { node, state });
         }

@@ -107,8 +107,8 @@ pub(crate) fn project() -> BoxedStrategy<ProjectCommand> {
         (target, number(), bytes()).prop_map(|(target, size, sha256)| {
             ProjectCommand::BeginUpload { target, size, sha256 }
         }),
-        (number(), number(), bytes()).prop_map(|(upload, place, bytes)| {
-            ProjectCommand::UploadChunk { upload, place, bytes }
+        (number(), number(), bytes()).prop_map(|(upload, index, bytes)| {
+            ProjectCommand::UploadChunk { upload, index, bytes }
         }),
         number().prop_map(|upload| ProjectCommand::CommitAsset { upload }),
         number().prop_map(|upload| ProjectCommand::AbandonUpload { upload }),

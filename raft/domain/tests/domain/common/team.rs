@@ -122,7 +122,7 @@ fn step() -> BoxedStrategy<Move> {
 }
 
 fn board() -> BoxedStrategy<BoardCommand> {
-    let sighting = prop_oneof![
+    let observation = prop_oneof![
         Just(Observation::Progress),
         Just(Observation::Cost),
         text().prop_map(Observation::Began),
@@ -133,10 +133,9 @@ fn board() -> BoxedStrategy<BoardCommand> {
     ];
     let moves = (number(), maybe(number()), text(), step())
         .prop_map(|(task, epoch, text, what)| BoardCommand::Move { task, epoch, text, what });
-    let saw =
-        (number(), 0..3u64, maybe(number()), sighting).prop_map(|(task, epoch, tokens, what)| {
-            BoardCommand::Observe { task, epoch, tokens, what }
-        });
+    let observe = (number(), 0..3u64, maybe(number()), observation).prop_map(
+        |(task, epoch, tokens, what)| BoardCommand::Observe { task, epoch, tokens, what },
+    );
     let offer = (text(), text(), text(), small(), any::<bool>()).prop_map(
         |(project, folder, agent, max_agents, skips_approvals)| Offer {
             project,
@@ -149,7 +148,7 @@ fn board() -> BoxedStrategy<BoardCommand> {
     prop_oneof![
         3 => plan().prop_map(|plan| BoardCommand::Create(Box::new(plan))),
         8 => moves,
-        2 => saw,
+        2 => observe,
         1 => offer.prop_map(BoardCommand::Offer),
         1 => maybe(number()).prop_map(BoardCommand::SetTokenLimit),
         1 => any::<bool>().prop_map(BoardCommand::SetOverBudget),

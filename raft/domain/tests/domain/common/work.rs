@@ -84,7 +84,7 @@ pub(super) fn presence() -> BoxedStrategy<ConversationCommand> {
     let marks = (number(), number(), number(), number());
     let told = (any::<bool>(), option::of(any::<bool>()));
     let report = (text(), status, text(), told, marks).prop_map(
-        |(id, status, title, (ended, runs_anew), (silent_since, announced, noticed, arrived))| {
+        |(id, status, title, (ended, is_resumed), (silent_since, announced, noticed, arrived))| {
             Report {
                 id,
                 status,
@@ -94,7 +94,7 @@ pub(super) fn presence() -> BoxedStrategy<ConversationCommand> {
                 announced,
                 noticed,
                 arrived,
-                runs_anew,
+                is_resumed,
             }
         },
     );

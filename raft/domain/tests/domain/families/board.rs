@@ -29,7 +29,7 @@ fn listen() -> Command {
 }
 
 /// Returns the cost of a command, and of each entry that hands out tasks after it.
-fn with_handing(cluster: &mut Cluster, actor: &str, command: Command) -> Vec<Cost> {
+fn with_assignments(cluster: &mut Cluster, actor: &str, command: Command) -> Vec<Cost> {
     let mut costs = vec![cluster.cost(actor, command)];
     while due::first(&cluster.store).unwrap().is_some_and(|due| due.kind == DueKind::AssignTasks) {
         let fire = cluster.first_due().unwrap();
@@ -67,17 +67,19 @@ fn board_cost(count: usize) -> Vec<Cost> {
     ];
     let mut costs: Vec<_> = commands
         .into_iter()
-        .flat_map(|(by, command)| with_handing(&mut cluster, by, command))
+        .flat_map(|(by, command)| with_assignments(&mut cluster, by, command))
         .collect();
     let column = |stage| {
-        cluster.look(|state| tasks::in_stage(state, stage).take(20).try_for_each(|it| it.map(drop)))
+        cluster.rows_read(|state| {
+            tasks::in_stage(state, stage).take(20).try_for_each(|it| it.map(drop))
+        })
     };
     let looks = [
         column(Stage::Ready),
         column(Stage::InProgress),
         column(Stage::Done),
-        cluster.look(|state| tasks::last_submission(state, 1)),
-        cluster.look(|state| tasks::has_task_in_progress(state, ADA)),
+        cluster.rows_read(|state| tasks::last_submission(state, 1)),
+        cluster.rows_read(|state| tasks::has_task_in_progress(state, ADA)),
     ];
     costs.extend(looks.map(|read| Cost { read, changed: 0 }));
     costs
@@ -93,10 +95,10 @@ fn board_cost_is_independent_of_task_count() {
 #[test]
 fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
     let mut cluster = filled(2_500, "bank");
-    let costs = with_handing(&mut cluster, "", listen());
+    let costs = with_assignments(&mut cluster, "", listen());
     assert_eq!(costs.len(), 4);
-    assert!(costs.iter().all(|cost| cost.read < 2 * limits::team::WALK_MAX + 80), "{costs:?}");
-    let costs = with_handing(&mut cluster, PIA, plan("", &[]));
+    assert!(costs.iter().all(|cost| cost.read < 2 * limits::team::SCAN_MAX + 80), "{costs:?}");
+    let costs = with_assignments(&mut cluster, PIA, plan("", &[]));
     assert!(costs.iter().all(|cost| cost.read < 80), "{costs:?}");
     assert!(tasks::has_task_in_progress(&cluster.store, ADA).unwrap());
 }

@@ -128,7 +128,7 @@ impl Cluster {
     }
 
     /// Returns how many rows a query reads.
-    pub(crate) fn look<'a, T>(
+    pub(crate) fn rows_read<'a, T>(
         &'a self,
         ask: impl FnOnce(&Counting<'a>) -> Result<T, Fault>,
     ) -> usize {

@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 const READER: &str = "claude:b";
 
 /// Two conversations, and what the reader's client knows.
-struct Desk {
+struct Fixture {
     cluster: Cluster,
     incarnation: u64,
     /// Ids that the current process got, and that will be in its transcript if it lives on.
@@ -25,7 +25,7 @@ struct Desk {
     sent: BTreeSet<u64>,
 }
 
-impl Desk {
+impl Fixture {
     fn new() -> Self {
         let mut cluster = Cluster::new();
         for id in ["claude:a", READER] {
@@ -104,21 +104,21 @@ proptest! {
 
     #[test]
     fn unconfirmed_messages_are_redelivered(seed: u64) {
-        let mut desk = Desk::new();
+        let mut fixture = Fixture::new();
         let mut random = Random::new(seed);
         for _ in 0..120 {
             match random.below(10) {
-                0..=3 => desk.send(),
-                4..=5 => drop(desk.read(u32::try_from(random.below(5)).unwrap() + 1)),
-                6 => desk.call(),
-                7..=8 => desk.die(),
-                _ => desk.pass(random.below(8) * 60 * 60 * 1000),
+                0..=3 => fixture.send(),
+                4..=5 => drop(fixture.read(u32::try_from(random.below(5)).unwrap() + 1)),
+                6 => fixture.call(),
+                7..=8 => fixture.die(),
+                _ => fixture.pass(random.below(8) * 60 * 60 * 1000),
             }
-            let found = invariants::check(&desk.cluster.store).unwrap();
+            let found = invariants::check(&fixture.cluster.store).unwrap();
             prop_assert!(found.is_empty(), "{found:#?}");
         }
-        while desk.read(3) > 0 {}
-        prop_assert_eq!(&desk.arrived, &desk.sent);
-        prop_assert_eq!(mail::unread(&desk.cluster.store, READER).unwrap(), 0);
+        while fixture.read(3) > 0 {}
+        prop_assert_eq!(&fixture.arrived, &fixture.sent);
+        prop_assert_eq!(mail::unread(&fixture.cluster.store, READER).unwrap(), 0);
     }
 }

@@ -79,14 +79,14 @@ fn reads_among(count: usize) -> Vec<(&'static str, usize)> {
     let mut found = Vec::new();
     for phase in [None, Some(Phase::Active), Some(Phase::Closed), Some(Phase::Archived)] {
         assert_eq!(meetings::list(&cluster.store, phase, None, 3).unwrap().len(), 3);
-        found.push(("list", cluster.look(|state| meetings::list(state, phase, None, 3))));
+        found.push(("list", cluster.rows_read(|state| meetings::list(state, phase, None, 3))));
     }
     assert_eq!(meetings::default_meeting(&cluster.store).unwrap().as_ref(), Some(&plan));
-    found.push(("default", cluster.look(meetings::default_meeting)));
+    found.push(("default", cluster.rows_read(meetings::default_meeting)));
     assert_eq!(meetings::view(&cluster.store, &plan).unwrap().unwrap().members.len(), 2);
-    found.push(("view", cluster.look(|state| meetings::view(state, &plan))));
+    found.push(("view", cluster.rows_read(|state| meetings::view(state, &plan))));
     assert_eq!(meetings::news(&cluster.store, "codex:b", &[]).unwrap().len(), 1);
-    found.push(("news", cluster.look(|state| meetings::news(state, "codex:b", &[]))));
+    found.push(("news", cluster.rows_read(|state| meetings::news(state, "codex:b", &[]))));
     let post = MeetingCommand::Post { text: "here".into(), category: Category::None };
     let start = MeetingCommand::Start { topic: "next".into() };
     for (what, command) in [
@@ -130,9 +130,9 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
         assert!(news[0].reminded, "{id}: {news:?}");
         told.push(DeliveredNews { woke: true, ..news[0].told.clone() });
     }
-    told.extend(vec![told[0].clone(); limits::TOLD_MAX - told.len()]);
-    let tell = Command::Meeting(MeetingCommand::MarkDelivered { told });
-    let changed = cluster.cost("", tell).changed;
+    told.extend(vec![told[0].clone(); limits::DELIVERED_NEWS_MAX - told.len()]);
+    let report = Command::Meeting(MeetingCommand::MarkDelivered { told });
+    let changed = cluster.cost("", report).changed;
     assert!((200..=limits::COMMAND_ROWS_MAX).contains(&changed), "telling changed {changed} rows");
     for (number, id) in members.iter().enumerate() {
         let answer = cluster.run(id, stance(&plan, 1, Opinion::Endorse));
@@ -216,9 +216,9 @@ fn the_oldest_archived_meeting_makes_room_for_a_new_one() {
         cluster.run("mcp-1", end(id));
         cluster.run("mcp-1", archive(id));
     }
-    for (place, left) in [(0, 3), (1, 3)] {
+    for (index, left) in [(0, 3), (1, 3)] {
         cluster.run("mcp-1", start.clone());
-        assert_eq!(meetings::meeting(&cluster.store, &ids[place]).unwrap(), None);
+        assert_eq!(meetings::meeting(&cluster.store, &ids[index]).unwrap(), None);
         assert_eq!(meetings::list(&cluster.store, None, None, 10).unwrap().len(), left);
     }
     cluster.refused("mcp-1", start);

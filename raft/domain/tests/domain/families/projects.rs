@@ -22,7 +22,7 @@ fn cluster() -> Cluster {
 }
 
 /// Applies a command of the instance; returns how many rows changed.
-fn say(cluster: &mut Cluster, command: Command) -> usize {
+fn rows_changed(cluster: &mut Cluster, command: Command) -> usize {
     cluster.cost(SPEAKER, command).changed
 }
 
@@ -31,9 +31,9 @@ fn upload(cluster: &mut Cluster, target: UploadTarget, bytes: &[u8]) -> u64 {
     let begin = ProjectCommand::BeginUpload { target, size: bytes.len() as u64, sha256 };
     let reply = cluster.run(SPEAKER, Command::Project(begin));
     let Reply::Uploading { upload, .. } = reply else { panic!("{reply:?}") };
-    for (chunk, place) in bytes.chunks(usize::try_from(CHUNK_BYTES).unwrap()).zip(0..) {
+    for (chunk, index) in bytes.chunks(usize::try_from(CHUNK_BYTES).unwrap()).zip(0..) {
         let bytes = chunk.into();
-        let chunk = ProjectCommand::UploadChunk { upload, place, bytes };
+        let chunk = ProjectCommand::UploadChunk { upload, index, bytes };
         cluster.run(SPEAKER, Command::Project(chunk));
     }
     upload
@@ -68,22 +68,27 @@ fn a_command_changes_at_most_a_thousand_rows() {
     let text = vec![b'x'; usize::try_from(limits::TEXT_BYTES_MAX).unwrap()];
     let upload = upload(&mut cluster, UploadTarget::Text, &text);
     let all = limits::REFERENCES_MAX;
-    let mut worst =
-        vec![say(&mut cluster, sync(manifest("web_a", all, 0), Content::Uploaded(upload)))];
+    let mut worst = vec![rows_changed(
+        &mut cluster,
+        sync(manifest("web_a", all, 0), Content::Uploaded(upload)),
+    )];
     // All its references change, and the longest notes are replaced.
     let docs = inline(&"x".repeat(usize::try_from(CHUNK_BYTES).unwrap()));
-    worst.push(say(&mut cluster, sync(manifest("web_a", 0, all), docs)));
-    worst.push(say(&mut cluster, Command::Project(ProjectCommand::Delete { id: "web_a".into() })));
+    worst.push(rows_changed(&mut cluster, sync(manifest("web_a", 0, all), docs)));
+    worst.push(rows_changed(
+        &mut cluster,
+        Command::Project(ProjectCommand::Delete { id: "web_a".into() }),
+    ));
     // As many projects as allowed refer to the new id.
     for number in 0..limits::RENAME_REFERRERS_MAX {
         let relations = vec![Relation { target: "lib_new".into(), kind: RelationKind::Parent }];
         let id = format!("web_{number}");
         let manifest = Manifest { relations, ..manifest(&id, 0, 0) };
-        say(&mut cluster, sync(manifest, inline("")));
+        rows_changed(&mut cluster, sync(manifest, inline("")));
     }
-    say(&mut cluster, sync(manifest("lib_old", 0, 0), inline("")));
+    rows_changed(&mut cluster, sync(manifest("lib_old", 0, 0), inline("")));
     let (from, to) = ("lib_old".into(), "lib_new".into());
-    worst.push(say(&mut cluster, Command::Project(ProjectCommand::Rename { from, to })));
+    worst.push(rows_changed(&mut cluster, Command::Project(ProjectCommand::Rename { from, to })));
     println!("{worst:?}");
     assert!(worst.iter().all(|rows| *rows <= limits::COMMAND_ROWS_MAX), "{worst:?}");
     // The limits were chosen because these are close.
@@ -93,19 +98,23 @@ fn a_command_changes_at_most_a_thousand_rows() {
 #[test]
 fn a_timer_changes_at_most_256_rows() {
     let mut cluster = cluster();
-    say(&mut cluster, sync(manifest("web_a", 0, 0), inline("")));
+    rows_changed(&mut cluster, sync(manifest("web_a", 0, 0), inline("")));
     let asset = |name: String| UploadTarget::Asset { project: "web_a".into(), name };
     for number in 0..3 {
         let long = vec![b'x'; usize::try_from(CHUNK_BYTES * 40).unwrap()];
         let upload = upload(&mut cluster, asset(format!("long-{number}")), &long);
-        say(&mut cluster, Command::Project(ProjectCommand::CommitAsset { upload }));
+        rows_changed(&mut cluster, Command::Project(ProjectCommand::CommitAsset { upload }));
     }
     for number in 0..100 {
         let (project, name) = ("web_a".into(), format!("short-{number}"));
         let bytes = b"x".to_vec();
-        say(&mut cluster, Command::Project(ProjectCommand::PutAsset { project, name, bytes }));
+        rows_changed(
+            &mut cluster,
+            Command::Project(ProjectCommand::PutAsset { project, name, bytes }),
+        );
     }
-    let rows = say(&mut cluster, Command::Project(ProjectCommand::Delete { id: "web_a".into() }));
+    let rows =
+        rows_changed(&mut cluster, Command::Project(ProjectCommand::Delete { id: "web_a".into() }));
     assert!(rows < 40, "to delete a project is cheap, whatever it has: {rows}");
     let mut fired = Vec::new();
     while let Some(fire) = cluster.first_due() {
@@ -122,16 +131,16 @@ fn a_timer_changes_at_most_256_rows() {
 /// Returns how many rows each bounded query reads.
 fn costs(cluster: &Cluster) -> Vec<(&'static str, usize)> {
     vec![
-        ("project", cluster.look(|state| projects::project(state, "web_a"))),
-        ("notes", cluster.look(|state| projects::internal_docs(state, "web_a"))),
-        ("surroundings", cluster.look(|state| projects::project_graph(state, "web_a"))),
-        ("assets", cluster.look(|state| projects::assets(state, "web_a"))),
-        ("asset", cluster.look(|state| projects::asset(state, "web_a", "logo"))),
-        ("list", cluster.look(|state| documents::list(state, None, 3))),
-        ("document", cluster.look(|state| documents::document(state, "doc-0"))),
-        ("strategy", cluster.look(documents::strategy)),
-        ("storage", cluster.look(bodies::storage)),
-        ("uploads", cluster.look(bodies::uploads)),
+        ("project", cluster.rows_read(|state| projects::project(state, "web_a"))),
+        ("notes", cluster.rows_read(|state| projects::internal_docs(state, "web_a"))),
+        ("surroundings", cluster.rows_read(|state| projects::project_graph(state, "web_a"))),
+        ("assets", cluster.rows_read(|state| projects::assets(state, "web_a"))),
+        ("asset", cluster.rows_read(|state| projects::asset(state, "web_a", "logo"))),
+        ("list", cluster.rows_read(|state| documents::list(state, None, 3))),
+        ("document", cluster.rows_read(|state| documents::document(state, "doc-0"))),
+        ("strategy", cluster.rows_read(documents::strategy)),
+        ("storage", cluster.rows_read(bodies::storage)),
+        ("uploads", cluster.rows_read(bodies::uploads)),
     ]
 }
 
@@ -143,7 +152,7 @@ fn queries_cost_no_more_when_there_is_more() {
         relations.map(|target| Relation { target: target.into(), kind: RelationKind::Dependency });
     for id in ["web_a", "web_b"] {
         let manifest = Manifest { relations: relations.to_vec(), ..manifest(id, 0, 0) };
-        say(&mut cluster, sync(manifest, inline("notes")));
+        rows_changed(&mut cluster, sync(manifest, inline("notes")));
     }
     let asset = |project: &str, name: &str| {
         let (project, name, bytes) = (project.into(), name.into(), b"x".to_vec());
@@ -153,25 +162,28 @@ fn queries_cost_no_more_when_there_is_more() {
         let (title, content) = ("A title".into(), inline("text"));
         Command::Document(DocumentCommand::Sync { id, title, content })
     };
-    say(&mut cluster, asset("web_a", "logo"));
+    rows_changed(&mut cluster, asset("web_a", "logo"));
     for number in 0..3 {
-        say(&mut cluster, document(format!("doc-{number}")));
+        rows_changed(&mut cluster, document(format!("doc-{number}")));
     }
-    say(&mut cluster, Command::Document(DocumentCommand::SetStrategy { content: inline("win") }));
+    rows_changed(
+        &mut cluster,
+        Command::Document(DocumentCommand::SetStrategy { content: inline("win") }),
+    );
     let before = costs(&cluster);
     let mut rows = Vec::new();
     for number in 0..1_000 {
         let id = format!("web_{number}");
         let manifest = Manifest { relations: relations.to_vec(), ..manifest(&id, 0, 0) };
-        rows.push(say(&mut cluster, sync(manifest, inline("notes"))));
-        say(&mut cluster, asset(&id, "logo"));
-        say(&mut cluster, document(format!("doc-{number}")));
+        rows.push(rows_changed(&mut cluster, sync(manifest, inline("notes"))));
+        rows_changed(&mut cluster, asset(&id, "logo"));
+        rows_changed(&mut cluster, document(format!("doc-{number}")));
     }
     println!("{before:?}, a new project changes {} rows", rows[0]);
     assert_eq!(costs(&cluster), before);
     assert!(rows.iter().all(|changed| *changed == rows[0]), "{rows:?}");
     // These read every project once, and nothing else.
-    assert_eq!(cluster.look(|state| projects::search(state, "nothing", 200)), 1_002);
-    assert_eq!(cluster.look(projects::topology), 1_003);
-    assert_eq!(cluster.look(|state| projects::search(state, "WEB_", 7)), 8);
+    assert_eq!(cluster.rows_read(|state| projects::search(state, "nothing", 200)), 1_002);
+    assert_eq!(cluster.rows_read(projects::topology), 1_003);
+    assert_eq!(cluster.rows_read(|state| projects::search(state, "WEB_", 7)), 8);
 }

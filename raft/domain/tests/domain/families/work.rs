@@ -12,8 +12,8 @@ use nexus_domain::{Fault, conversations, events, limits, mail, tasks};
 
 use super::cluster::{Cluster, Cost, Counting};
 
-fn look<T>(cluster: &Cluster, ask: impl FnOnce(&Counting<'_>) -> Result<T, Fault>) -> Cost {
-    Cost { read: cluster.look(ask), changed: 0 }
+fn rows_read<T>(cluster: &Cluster, ask: impl FnOnce(&Counting<'_>) -> Result<T, Fault>) -> Cost {
+    Cost { read: cluster.rows_read(ask), changed: 0 }
 }
 
 fn mail(cluster: &mut Cluster, from: &str, to: &str) {
@@ -48,10 +48,10 @@ fn tasks_cost(count: u64) -> Vec<Cost> {
         }
     }
     let mut costs = vec![
-        look(&cluster, |state| tasks::list(state, None, None, 20)),
-        look(&cluster, |state| tasks::list(state, None, Some(100), 20)),
-        look(&cluster, |state| tasks::list(state, Some(TaskStatus::Running), None, 20)),
-        look(&cluster, |state| tasks::task(state, 7)),
+        rows_read(&cluster, |state| tasks::list(state, None, None, 20)),
+        rows_read(&cluster, |state| tasks::list(state, None, Some(100), 20)),
+        rows_read(&cluster, |state| tasks::list(state, Some(TaskStatus::Running), None, 20)),
+        rows_read(&cluster, |state| tasks::task(state, 7)),
     ];
     for command in [create(), update(10, GivenStatus::Completed), update(11, GivenStatus::Running)]
     {
@@ -76,10 +76,10 @@ fn mail_cost(count: u64) -> Vec<Cost> {
         mail(&mut cluster, "claude:a", "claude:b");
     }
     let mut costs = vec![
-        look(&cluster, |state| mail::unread(state, "claude:b")),
-        look(&cluster, |state| mail::receipt(state, "claude:a", 50)),
-        look(&cluster, |state| mail::sent(state, "claude:a", None, 20)),
-        look(&cluster, |state| mail::sent(state, "claude:a", Some(50), 20)),
+        rows_read(&cluster, |state| mail::unread(state, "claude:b")),
+        rows_read(&cluster, |state| mail::receipt(state, "claude:a", 50)),
+        rows_read(&cluster, |state| mail::sent(state, "claude:a", None, 20)),
+        rows_read(&cluster, |state| mail::sent(state, "claude:a", Some(50), 20)),
     ];
     let send = MailCommand::Send {
         to: "claude@claude-b".into(),
@@ -120,7 +120,7 @@ fn peer_list_cost_ignores_transient_callers() {
         let ids: Vec<_> = found.into_iter().map(|row| row.id).collect();
         let newest: Vec<_> = (30..50).rev().map(|number| format!("claude:{number}")).collect();
         assert_eq!(ids, newest);
-        cluster.look(|state| conversations::peers(state, None, 20))
+        cluster.rows_read(|state| conversations::peers(state, None, 20))
     };
     assert_eq!(cost(0), cost(2_000));
 }
@@ -150,7 +150,7 @@ fn offline_peer_list_cost_depends_on_recent_callers() {
         let found = conversations::peers(&cluster.store, Some(since), 20).unwrap();
         let ids: Vec<_> = found.into_iter().map(|row| row.id).collect();
         assert_eq!(ids, ["claude:b", "claude:a", "claude:here"]);
-        cluster.look(|state| conversations::peers(state, Some(since), 20))
+        cluster.rows_read(|state| conversations::peers(state, Some(since), 20))
     };
     assert_eq!(cost(1_000, 0), cost(2, 0));
     // Of an instance, only its entry in the index is read.
@@ -166,7 +166,7 @@ fn peers_beyond_the_sort_limit_come_from_the_activity_index() {
     }
     let found = conversations::peers(&cluster.store, None, 1).unwrap();
     assert_eq!(found[0].id, format!("claude:{}", limits::PEERS_SCAN_MAX));
-    let rows = cluster.look(|state| conversations::peers(state, None, 20));
+    let rows = cluster.rows_read(|state| conversations::peers(state, None, 20));
     assert!(rows <= 2 * limits::PEERS_SCAN_MAX + 50, "{rows}");
 }
 
@@ -186,7 +186,7 @@ fn events_of_an_action_are_listed_from_an_index() {
     let looks = |cluster: &Cluster| {
         ["strategy.update", "strategy", "doc", "nothing.such"].map(|action| {
             let found = events::list(&cluster.store, Some(action), 3).unwrap();
-            let rows = cluster.look(|state| events::list(state, Some(action), 3));
+            let rows = cluster.rows_read(|state| events::list(state, Some(action), 3));
             (action, found.len(), rows)
         })
     };

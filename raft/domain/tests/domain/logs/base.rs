@@ -6,7 +6,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 
-use super::Said;
+use super::Call;
 
 fn system() -> Vec<Command> {
     let started = SystemCommand::Started {
@@ -74,7 +74,7 @@ fn take(limit: u32) -> Command {
     Command::Chat(ChatCommand::Take { room: Room::Global, limit })
 }
 
-fn conversations() -> Vec<Said> {
+fn conversations() -> Vec<Call> {
     let profile = ConversationCommand::SetProfile {
         name: Some("lead".into()),
         note: None,
@@ -107,7 +107,7 @@ fn conversations() -> Vec<Said> {
 }
 
 /// Returns the commands and their callers, from entry 2 on.
-fn said() -> Vec<Said> {
+fn calls() -> Vec<Call> {
     let found = Command::Cluster(ClusterCommand::Found {
         cluster: "c0ffee".into(),
         authority: vec![0xca; 40],
@@ -129,18 +129,18 @@ pub(crate) const SHARED: usize = 31;
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    entries((2u64..).zip(said()), u64::MAX)
+    entries((2u64..).zip(calls()), u64::MAX)
 }
 
 /// Returns the beginning of this log followed by other commands, the first of which has this index.
 /// From `kept` on, no more request records are deleted.
-pub(crate) fn followed_by(first: u64, following: Vec<Said>, kept: u64) -> Vec<Entry> {
-    entries((2u64..).zip(said()).take(SHARED).chain((first..).zip(following)), kept)
+pub(crate) fn followed_by(first: u64, following: Vec<Call>, kept: u64) -> Vec<Entry> {
+    entries((2u64..).zip(calls()).take(SHARED).chain((first..).zip(following)), kept)
 }
 
-pub(super) fn entries(said: impl Iterator<Item = (u64, Said)>, kept: u64) -> Vec<Entry> {
+pub(super) fn entries(calls: impl Iterator<Item = (u64, Call)>, kept: u64) -> Vec<Entry> {
     let mut entries = Vec::new();
-    for (index, (actor, command)) in said {
+    for (index, (actor, command)) in calls {
         let request = match actor {
             "claude:1" => RequestId::Client(format!("call-{index}")),
             _ => RequestId::Node { node: 1, boot: 1, counter: index },

@@ -34,30 +34,30 @@ pub(crate) fn number(command: &BusCommand) -> usize {
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    let mut said = v4::begin(5);
-    said.push(("", Command::System(SystemCommand::Upgrade { to: 5 })));
+    let mut calls = v4::begin(5);
+    calls.push(("", Command::System(SystemCommand::Upgrade { to: 5 })));
     for (id, name) in [("bus:a", "a"), ("bus:b", "b")] {
         let register =
             ConversationCommand::Register { client: Client::Other, cwd: "".into(), incarnation: 0 };
         let arrive =
             BusCommand::Register { name: name.into(), url: "u".into(), card: Some("{}".into()) };
         let open = BusCommand::Open { room: "team".into(), channel: "team".into() };
-        said.push((id, Command::Conversation(register)));
-        said.extend([arrive, open].map(|command| (id, Command::Bus(command))));
+        calls.push((id, Command::Conversation(register)));
+        calls.extend([arrive, open].map(|command| (id, Command::Bus(command))));
     }
     let (criteria, owner) = (vec!["it sums".into()], Some("a".into()));
     let plan = Plan { title: "Cart".into(), criteria, owner, ..Plan::default() };
-    said.push(("person:anna", Command::Board(BoardCommand::Create(Box::new(plan)))));
+    calls.push(("person:anna", Command::Board(BoardCommand::Create(Box::new(plan)))));
     for (hash, action) in (1..).zip(actions()) {
-        said.push(("bus:a", Command::Bus(BusCommand::Send { id: "i".into(), hash, action })));
+        calls.push(("bus:a", Command::Bus(BusCommand::Send { id: "i".into(), hash, action })));
     }
     let ends = [
         BusCommand::Acknowledge(ReadPositions { mail: 1, rooms: vec![("team".into(), 1)] }),
         BusCommand::Close("team".into()),
         BusCommand::Unregister { is_evicted: true },
     ];
-    said.extend(ends.map(|command| ("bus:b", Command::Bus(command))));
-    base::entries((2u64..).zip(said), u64::MAX)
+    calls.extend(ends.map(|command| ("bus:b", Command::Bus(command))));
+    base::entries((2u64..).zip(calls), u64::MAX)
 }
 
 fn actions() -> [BusAction; 6] {

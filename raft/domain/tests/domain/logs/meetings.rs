@@ -5,7 +5,7 @@ use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Si
 use nexus_domain::command::{Category, ChatCommand, Command, DueKind, Room, SystemCommand};
 use nexus_domain::{Entry, MeetingCommand};
 
-use super::{Said, base};
+use super::{Call, base};
 
 /// The number of commands.
 pub(crate) const COMMANDS: usize = 10;
@@ -60,10 +60,10 @@ fn told(meeting: &str, woke: bool) -> DeliveredNews {
 
 /// Returns the log; the records of the first families stay unchanged.
 pub(crate) fn log() -> Vec<Entry> {
-    base::followed_by(600, said(), 33)
+    base::followed_by(600, calls(), 33)
 }
 
-fn said() -> Vec<Said> {
+fn calls() -> Vec<Call> {
     let start = |topic: &str| Command::Meeting(MeetingCommand::Start { topic: topic.into() });
     let send = Command::Chat(ChatCommand::Send {
         room: Room::Meeting(PLAN.into()),

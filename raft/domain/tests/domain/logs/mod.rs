@@ -20,7 +20,7 @@ use nexus_domain::Entry;
 use nexus_domain::command::Command;
 
 /// A command and its caller; an empty name is a node.
-type Said = (&'static str, Command);
+type Call = (&'static str, Command);
 
 /// A log.
 pub(crate) struct Log {

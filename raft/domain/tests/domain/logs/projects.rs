@@ -67,7 +67,7 @@ fn upload(target: UploadTarget, upload: u64, bytes: &[u8]) -> [ProjectCommand; 2
     let (size, sha256) = (bytes.len() as u64, Sha256::digest(bytes).to_vec());
     [
         ProjectCommand::BeginUpload { target, size, sha256 },
-        ProjectCommand::UploadChunk { upload, place: 0, bytes: bytes.into() },
+        ProjectCommand::UploadChunk { upload, index: 0, bytes: bytes.into() },
     ]
 }
 

@@ -13,7 +13,7 @@ use nexus_domain::command::{
 };
 use sha2::{Digest as _, Sha256};
 
-use super::{Said, base};
+use super::{Call, base};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -21,7 +21,7 @@ pub(crate) fn log() -> Vec<Entry> {
     base::entries((2u64..).zip(all), u64::MAX)
 }
 
-fn begin() -> Vec<Said> {
+fn begin() -> Vec<Call> {
     let found = ClusterCommand::Found {
         cluster: "c0ffee".into(),
         authority: vec![0xca; 40],
@@ -49,7 +49,7 @@ fn inline(text: &str) -> Content {
 }
 
 /// Documents, the strategy and a project's notes: replaced unseen, and with each expectation.
-fn texts() -> Vec<Said> {
+fn texts() -> Vec<Call> {
     let sync = |text: &str| DocumentCommand::Sync {
         id: "plan".into(),
         title: "Plan".into(),
@@ -78,7 +78,7 @@ fn texts() -> Vec<Said> {
 }
 
 /// Files whose names become the same, and one that is uploaded.
-fn files() -> Vec<Said> {
+fn files() -> Vec<Call> {
     let put = |name: &str, text: &str| ProjectCommand::PutAsset {
         project: "web_shop".into(),
         name: name.into(),
@@ -103,7 +103,7 @@ fn files() -> Vec<Said> {
 }
 
 /// A conversation of a program without hooks, and one that is run anew.
-fn programs() -> Vec<Said> {
+fn programs() -> Vec<Call> {
     let (client, cwd) = (Client::Other, "/home/user/shop".into());
     let register = ConversationCommand::Register { client, cwd, incarnation: 78 };
     let report = Report {
@@ -115,14 +115,14 @@ fn programs() -> Vec<Said> {
         announced: 0,
         noticed: 0,
         arrived: 0,
-        runs_anew: Some(true),
+        is_resumed: Some(true),
     };
     let reports = ConversationCommand::Report { reports: vec![report] };
     vec![("opencode:ses_1", Command::Conversation(register)), ("", Command::Conversation(reports))]
 }
 
 /// A chat that is pruned before it was read, and messages beside a meeting and in it.
-fn chat() -> Vec<Said> {
+fn chat() -> Vec<Call> {
     let take = || Command::Chat(ChatCommand::Take { room: Room::Global, limit: 10 });
     let post = |text: &str| {
         Command::Meeting(MeetingCommand::Post { text: text.into(), category: Category::None })
@@ -145,7 +145,7 @@ fn chat() -> Vec<Said> {
     ]
 }
 
-fn tasks() -> Vec<Said> {
+fn tasks() -> Vec<Call> {
     let create = TaskCommand::Create {
         source_meeting: None,
         metadata: None,

@@ -3,14 +3,14 @@
 use nexus_domain::Entry;
 use nexus_domain::command::{ClusterCommand, Command, Role, SystemCommand};
 
-use super::{Said, base};
+use super::{Call, base};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    base::entries((2u64..).zip(said()), u64::MAX)
+    base::entries((2u64..).zip(calls()), u64::MAX)
 }
 
-fn said() -> Vec<Said> {
+fn calls() -> Vec<Call> {
     let cluster = |command| ("", Command::Cluster(command));
     let system = |command| ("", Command::System(command));
     let (boot, nonce, software) = (1, 7, "0.2.0".into());

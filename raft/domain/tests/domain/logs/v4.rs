@@ -6,7 +6,7 @@ use nexus_domain::command::{
     Client, ClusterCommand, Command, ConversationCommand, DueKind, SystemCommand,
 };
 
-use super::{Said, base};
+use super::{Call, base};
 
 /// The number of commands about agents, including those of later state versions.
 pub(crate) const COMMANDS: usize = 10;
@@ -36,7 +36,7 @@ pub(crate) fn log() -> Vec<Entry> {
 }
 
 /// Founds a cluster of state version 4, with the person anna.
-pub(super) fn begin(supports: u32) -> Vec<Said> {
+pub(super) fn begin(supports: u32) -> Vec<Call> {
     let found = ClusterCommand::Found {
         cluster: "c0ffee".into(),
         authority: vec![0xca; 40],
@@ -60,7 +60,7 @@ pub(super) fn begin(supports: u32) -> Vec<Said> {
     ]
 }
 
-fn permissions() -> Vec<Said> {
+fn permissions() -> Vec<Call> {
     let allow = |who, level| {
         let command = AgentCommand::Allow { who, level };
         ("person:anna", Command::Agents(command))
@@ -73,7 +73,7 @@ fn permissions() -> Vec<Said> {
     ]
 }
 
-fn approvals() -> Vec<Said> {
+fn approvals() -> Vec<Call> {
     let node = |command| ("", Command::Agents(command));
     let ask = |id: &str, tool: &str| {
         let (agent, session) = ("claude".into(), "0b1e".into());
@@ -102,7 +102,7 @@ fn approvals() -> Vec<Said> {
     ]
 }
 
-fn runs() -> Vec<Said> {
+fn runs() -> Vec<Call> {
     let (run, agent, session) = ("r1".into(), "codex".into(), "0b1e".into());
     let began = AgentCommand::RunStarted { run, agent, session, by: "person:anna".into() };
     let ended = |run: &str, outcome| {
@@ -117,7 +117,7 @@ fn runs() -> Vec<Said> {
     ]
 }
 
-fn moves() -> Vec<Said> {
+fn moves() -> Vec<Call> {
     let (agent, session) = ("codex".into(), "0b1e".into());
     // Its machine has left the cluster.
     let move_session = AgentCommand::MoveSession { agent, session, from: 2, to: 1 };

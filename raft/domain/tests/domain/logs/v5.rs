@@ -15,7 +15,7 @@ use nexus_domain::rooms::gates::Gate;
 use nexus_domain::tasks::Stage;
 use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
-use super::{Said, base, v4};
+use super::{Call, base, v4};
 
 /// The number of team commands, counting each `Move` and `Observation`.
 pub(crate) const COMMANDS: usize = 34;
@@ -121,8 +121,9 @@ pub(crate) fn refusals() -> [Rejection; 6] {
 
 /// Returns the log. It ends with the timers of its first minute, each at its time.
 pub(crate) fn log() -> Vec<Entry> {
-    let said = [v4::begin(5), rooms(), by_hand(), by_machine(), open_tasks(), decisions(), notes()];
-    let mut entries = base::entries((2u64..).zip(said.concat()), u64::MAX);
+    let calls =
+        [v4::begin(5), rooms(), by_hand(), by_machine(), open_tasks(), decisions(), notes()];
+    let mut entries = base::entries((2u64..).zip(calls.concat()), u64::MAX);
     let mut store = MemoryStore::default();
     for batch in testing::batches(&entries, 0) {
         testing::apply_batch(&mut store, batch).unwrap();
@@ -153,17 +154,17 @@ fn evidence() -> Evidence {
     Evidence { files: vec!["cart.rs".into()], diff: "+sum".into(), output: "2 passed".into() }
 }
 
-fn plan(plan: Plan) -> Said {
+fn plan(plan: Plan) -> Call {
     let plan = Plan { title: "Cart".into(), criteria: vec!["it sums".into()], ..plan };
     (ANNA, Command::Board(BoardCommand::Create(Box::new(plan))))
 }
 
-fn step(by: &'static str, task: u64, what: Move) -> Said {
+fn step(by: &'static str, task: u64, what: Move) -> Call {
     let epoch = (what == Move::Renew).then_some(1);
     (by, Command::Board(BoardCommand::Move { task, epoch, text: "for a reason".into(), what }))
 }
 
-fn rooms() -> Vec<Said> {
+fn rooms() -> Vec<Call> {
     let register = ConversationCommand::Register {
         client: Client::Claude,
         cwd: "/shop".into(),
@@ -190,7 +191,7 @@ fn rooms() -> Vec<Said> {
     ]
 }
 
-fn by_hand() -> Vec<Said> {
+fn by_hand() -> Vec<Call> {
     vec![
         plan(Plan {
             text: Some("Keep it small.".into()),
@@ -218,7 +219,7 @@ fn by_hand() -> Vec<Said> {
     ]
 }
 
-fn by_machine() -> Vec<Said> {
+fn by_machine() -> Vec<Call> {
     let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
     let offer = Offer { project, folder, agent, max_agents: 2, skips_approvals: true };
     let fire = SystemCommand::Fire {
@@ -227,25 +228,25 @@ fn by_machine() -> Vec<Said> {
         id: "board".into(),
         generation: 0,
     };
-    let saw = |epoch, what| {
+    let observe = |epoch, what| {
         ("", Command::Board(BoardCommand::Observe { task: 2, epoch, tokens: Some(70), what }))
     };
     vec![
         plan(Plan { needs: vec![1], approver: Some(ADA.into()), ..Plan::default() }),
         (ANNA, Command::Board(BoardCommand::Offer(offer))),
         ("", Command::System(fire)),
-        saw(1, Observation::Prepared("5a".repeat(20))),
-        saw(1, Observation::Began("codex:new".into())),
-        saw(1, Observation::Progress),
-        saw(1, Observation::Cost),
-        saw(1, Observation::Ended { text: "Here.".into(), evidence: evidence() }),
+        observe(1, Observation::Prepared("5a".repeat(20))),
+        observe(1, Observation::Began("codex:new".into())),
+        observe(1, Observation::Progress),
+        observe(1, Observation::Cost),
+        observe(1, Observation::Ended { text: "Here.".into(), evidence: evidence() }),
         step(ADA, 2, Move::Accept),
         step(ANNA, 2, Move::Reopen),
-        saw(2, Observation::Failed { why: "stopped".into(), was_stopped: true }),
+        observe(2, Observation::Failed { why: "stopped".into(), was_stopped: true }),
     ]
 }
 
-fn open_tasks() -> Vec<Said> {
+fn open_tasks() -> Vec<Call> {
     vec![
         plan(Plan::default()),
         step(ANNA, 3, Move::Assign { owner: Some(ADA.into()), tokens_max: Some(300) }),
@@ -262,7 +263,7 @@ fn open_tasks() -> Vec<Said> {
     ]
 }
 
-fn decisions() -> Vec<Said> {
+fn decisions() -> Vec<Call> {
     let open = |ticks| {
         DecisionCommand::Open(Motion {
             room: dev(),
@@ -274,7 +275,7 @@ fn decisions() -> Vec<Said> {
             criterion: "contrast".into(),
         })
     };
-    let said = [
+    let calls = [
         (ANNA, open(70_000)),
         (ANNA, DecisionCommand::Settle { decision: 1, option: "red".into() }),
         (ANNA, DecisionCommand::Reopen { decision: 1, evidence: "it fades".into() }),
@@ -285,10 +286,10 @@ fn decisions() -> Vec<Said> {
         (ADA, open(40_000)),
         (ADA, open(70_000)),
     ];
-    said.map(|(by, command)| (by, Command::Decision(command))).into()
+    calls.map(|(by, command)| (by, Command::Decision(command))).into()
 }
 
-fn notes() -> Vec<Said> {
+fn notes() -> Vec<Call> {
     let remind = |at| {
         (
             ANNA,

@@ -9,7 +9,7 @@ use nexus_domain::command::{
     ChatCommand, Command, ConversationCommand, DueKind, Status, SystemCommand,
 };
 
-use super::{Said, base};
+use super::{Call, base};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -17,7 +17,7 @@ pub(crate) fn log() -> Vec<Entry> {
     base::followed_by(33, following, u64::MAX)
 }
 
-fn tasks() -> Vec<Said> {
+fn tasks() -> Vec<Call> {
     let about = |target: &str| {
         Some(Metadata { json: r#"{"target":"issue 7"}"#.into(), target: target.into() })
     };
@@ -72,7 +72,7 @@ fn tasks() -> Vec<Said> {
     ]
 }
 
-fn mail() -> Vec<Said> {
+fn mail() -> Vec<Call> {
     let send = |to: &str, text: &str, notify_when_idle| {
         Command::Mail(MailCommand::Send {
             to: to.into(),
@@ -98,7 +98,7 @@ fn mail() -> Vec<Said> {
     ]
 }
 
-fn presence() -> Vec<Said> {
+fn presence() -> Vec<Call> {
     let report = |id: &str, status, announced, noticed, arrived| Report {
         id: id.into(),
         status,
@@ -108,7 +108,7 @@ fn presence() -> Vec<Said> {
         announced,
         noticed,
         arrived,
-        runs_anew: None,
+        is_resumed: None,
     };
     let reports = |reports| Command::Conversation(ConversationCommand::Report { reports });
     let nodes = |node, state| {

@@ -216,10 +216,10 @@ fn show(out: &mut String, view: &View) -> Result<()> {
 }
 
 fn show_approvals(out: &mut String, shown: &Approvals) -> Result<()> {
-    let said = |all: &[meetings::StanceNote]| {
-        let short = all.iter().map(|said| {
-            let note: String = said.note.chars().take(20).collect();
-            format!("{}: {note}", said.id)
+    let notes = |all: &[meetings::StanceNote]| {
+        let short = all.iter().map(|stance| {
+            let note: String = stance.note.chars().take(20).collect();
+            format!("{}: {note}", stance.id)
         });
         short.collect::<Vec<_>>()
     };
@@ -233,8 +233,8 @@ fn show_approvals(out: &mut String, shown: &Approvals) -> Result<()> {
         shown.required,
         shown.endorsed,
         shown.waiting,
-        said(&shown.objections),
-        said(&shown.reservations),
+        notes(&shown.objections),
+        notes(&shown.reservations),
         shown.is_consensus()
     )?;
     Ok(())

@@ -252,7 +252,7 @@ impl Runner {
         // Request records are swept besides, and the digests are nobody's rows.
         let rows = changes.keys().filter(|key| matches!(key.first(), Some(0x08 | 0x10..)));
         check_bounds(entry, rows.count(), &outcome);
-        let last_letter = team_queries::last_letter(&self.store)?;
+        let last_notification = team_queries::last_notification(&self.store)?;
         self.store.absorb(changes);
         if !self.repeating {
             let found = invariants::check(&self.store)?;
@@ -274,7 +274,7 @@ impl Runner {
                 write!(output, "{}: {refusal}", refusal.code())?;
             }
         }
-        output.push_str(&team_queries::letters_after(&self.store, last_letter)?);
+        output.push_str(&team_queries::notifications_after(&self.store, last_notification)?);
         events.retain(|_| self.shows_hints);
         for event in events.iter().take(HINTS_MAX) {
             write!(output, "\n  hint {event:?}")?;

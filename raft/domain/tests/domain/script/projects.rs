@@ -93,14 +93,14 @@ fn upload(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<ProjectC
         }
         "chunk" => {
             let upload = position(args, "upload")?;
-            let place: u64 = position(args, "place")?;
+            let index: u64 = position(args, "place")?;
             let mut bytes = text(args.take_key("content").unwrap_or_default()).into_bytes();
             // `at` sends another piece than the expected one.
-            let at: u64 = key(args, "at")?.unwrap_or(place);
+            let at: u64 = key(args, "at")?.unwrap_or(index);
             let from = usize::try_from(at * CHUNK_BYTES)?.min(bytes.len());
             bytes.drain(..from);
             bytes.truncate(key(args, "cut")?.unwrap_or(usize::try_from(CHUNK_BYTES)?));
-            ProjectCommand::UploadChunk { upload, place, bytes }
+            ProjectCommand::UploadChunk { upload, index, bytes }
         }
         "commit" => ProjectCommand::CommitAsset { upload: position(args, "upload")? },
         "abandon" => ProjectCommand::AbandonUpload { upload: position(args, "upload")? },

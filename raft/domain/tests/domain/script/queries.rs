@@ -53,9 +53,10 @@ pub(super) fn run(
             }
         }
         "who-is-away" => {
-            let noted = conversations::nodes(state)?.into_iter();
-            let away = noted.filter(|noted| noted.state != NodeState::Up);
-            let away: Vec<_> = away.map(|noted| (noted.node, noted.state, noted.since)).collect();
+            let record = conversations::nodes(state)?.into_iter();
+            let away = record.filter(|record| record.state != NodeState::Up);
+            let away: Vec<_> =
+                away.map(|record| (record.node, record.state, record.since)).collect();
             writeln!(out, "{away:?}")?;
         }
         "supported" => {

@@ -11,7 +11,7 @@ use super::team::id_of;
 use super::{Result, key, meetings, position};
 
 /// The number of an entry's notifications that are shown.
-const LETTERS_MAX: usize = 4;
+const NOTIFICATIONS_MAX: usize = 4;
 
 /// Answers a query; `None` if the word is not one of these.
 pub(super) fn run(
@@ -70,7 +70,7 @@ pub(super) fn run(
         }
         "decisions" => {
             for decision in decisions::newest(state) {
-                lines.push(standing(&decision?));
+                lines.push(describe_decision(&decision?));
             }
         }
         "reminders" => lines.extend(reminders::list(state)?.iter().map(|it| format!("{it:?}"))),
@@ -89,24 +89,24 @@ pub(super) fn run(
 }
 
 /// Returns the id of the cluster's last letter.
-pub(super) fn last_letter(state: &MemoryStore) -> Result<u64> {
+pub(super) fn last_notification(state: &MemoryStore) -> Result<u64> {
     Ok(mail::sent(state, chat::CLUSTER, None, 1)?.first().map_or(0, |sent| sent.id))
 }
 
 /// Shows the cluster's letters after that one.
-pub(super) fn letters_after(state: &MemoryStore, last: u64) -> Result<String> {
-    let count = usize::try_from(last_letter(state)?.saturating_sub(last))?;
+pub(super) fn notifications_after(state: &MemoryStore, last: u64) -> Result<String> {
+    let count = usize::try_from(last_notification(state)?.saturating_sub(last))?;
     let mut all = mail::sent(state, chat::CLUSTER, None, count)?;
     all.retain(|sent| sent.id > last);
     let mut out = String::new();
-    for sent in all.iter().rev().take(LETTERS_MAX) {
-        let letter = mail::message(state, &sent.to, sent.id)?.ok_or("it is gone")?;
-        let how = if letter.envelope.wake { "wakes" } else { "tells" };
-        let line = letter.text.lines().next().unwrap_or_default();
+    for sent in all.iter().rev().take(NOTIFICATIONS_MAX) {
+        let message = mail::message(state, &sent.to, sent.id)?.ok_or("it is gone")?;
+        let how = if message.envelope.wake { "wakes" } else { "tells" };
+        let line = message.text.lines().next().unwrap_or_default();
         out.push_str(&format!("\n  {how} {}: {line}", sent.to));
     }
-    if all.len() > LETTERS_MAX {
-        out.push_str(&format!("\n  and {} letters more", all.len() - LETTERS_MAX));
+    if all.len() > NOTIFICATIONS_MAX {
+        out.push_str(&format!("\n  and {} letters more", all.len() - NOTIFICATIONS_MAX));
     }
     Ok(out)
 }
@@ -129,7 +129,7 @@ fn card(state: &MemoryStore, id: u64) -> Result<String> {
     Ok(format!("{id} {:?} epoch={}{}", work.stage, work.epoch, parts.collect::<String>()))
 }
 
-fn standing(decision: &Decision) -> String {
+fn describe_decision(decision: &Decision) -> String {
     let Decision { id, round, phase, voters, .. } = decision;
     let votes: Vec<_> = decision.votes.iter().map(|vote| &vote.option).collect();
     let evidence: Vec<_> = decision.reopenings.iter().map(|it| (&it.was, &it.evidence)).collect();

@@ -113,7 +113,7 @@ fn presence(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Conver
         "report" => {
             let (announced, noticed) = (key(args, "announced")?, key(args, "noticed")?);
             let arrived = key(args, "arrived")?;
-            let runs_anew: Option<bool> = key(args, "anew")?;
+            let is_resumed: Option<bool> = key(args, "anew")?;
             let (ended, silent_since) = (key(args, "ended")?, key(args, "since")?);
             let one = |id: &str, word: &str, title: &str| Report {
                 id: id.into(),
@@ -124,7 +124,7 @@ fn presence(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Conver
                 announced: announced.unwrap_or(0),
                 noticed: noticed.unwrap_or(0),
                 arrived: arrived.unwrap_or(0),
-                runs_anew,
+                is_resumed,
             };
             let fill: usize = key(args, "fill")?.unwrap_or(0);
             let filling = args.take_key("filling").unwrap_or("idle");
@@ -202,19 +202,19 @@ pub(super) fn query(
             for message in mail::load(state, reader, range, key(args, "limit")?.unwrap_or(50))? {
                 let (number, text) = (message.number, &message.text);
                 let text: String = text.chars().take(20).collect();
-                let letter = message.envelope;
+                let envelope = message.envelope;
                 writeln!(
                     out,
                     "{number} id={} {} ({}) re={:?} reply={} wake={} inc={} at={} node={}: {text}",
-                    letter.id,
-                    letter.from,
-                    letter.from_name,
-                    letter.reply_to,
-                    letter.expects_reply,
-                    letter.wake,
-                    letter.incarnation,
-                    letter.at,
-                    letter.node
+                    envelope.id,
+                    envelope.from,
+                    envelope.from_name,
+                    envelope.reply_to,
+                    envelope.expects_reply,
+                    envelope.wake,
+                    envelope.incarnation,
+                    envelope.at,
+                    envelope.node
                 )?;
             }
         }
