@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 use nexus_contract::catalog;
 use nexus_tests::api::{call, instance};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use serde_json::json;
 
 use crate::log;
@@ -56,7 +56,7 @@ struct Intact {
 
 impl Intact {
     async fn new() -> Self {
-        let node = Node::found("intact").await;
+        let node = Node::bootstrap("intact").await;
         let mut intact = Self { node, content: String::new(), messages: 0 };
         intact.post("kept").await;
         intact
@@ -65,10 +65,10 @@ impl Intact {
     /// Checks that the node holds the same, has not panicked, and still accepts writes.
     async fn check(&mut self, after: &str) {
         assert_eq!(
-            self.node.content().await,
+            self.node.content_digest().await,
             self.content,
             "{after} changed something: {}",
-            call(&self.node, &Speaker::Nobody, "list_events", json!({})).await
+            call(&self.node, &Caller::Anonymous, "list_events", json!({})).await
         );
         assert!(!log::text().contains("panicked"), "{after}");
         let history = self.node.http().history().await.unwrap();
@@ -79,6 +79,6 @@ impl Intact {
     async fn post(&mut self, message: &str) {
         call(&self.node, &instance("writer"), "send_message", json!({"message": message})).await;
         self.messages += 1;
-        self.content = self.node.content().await;
+        self.content = self.node.content_digest().await;
     }
 }

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use nexus_contract::http::ToolList;
 use nexus_contract::testing::manifest;
 use nexus_contract::{CONTRACT_VERSION, catalog};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::node::{Node, agree, every_role};
+use crate::node::{Node, converge, every_role};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_gives_the_same_from_every_role() {
@@ -33,12 +33,12 @@ async fn every_tool_gives_the_same_from_every_role() {
             assert_eq!(own, of_first, "step {at} on {on} gives something else than on the leader");
         }
     }
-    agree(&[&nodes[0], &nodes[1], &nodes[2], &nodes[3]], LIMIT).await;
+    converge(&[&nodes[0], &nodes[1], &nodes[2], &nodes[3]], TIMEOUT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_says_which_contract_it_serves() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let listed = node.http().get("/api/tools").await.unwrap();
     assert_eq!(listed, json!(ToolList::own()));
     let keys: Vec<&String> = listed.as_object().unwrap().keys().collect();
@@ -69,17 +69,17 @@ impl<'a> Life<'a> {
         Self { node, all, tag, own, chat: None, seen: Vec::new() }
     }
 
-    fn speaker(&self, name: &str) -> Speaker {
-        Speaker::Codex(format!("{name}-{}", self.tag))
+    fn caller(&self, name: &str) -> Caller {
+        Caller::Codex(format!("{name}-{}", self.tag))
     }
 
     /// Calls a tool on the node of this life. What only looks, and for nobody, is asked of every
     /// node, and gives the same everywhere.
-    async fn call(&mut self, by: &Speaker, tool: &str, args: Value) -> Value {
+    async fn call(&mut self, by: &Caller, tool: &str, args: Value) -> Value {
         let spec = catalog::find(tool).unwrap_or_else(|| panic!("{tool} is not served"));
         // A machine that is busy may answer with what it knows, and says so: nothing was done then.
-        let ask = async |node: &Node, by: &Speaker| {
-            wait::until("an answer that is up to date", LIMIT, async || {
+        let ask = async |node: &Node, by: &Caller| {
+            wait::until("an answer that is up to date", TIMEOUT, async || {
                 let answer = node.http().call_as(by, tool, args.clone(), None).await;
                 let result = answer
                     .unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()));
@@ -91,7 +91,7 @@ impl<'a> Life<'a> {
         // These are about who asks.
         if spec.hints.read_only && !["peers", "receipts"].contains(&tool) {
             for other in self.all {
-                let there = ask(other, &Speaker::Nobody).await;
+                let there = ask(other, &Caller::Anonymous).await;
                 assert_eq!(there, result, "{tool} {args} on {}", other.name());
             }
         }
@@ -103,7 +103,7 @@ impl<'a> Life<'a> {
     /// Calls a tool, and writes `word` for what the result has at that place, from now on.
     async fn make(
         &mut self,
-        by: &Speaker,
+        by: &Caller,
         (tool, args): (&str, Value),
         field: &str,
         word: &str,
@@ -220,7 +220,7 @@ async fn live(mut life: Life<'_>) -> Life<'_> {
 }
 
 async fn people_and_mail(life: &mut Life<'_>) {
-    let (a, b, tag) = (life.speaker("a"), life.speaker("b"), life.tag);
+    let (a, b, tag) = (life.caller("a"), life.caller("b"), life.tag);
     for (by, name) in [(&a, "anna"), (&b, "bert")] {
         let args = json!({"name": format!("{name}-{tag}"), "note": "the ü", "title": "T"});
         life.call(by, "set_profile", args).await;
@@ -245,8 +245,8 @@ async fn people_and_mail(life: &mut Life<'_>) {
 }
 
 async fn chat(life: &mut Life<'_>) {
-    let (a, b) = (life.speaker("a"), life.speaker("b"));
-    let tool = Speaker::Instance(format!("tool-{}", life.tag));
+    let (a, b) = (life.caller("a"), life.caller("b"));
+    let tool = Caller::Instance(format!("tool-{}", life.tag));
     life.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
     // Who comes new begins at the newest.
     life.call(&b, "read_messages", json!({})).await;
@@ -267,7 +267,7 @@ async fn chat(life: &mut Life<'_>) {
 }
 
 async fn meeting(life: &mut Life<'_>) {
-    let (a, b) = (life.speaker("a"), life.speaker("b"));
+    let (a, b) = (life.caller("a"), life.caller("b"));
     let topic = format!("plan {}", life.tag);
     let id = life.make(&a, ("start_meeting", json!({"topic": topic})), "meetingId", "MEETING");
     let id = id.await;
@@ -295,7 +295,7 @@ async fn meeting(life: &mut Life<'_>) {
 }
 
 async fn tasks(life: &mut Life<'_>) {
-    let (a, b) = (life.speaker("a"), life.speaker("b"));
+    let (a, b) = (life.caller("a"), life.caller("b"));
     let args = json!({"metadata": {"goal": "ü", "target": life.tag}, "ttl": 86_400_000});
     let id = life.make(&a, ("create_task", args), "task_id", "TASK").await;
     let claim = json!({"taskId": id, "status": "running", "expected_status": "pending"});
@@ -309,7 +309,7 @@ async fn tasks(life: &mut Life<'_>) {
 }
 
 async fn project(life: &mut Life<'_>) {
-    let by = Speaker::Instance(format!("tool-{}", life.tag));
+    let by = Caller::Instance(format!("tool-{}", life.tag));
     let (id, new) = (format!("web_{}", life.tag), format!("lib_{}", life.tag));
     let mut whole = manifest();
     whole["id"] = json!(id);
@@ -331,7 +331,7 @@ async fn project(life: &mut Life<'_>) {
 }
 
 async fn documents(life: &mut Life<'_>) {
-    let by = Speaker::Instance(format!("tool-{}", life.tag));
+    let by = Caller::Instance(format!("tool-{}", life.tag));
     let plan = format!("# {}\n", life.tag);
     // The other lives have written one, and whoever replaces it without a word is told so.
     let before = life.node.http().call_as(&by, "get_global_strategy", json!({}), None).await;
@@ -348,7 +348,7 @@ async fn documents(life: &mut Life<'_>) {
 }
 
 async fn team(life: &mut Life<'_>) {
-    let (a, b, tag) = (life.speaker("a"), life.speaker("b"), life.tag);
+    let (a, b, tag) = (life.caller("a"), life.caller("b"), life.tag);
     for by in [&a, &b] {
         life.call(by, "room", json!({"action": "join", "name": tag})).await;
     }

@@ -1,13 +1,13 @@
 //! Documents and the strategy: short and long texts, through nodes of every role.
 
-use nexus_tests::api::documents::{LONGEST, content, document, long_text, writes};
+use nexus_tests::api::documents::{TEXT_BYTES_MAX, content, document, long_text, writes};
 use nexus_tests::api::{call, instance};
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::node::{Node, agree, every_role, three_voters};
+use crate::node::{Node, converge, every_role, three_voters};
 
 /// Bytes of a text that goes in one entry.
 const CHUNK: usize = 64 * 1024;
@@ -15,7 +15,8 @@ const CHUNK: usize = 64 * 1024;
 #[tokio::test(flavor = "multi_thread")]
 async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    let lengths = [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK, LONGEST - 1, LONGEST];
+    let lengths =
+        [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK, TEXT_BYTES_MAX - 1, TEXT_BYTES_MAX];
     for (place, node) in nodes.iter().enumerate() {
         let writer = |node: &Node| instance(&format!("writer-{}", node.name()));
         let by = writer(node);
@@ -40,7 +41,7 @@ async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
         let answer = call(node, &by, "update_global_strategy", args).await;
         assert_eq!((&answer["ok"], &answer["replaced"]["updatedBy"]), (&json!(true), &before));
         for other in &nodes {
-            let found = call(other, &Speaker::Nobody, "get_global_strategy", json!({})).await;
+            let found = call(other, &Caller::Anonymous, "get_global_strategy", json!({})).await;
             assert!(found["content"] == strategy.as_str(), "on {}", other.name());
             assert_eq!(found["updatedBy"], by.id());
             assert!(text(&found["lastUpdated"]).ends_with('Z'), "{}", found["lastUpdated"]);
@@ -48,7 +49,7 @@ async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
     }
     let mut lists = Vec::new();
     for node in &nodes {
-        lists.push(call(node, &Speaker::Nobody, "list_global_docs", json!({})).await);
+        lists.push(call(node, &Caller::Anonymous, "list_global_docs", json!({})).await);
     }
     assert!(lists.iter().all(|list| *list == lists[0]), "{lists:#?}");
     let listed = lists[0]["docs"].as_array().unwrap().iter().map(|doc| text(&doc["docId"]));
@@ -56,28 +57,28 @@ async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
     assert_eq!(listed.collect::<Vec<_>>(), newest_first.collect::<Vec<_>>());
     assert_eq!(writes(&nodes[3], "doc.sync").await, 4 * lengths.len());
     assert_eq!(writes(&nodes[3], "strategy.update").await, 4);
-    agree(&nodes.iter().collect::<Vec<_>>(), LIMIT).await;
+    converge(&nodes.iter().collect::<Vec<_>>(), TIMEOUT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_written_is_no_error_and_an_empty_document_is_one() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let by = instance("writer");
-    let nothing = call(&node, &Speaker::Nobody, "get_global_strategy", json!({})).await;
+    let nothing = call(&node, &Caller::Anonymous, "get_global_strategy", json!({})).await;
     assert_eq!(nothing, json!({"content": ""}));
-    let none = call(&node, &Speaker::Nobody, "list_global_docs", json!({})).await;
+    let none = call(&node, &Caller::Anonymous, "list_global_docs", json!({})).await;
     assert_eq!(none, json!({"count": 0, "docs": []}));
     call(&node, &by, "sync_global_doc", document("empty", "")).await;
     assert_eq!(content(&node, "empty").await, "");
     call(&node, &by, "update_global_strategy", json!({"content": ""})).await;
-    let empty = call(&node, &Speaker::Nobody, "get_global_strategy", json!({})).await;
+    let empty = call(&node, &Caller::Anonymous, "get_global_strategy", json!({})).await;
     assert_eq!((&empty["content"], &empty["updatedBy"]), (&json!(""), &json!("writer")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_signs_documents_itself_whatever_instance_it_is_in() {
-    let node = Node::found("sole").await;
-    let conversation = Speaker::Codex("a".to_owned());
+    let node = Node::bootstrap("sole").await;
+    let conversation = Caller::Codex("a".to_owned());
     for (tool, args) in [
         ("sync_global_doc", document("signed", "text")),
         ("host_maintenance", json!({"action": "clear"})),
@@ -88,9 +89,9 @@ async fn a_conversation_signs_documents_itself_whatever_instance_it_is_in() {
         let request = request.json(&body).bearer_auth(node.http().token());
         node.http().send(request).await.unwrap();
     }
-    let found = call(&node, &Speaker::Nobody, "get_global_doc", json!({"docId": "signed"})).await;
+    let found = call(&node, &Caller::Anonymous, "get_global_doc", json!({"docId": "signed"})).await;
     assert_eq!(found["updatedBy"], conversation.id());
-    let events = call(&node, &Speaker::Nobody, "list_events", json!({})).await;
+    let events = call(&node, &Caller::Anonymous, "list_events", json!({})).await;
     for action in ["doc.sync", "maintenance.clear"] {
         let all = events["events"].as_array().unwrap();
         let event = all.iter().find(|event| event["action"] == action).unwrap();
@@ -100,13 +101,13 @@ async fn a_conversation_signs_documents_itself_whatever_instance_it_is_in() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_go_on_where_they_stopped() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let by = instance("writer");
     for number in 0..1_002 {
         call(&node, &by, "sync_global_doc", document(&format!("d-{number}"), "x")).await;
     }
     let list = async |args: Value| {
-        let page = call(&node, &Speaker::Nobody, "list_global_docs", args).await;
+        let page = call(&node, &Caller::Anonymous, "list_global_docs", args).await;
         let docs = page["docs"].as_array().unwrap().iter().map(|doc| text(&doc["docId"]));
         (docs.collect::<Vec<_>>(), page.get("more").is_some())
     };
@@ -162,7 +163,7 @@ async fn without_a_majority_a_text_is_read_as_it_was_and_not_written() {
     call(&one, &by, "sync_global_doc", document("a", &written)).await;
     two.disconnect();
     three.disconnect();
-    let read = wait::until("a stale document", LIMIT, async || {
+    let read = wait::until("a stale document", TIMEOUT, async || {
         let read = call(&one, &by, "get_global_doc", json!({"docId": "a"})).await;
         if read.get("stale").is_some() { Ok(read) } else { Err("it is not stale") }
     })
@@ -170,18 +171,18 @@ async fn without_a_majority_a_text_is_read_as_it_was_and_not_written() {
     assert!(read["content"] == written.as_str() && text(&read["asOf"]).starts_with("20"));
     let other = long_text(3 * CHUNK);
     let sync = one.http().call_as(&by, "sync_global_doc", document("a", &other), None).await;
-    let Err(Failed::Refused { body, .. }) = sync else { panic!("{sync:?}") };
+    let Err(CallError::Refused { body, .. }) = sync else { panic!("{sync:?}") };
     assert_eq!(body["code"], "no_quorum", "{body}");
     // Nobody gave an id, and the call can be repeated under the one that it was given.
     let id = text(&body["requestId"]);
     assert!(text(&body["error"]).contains(&format!("; use request id {id} again")), "{body}");
     one.reconnect_all();
-    let answer = wait::until("the call, repeated with a majority", LIMIT, async || {
+    let answer = wait::until("the call, repeated with a majority", TIMEOUT, async || {
         one.http().call_as(&by, "sync_global_doc", document("a", &other), Some(&id)).await
     })
     .await;
     assert_eq!(answer, json!({"ok": true, "docId": "a"}));
-    agree(&[&one, &two], LIMIT).await;
+    converge(&[&one, &two], TIMEOUT).await;
     assert!(content(&two, "a").await == other);
     assert_eq!(writes(&two, "doc.sync").await, 2);
 }

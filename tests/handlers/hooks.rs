@@ -3,9 +3,9 @@
 use std::ops::Deref;
 
 use nexus_tests::api::Endpoint;
-use nexus_tests::api::hooks::{claude, hook, shown, start, until, using};
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::api::hooks::{bind_tool_use, claude, get_peer, hook, start, wait_for_field};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use crate::node::{Node, every_role, three_voters};
 
 /// Has a conversation call a tool as Claude Code does: the hook tells first.
 async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
-    let by = using(node, session).await;
+    let by = bind_tool_use(node, session).await;
     let answer = node.http().call_as(&by, tool, args.clone(), None).await;
     answer.unwrap_or_else(|failed| panic!("{tool} {args} of {session}: {failed}"))
 }
@@ -25,38 +25,38 @@ async fn events_tell_every_node_what_a_conversation_does() {
     for (at, node) in nodes.iter().enumerate() {
         let session = format!("s-{at}");
         start(node, &session).await;
-        until(&all, &session, "status", "idle").await;
-        let row = shown(node, &session).await;
+        wait_for_field(&all, &session, "status", "idle").await;
+        let row = get_peer(node, &session).await;
         assert_eq!((&row["client"], &row["cwd"]), (&json!("claude"), &json!("/src/app")));
         assert_eq!(row["node"], node.name(), "{row}");
         let prompt = json!({"title": "\n Mend the ü\nand more"});
         hook(node, &session, "UserPromptSubmit", prompt).await;
-        until(&all, &session, "status", "working").await;
-        until(&all, &session, "title", "Mend the ü").await;
+        wait_for_field(&all, &session, "status", "working").await;
+        wait_for_field(&all, &session, "title", "Mend the ü").await;
         hook(node, &session, "SessionStart", json!({"source": "compact"})).await;
         let own = call(node, &session, "peers", json!({})).await["self"].clone();
         assert_eq!((&own["id"], &own["status"]), (&row["id"], &json!("working")), "{own}");
         let unknown = json!({"tool_use_id": null, "title": null, "tool_response": [1, {"a": 2}]});
         hook(node, &session, "PostToolUse", unknown).await;
         hook(node, &session, "Stop", json!({"stop_hook_active": true})).await;
-        until(&all, &session, "status", "idle").await;
+        wait_for_field(&all, &session, "status", "idle").await;
     }
     // One directory, four conversations: names are unique in the whole cluster.
     let mut names = Vec::new();
     for at in 0..4 {
-        names.push(text(&shown(&nodes[0], &format!("s-{at}")).await["name"]));
+        names.push(text(&get_peer(&nodes[0], &format!("s-{at}")).await["name"]));
     }
     assert_eq!(names, ["claude@app", "claude@app#2", "claude@app#3", "claude@app#4"]);
     // An end frees the name, and who comes back gets another one if it is taken.
     hook(&nodes[1], "s-1", "SessionEnd", json!({"reason": "clear"})).await;
-    until(&all, "s-1", "status", "offline").await;
+    wait_for_field(&all, "s-1", "status", "offline").await;
     start(&nodes[2], "s-5").await;
-    until(&all, "s-5", "name", "claude@app#2").await;
+    wait_for_field(&all, "s-5", "name", "claude@app#2").await;
     hook(&nodes[1], "s-1", "UserPromptSubmit", json!({})).await;
-    until(&all, "s-1", "name", "claude@app#5").await;
+    wait_for_field(&all, "s-1", "name", "claude@app#5").await;
     // Events that programs have and we do not know are let pass.
     hook(&nodes[3], "s-9", "SubagentStop", json!({"agent_id": 7})).await;
-    assert_eq!(shown(&nodes[3], "s-9").await, Value::Null);
+    assert_eq!(get_peer(&nodes[3], "s-9").await, Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -68,13 +68,13 @@ async fn codex_names_itself_and_its_hooks_say_what_it_does() {
         });
         nodes[1].http().hook("codex", &input).await.unwrap();
     };
-    let by = Speaker::Codex("x".into());
+    let by = Caller::Codex("x".into());
     for (event, status) in
         [("SessionStart", "idle"), ("UserPromptSubmit", "working"), ("Stop", "idle")]
     {
         told(event).await;
         for node in &nodes {
-            wait::until(&format!("codex:x {status}"), LIMIT, async || {
+            wait::wait_for_field(&format!("codex:x {status}"), TIMEOUT, async || {
                 let list = node.http().get("/api/peers").await.map_err(|e| e.to_string())?;
                 let shown = list["peers"][0].clone();
                 let is = shown["id"] == "codex:x" && shown["status"] == status;
@@ -93,11 +93,11 @@ async fn codex_names_itself_and_its_hooks_say_what_it_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conversations_of_one_mcp_server_are_kept_apart() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let sessions = ["a", "b", "c", "d", "e"];
     for session in sessions {
         start(&node, session).await;
-        until(&[&node], session, "status", "idle").await;
+        wait_for_field(&[&node], session, "status", "idle").await;
     }
     for round in 0..10 {
         for (at, session) in sessions.iter().enumerate() {
@@ -116,7 +116,7 @@ async fn conversations_of_one_mcp_server_are_kept_apart() {
     // Their calls at once do not mix either.
     let mut calls = Vec::new();
     for session in sessions {
-        calls.push((session, using(&node, session).await));
+        calls.push((session, bind_tool_use(&node, session).await));
     }
     let asked = calls.iter().map(|(_, by)| node.http().call_as(by, "peers", json!({}), None));
     let asked: Vec<_> = asked.collect();
@@ -128,7 +128,7 @@ async fn conversations_of_one_mcp_server_are_kept_apart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     // Before any hook told of it the instance speaks for itself.
     let unknown = claude("toolu_unknown");
     let said = node.http().call_as(&unknown, "send_message", json!({"message": "x"}), None).await;
@@ -148,7 +148,7 @@ async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
             _ => json!({}),
         };
         match node.http().call_as(&unknown, tool, args, None).await {
-            Err(Failed::Refused { status: 403, body }) => {
+            Err(CallError::Refused { status: 403, body }) => {
                 let said = text(&body["error"]);
                 assert!(said.contains("had one within the last 30 minutes"), "{tool}: {said}");
                 assert!(said.ends_with("call again"), "{tool}: {said}");
@@ -161,7 +161,7 @@ async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
     call(&node, "a", "peers", json!({})).await;
     // What needs no caller is answered, and who was never identified goes on as before.
     node.http().call_as(&unknown, "list_tasks", json!({}), None).await.unwrap();
-    let other = Speaker::Instance("script".into());
+    let other = Caller::Instance("script".into());
     node.http().call_as(&other, "send_message", json!({"message": "x"}), None).await.unwrap();
 }
 
@@ -169,7 +169,7 @@ async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
 /// begins again.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_one_run_was_handed_and_never_showed_comes_again_in_the_next() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     start(&node, "b").await;
     for (tool, args) in [
         ("send", json!({"to": "claude:b", "text": "for b"})),
@@ -191,10 +191,10 @@ async fn what_one_run_was_handed_and_never_showed_comes_again_in_the_next() {
 /// Names are free when their conversation is gone, and `senderName` is what `send` takes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_somebody_else_has_now_is_not_shown_for_its_former_owner() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     call(&node, "a", "send_message", json!({"message": "from a"})).await;
     hook(&node, "a", "SessionEnd", json!({"reason": "other"})).await;
-    until(&[&node], "a", "status", "offline").await;
+    wait_for_field(&[&node], "a", "status", "offline").await;
     call(&node, "b", "send_message", json!({"message": "from b"})).await;
     let read = call(&node, "c", "read_messages", json!({"latest": true})).await;
     let names: Vec<&Value> = (0..2).map(|at| &read["messages"][at]["senderName"]).collect();
@@ -206,17 +206,17 @@ async fn a_conversation_is_at_home_where_its_last_event_came() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
     call(&nodes[0], "a", "set_profile", json!({"name": "roamer"})).await;
-    until(&all, "a", "node", "one").await;
+    wait_for_field(&all, "a", "node", "one").await;
     hook(&nodes[1], "a", "SessionStart", json!({"source": "resume"})).await;
-    until(&all, "a", "node", "two").await;
+    wait_for_field(&all, "a", "node", "two").await;
     // The end of what ran elsewhere is told by that node alone, and it is not there any more.
     hook(&nodes[0], "a", "SessionEnd", json!({"reason": "other"})).await;
     hook(&nodes[1], "a", "UserPromptSubmit", json!({})).await;
-    until(&all, "a", "status", "working").await;
+    wait_for_field(&all, "a", "status", "working").await;
     let own = call(&nodes[1], "a", "peers", json!({})).await["self"].clone();
     assert_eq!((&own["name"], &own["status"]), (&json!("roamer"), &json!("working")), "{own}");
     // A use of a tool is known where it was bound and nowhere else.
-    let by = using(&nodes[1], "a").await;
+    let by = bind_tool_use(&nodes[1], "a").await;
     let elsewhere = nodes[2].http().call_as(&by, "read", json!({}), None).await.unwrap_err();
     assert_eq!(elsewhere.code(), "unidentified", "{elsewhere}");
     nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
@@ -242,6 +242,6 @@ async fn hooks_have_a_budget_of_their_own() {
     // Another conversation, and the tools of this one, are not held up by it.
     let other = json!({"hook_event_name": "Stop", "session_id": "b"});
     node.http().hook("claude", &other).await.unwrap();
-    let codex = Speaker::Codex("a".into());
+    let codex = Caller::Codex("a".into());
     node.http().call_as(&codex, "peers", json!({}), None).await.unwrap();
 }

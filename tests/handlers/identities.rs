@@ -1,7 +1,7 @@
 //! The identity of a conversation that continues in another process, or whose client has no hooks.
 
 use nexus_tests::api::{call, texts, wait_for_status};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -9,9 +9,9 @@ use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_sent_after_a_resume_is_not_earlier() {
-    let node = Node::found("sole").await;
-    let writer = Speaker::Codex("writer".to_owned());
-    let process = |name: &str| Speaker::Process("reader".to_owned(), name.to_owned());
+    let node = Node::bootstrap("sole").await;
+    let writer = Caller::Codex("writer".to_owned());
+    let process = |name: &str| Caller::Process("reader".to_owned(), name.to_owned());
     let tell = async |event: &str, more: Value| {
         let mut input = json!({"hook_event_name": event, "session_id": "reader", "cwd": "/x"});
         input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -33,9 +33,9 @@ async fn what_is_sent_after_a_resume_is_not_earlier() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_program_without_hooks_is_told_with_its_answers() {
-    let node = Node::found("sole").await;
-    let writer = Speaker::Codex("writer".to_owned());
-    let reader = Speaker::Other("opencode:ses_1".to_owned());
+    let node = Node::bootstrap("sole").await;
+    let writer = Caller::Codex("writer".to_owned());
+    let reader = Caller::Other("opencode:ses_1".to_owned());
     let own = call(&node, &reader, "set_profile", json!({"name": "open"})).await;
     assert_eq!(own["profile"]["client"], "opencode", "{own}");
     let sent = call(&node, &writer, "send", json!({"to": "open", "text": "psst"})).await;

@@ -3,14 +3,14 @@
 //! do not count, and the titles of tasks.
 
 use nexus_tests::api::{call, codex, instance};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
 use crate::node::Node;
 
-async fn refused(node: &Node, by: &Speaker, tool: &str, args: Value) -> String {
+async fn refused(node: &Node, by: &Caller, tool: &str, args: Value) -> String {
     let failed = node.http().call_as(by, tool, args, None).await.unwrap_err();
     format!("{}: {failed}", failed.code())
 }
@@ -38,13 +38,13 @@ async fn file(
     if !header.is_empty() {
         request = request.header(header, value);
     }
-    let request = request.bearer_auth(node.http().token()).timeout(LIMIT);
+    let request = request.bearer_auth(node.http().token()).timeout(TIMEOUT);
     request.body(body.to_owned()).send().await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_who_write_a_text_back_the_second_one_notices() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     let document = |text: &str| json!({"docId": "plan", "title": "Plan", "content": text});
     let strategy = |text: &str| json!({"content": text});
@@ -91,7 +91,7 @@ async fn of_two_who_write_a_text_back_the_second_one_notices() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_is_replaced_under_the_conditions_of_http() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     call(&node, &a, "sync_project_assets", project("web_shop", "")).await;
     let put = async |header, body: &str| file(&node, Method::PUT, "a.txt", header, body).await;
@@ -121,7 +121,7 @@ async fn a_file_is_replaced_under_the_conditions_of_http() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_that_only_look_alike_stay_apart_and_those_that_look_the_same_are_one() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     call(&node, &a, "sync_project_assets", project("web_shop", "")).await;
     let upload = |name: &str, data: &str| {
@@ -153,7 +153,7 @@ async fn names_that_only_look_alike_stay_apart_and_those_that_look_the_same_are_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_unread_messages_are_told_once() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     call(&node, &b, "read_messages", json!({})).await;
     for _ in 0..3 {
@@ -170,7 +170,7 @@ async fn removed_unread_messages_are_told_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_meeting_is_the_room_of_those_who_joined_it() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     call(&node, &a, "read_messages", json!({})).await;
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);
@@ -198,7 +198,7 @@ async fn an_open_meeting_is_the_room_of_those_who_joined_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stance_that_does_not_count_says_why_and_what_to_do() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (instance("a"), instance("b"));
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);
     let joined = call(&node, &b, "join_meeting", json!({"meetingId": id})).await;
@@ -221,7 +221,7 @@ async fn a_stance_that_does_not_count_says_why_and_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_keeps_its_title_and_text() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let args = json!({"title": "Write it down", "text": "All of it."});
     let made = call(&node, &a, "create_task", args).await;

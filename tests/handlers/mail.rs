@@ -1,9 +1,9 @@
 //! Direct messages between running nodes: sent, read once, answered, and what became of them.
 
-use nexus_tests::api::mail::{receipts, settle, state};
+use nexus_tests::api::mail::{receipts, register, state};
 use nexus_tests::api::{call, codex, refused, texts};
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -26,8 +26,8 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
     let (asks, answers) =
         (codex(&format!("asks-{}", here.name())), codex(&format!("answers-{}", here.name())));
     let (asker, answerer) = (format!("a.{}", here.name()), format!("b.{}", here.name()));
-    settle(here, &asks, &asker).await;
-    settle(there, &answers, &answerer).await;
+    register(here, &asks, &asker).await;
+    register(there, &answers, &answerer).await;
     let own = call(there, &answers, "peers", json!({})).await["self"].clone();
     assert_eq!((&own["unread"], &own["listening"]), (&json!(0), &json!(false)), "{own}");
 
@@ -97,7 +97,7 @@ async fn a_message_comes_to_one_conversation_once() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));
     for (node, (by, name)) in nodes.iter().zip([(&a, "a"), (&b, "b"), (&c, "c")]) {
-        settle(node, by, name).await;
+        register(node, by, name).await;
     }
     // Lost answers: the same call again and again, through every node, sends one message.
     let args = json!({"to": "b", "text": "once"});
@@ -131,11 +131,11 @@ async fn a_message_comes_to_one_conversation_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_process_lost_comes_again_and_what_was_meant_for_it_is_history() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let writer = codex("w");
-    let process = |name: &str| Speaker::Process("r".to_owned(), name.to_owned());
+    let process = |name: &str| Caller::Process("r".to_owned(), name.to_owned());
     let (old, new) = (process("p-1"), process("p-2"));
-    settle(&node, &old, "reader").await;
+    register(&node, &old, "reader").await;
     let send = async |what: &str| {
         call(&node, &writer, "send", json!({"to": "codex:r", "text": what})).await
     };
@@ -165,11 +165,11 @@ async fn what_a_process_lost_comes_again_and_what_was_meant_for_it_is_history() 
 /// `nexus mcp` tells the node that nobody saw the answer, and counts as a new process from then on.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_answer_that_the_user_cancelled_is_not_read() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let writer = codex("w");
-    let process = |name: &str| Speaker::Process("r".to_owned(), name.to_owned());
+    let process = |name: &str| Caller::Process("r".to_owned(), name.to_owned());
     let (reader, renewed) = (process("p"), process("p.1"));
-    settle(&node, &reader, "reader").await;
+    register(&node, &reader, "reader").await;
     let sent = call(&node, &writer, "send", json!({"to": "codex:r", "text": "unseen"})).await;
     assert_eq!(texts(&call(&node, &reader, "read", json!({})).await), ["unseen"]);
     let mut given_up = reader.body("read", &json!({}), None);
@@ -192,12 +192,12 @@ async fn an_answer_that_the_user_cancelled_is_not_read() {
 async fn without_a_majority_mail_is_shown_and_stays_unread() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&one, &a, "a").await;
-    settle(&one, &b, "b").await;
+    register(&one, &a, "a").await;
+    register(&one, &b, "b").await;
     call(&one, &b, "send", json!({"to": "a", "text": "kept"})).await;
     two.disconnect();
     three.disconnect();
-    let read = wait::until("stale mail", LIMIT, async || {
+    let read = wait::until("stale mail", TIMEOUT, async || {
         let read = call(&one, &a, "read", json!({})).await;
         if read.get("stale").is_some() { Ok(read) } else { Err(read) }
     })
@@ -205,7 +205,7 @@ async fn without_a_majority_mail_is_shown_and_stays_unread() {
     assert_eq!((texts(&read).join(" "), &read["remaining"]), ("kept".into(), &json!(1)));
     assert_eq!((&read["cursorMoved"], &read["stale"]), (&json!(false), &json!(true)), "{read}");
     one.reconnect_all();
-    let read = wait::until("mail with a majority", LIMIT, async || {
+    let read = wait::until("mail with a majority", TIMEOUT, async || {
         match one.http().call_as(&a, "read", json!({}), Some("r-1")).await {
             Ok(read) if read.get("stale").is_none() => Ok(read),
             other => Err(format!("{other:?}")),
@@ -217,10 +217,10 @@ async fn without_a_majority_mail_is_shown_and_stays_unread() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn receipts_are_asked_for_in_words_that_are_known() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&node, &a, "a").await;
-    settle(&node, &b, "b").await;
+    register(&node, &a, "a").await;
+    register(&node, &b, "b").await;
     for number in 0..3 {
         call(&node, &a, "send", json!({"to": "b", "text": number.to_string()})).await;
     }
@@ -238,7 +238,7 @@ async fn receipts_are_asked_for_in_words_that_are_known() {
         ("of=codex:b&message=dm-000000000001", 404, "message: message dm-000000000001 of codex:b"),
     ] {
         match node.http().get(&format!("/api/receipts?{query}")).await {
-            Err(Failed::Refused { status: given, body }) => {
+            Err(CallError::Refused { status: given, body }) => {
                 assert_eq!(given, status, "{query}: {body}");
                 assert!(text(&body["error"]).contains(words), "{query}: {body}");
             }
@@ -252,7 +252,7 @@ const HAMMERED: usize = 12;
 
 /// Says and sends so many texts through a node, as one instance and as one conversation.
 async fn hammer(node: &Node, lane: &str, said: &std::sync::Mutex<Vec<String>>) {
-    let (script, writer) = (Speaker::Instance("script".to_owned()), codex("writer"));
+    let (script, writer) = (Caller::Instance("script".to_owned()), codex("writer"));
     for at in 0..HAMMERED {
         let note = format!("{}-{lane}-{at}", node.name());
         let args = json!({"message": note});
@@ -264,7 +264,7 @@ async fn hammer(node: &Node, lane: &str, said: &std::sync::Mutex<Vec<String>>) {
 }
 
 /// Reads on a node until nothing is left.
-async fn drain(node: &Node, by: &Speaker) -> Vec<String> {
+async fn drain(node: &Node, by: &Caller) -> Vec<String> {
     let mut got = Vec::new();
     loop {
         let read = call(node, by, "read", json!({"count": 3})).await;
@@ -280,7 +280,7 @@ async fn drain(node: &Node, by: &Speaker) -> Vec<String> {
 async fn who_calls_several_nodes_at_once_is_refused_by_none() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let reader = codex("reader");
-    settle(&one, &reader, "reader").await;
+    register(&one, &reader, "reader").await;
     let said = std::sync::Mutex::default();
     // Two calls at a time on each node, all of the same two callers.
     tokio::join!(
@@ -307,16 +307,16 @@ async fn who_calls_several_nodes_at_once_is_refused_by_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recipient_is_found_in_any_letter_case() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let (asks, builder) = (codex("asks"), codex("Ab-1"));
-    settle(&node, &asks, "asker").await;
-    settle(&node, &builder, "Builder").await;
+    register(&node, &asks, "asker").await;
+    register(&node, &builder, "Builder").await;
     for to in ["Builder", "builder", "BUILDER", "codex:Ab-1", "codex:ab-1", "Codex:AB-1"] {
         let sent = call(&node, &asks, "send", json!({"to": to, "text": "hello"})).await;
         assert_eq!(sent["to"]["id"], "codex:Ab-1", "{to}");
     }
     // Where two can be meant, neither is.
-    settle(&node, &codex("other"), "builder").await;
+    register(&node, &codex("other"), "builder").await;
     let (code, error) = refused(&node, &asks, "send", json!({"to": "BUILDER", "text": "?"})).await;
     assert_eq!(code, "not_found", "{error}");
     let sent = call(&node, &asks, "send", json!({"to": "builder", "text": "hello"})).await;

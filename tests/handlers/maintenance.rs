@@ -1,11 +1,11 @@
 //! Maintenance of the global chat on running nodes: messages go for everybody, places stay.
 
 use nexus_tests::api::{call, instance};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text};
 use serde_json::{Value, json};
 
-use crate::node::{Node, agree, every_role};
+use crate::node::{Node, converge, every_role};
 
 async fn say(node: &Node, count: usize) {
     for _ in 0..count {
@@ -19,7 +19,7 @@ fn ids(page: &Value) -> Vec<u64> {
 
 async fn history(node: &Node) -> Vec<u64> {
     let all = json!({"latest": true, "count": 500});
-    ids(&call(node, &Speaker::Nobody, "read_messages", all).await)
+    ids(&call(node, &Caller::Anonymous, "read_messages", all).await)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,7 +57,7 @@ async fn the_oldest_go_for_everybody_and_numbers_go_on() {
     }
     let unread = call(&nodes[3], &reader, "read_messages", json!({})).await;
     assert_eq!(ids(&unread), [21, 22]);
-    agree(&nodes.iter().collect::<Vec<_>>(), LIMIT).await;
+    converge(&nodes.iter().collect::<Vec<_>>(), TIMEOUT).await;
 
     let action = json!({"action": "maintenance"});
     let events = call(&nodes[3], &reader, "list_events", action).await;
@@ -85,7 +85,7 @@ async fn the_oldest_go_for_everybody_and_numbers_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn more_than_there_is_is_all_and_a_repeated_call_removes_nothing_more() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     say(&node, 5).await;
     let by = instance("janitor");
     let prune = json!({"action": "prune", "count": 2});

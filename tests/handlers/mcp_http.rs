@@ -1,7 +1,7 @@
 //! `/mcp`: MCP over Streamable HTTP on every node, without sessions, on both wires.
 
 use nexus_tests::api::instance;
-use nexus_tests::api::mcp::{Client, WIRES, read, said};
+use nexus_tests::api::mcp::{Client, PROTOCOLS, read, result_text};
 use nexus_tests::process::text;
 use reqwest::header::{HOST, ORIGIN};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ fn instead(
 async fn a_use_of_a_tool_is_its_conversations_on_the_node_that_a_hook_told() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
-    for wire in WIRES {
+    for wire in PROTOCOLS {
         let (here, elsewhere) = (Client::new(&one, wire), Client::new(&two, wire));
         let (session, id) = (format!("s-{wire}"), format!("claude:s-{wire}"));
         let uses: Vec<String> = (0..3).map(|number| format!("toolu_{wire}_{number}")).collect();
@@ -39,7 +39,7 @@ async fn a_use_of_a_tool_is_its_conversations_on_the_node_that_a_hook_told() {
         assert_eq!(spoke["structuredContent"]["identity"], "session", "{spoke}");
         // The hook is known there alone: elsewhere, and to other words, it is an instance's.
         let other = elsewhere.call("read", json!({}), meta(&uses[0])).await;
-        assert!(said(&other).starts_with("unidentified: "), "{other}");
+        assert!(result_text(&other).starts_with("unidentified: "), "{other}");
         let told = elsewhere.call("send_message", json!({"message": "i"}), meta(&uses[2])).await;
         assert_eq!(told["structuredContent"]["identity"], "instance", "{told}");
         for node in [&one, &two, &three] {
@@ -62,7 +62,7 @@ async fn what_the_team_keeps_is_there_as_resources() {
         let all = listed["result"]["resources"].as_array().unwrap().clone();
         all.iter().map(|resource| text(&resource["uri"])).collect::<Vec<String>>()
     };
-    for wire in WIRES {
+    for wire in PROTOCOLS {
         let client = Client::named(&follower, wire);
         let id = format!("plan-{wire}");
         let uri = format!("nexus://documents/{id}");
@@ -159,8 +159,8 @@ async fn meetings(other: &Client<'_>, client: &Client<'_>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_may_not_ask_is_told_so() {
-    let node = Node::found("guarded").await;
-    let client = Client::new(&node, WIRES[1]);
+    let node = Node::bootstrap("guarded").await;
+    let client = Client::new(&node, PROTOCOLS[1]);
     let list = || client.request("tools/list", json!({}));
     for (request, code, status) in [
         (list().header(HOST, "evil.example"), "foreign_host", 421),
@@ -191,9 +191,9 @@ async fn who_may_not_ask_is_told_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_standard_input_has_no_words_for_has_some() {
-    let node = Node::found("strict").await;
-    let client = Client::new(&node, WIRES[0]);
-    let stateless = Client::new(&node, WIRES[1]);
+    let node = Node::bootstrap("strict").await;
+    let client = Client::new(&node, PROTOCOLS[0]);
+    let stateless = Client::new(&node, PROTOCOLS[1]);
     let unknown = r#"{"jsonrpc":"2.0","id":7,"method":"tools/nothing"}"#;
     for (request, status, words) in [
         (client.post(""), 400, "the body is empty"),
@@ -218,8 +218,8 @@ async fn what_standard_input_has_no_words_for_has_some() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_with_an_id_has_one_effect() {
-    let node = Node::found("once").await;
-    for (wire, at) in WIRES.into_iter().zip([1, 3]) {
+    let node = Node::bootstrap("once").await;
+    for (wire, at) in PROTOCOLS.into_iter().zip([1, 3]) {
         let client = Client::new(&node, wire);
         let key = json!({"idempotencyKey": format!("key-{wire}")});
         assert_eq!(client.say("once", key.clone()).await, at);
@@ -227,17 +227,17 @@ async fn a_call_with_an_id_has_one_effect() {
         // Without an id, twice is meant.
         assert_eq!(client.say("once", json!({})).await, at + 1);
         let other = client.call("send_message", json!({"message": "other"}), key).await;
-        assert!(said(&other).starts_with("conflict: "), "{other}");
+        assert!(result_text(&other).starts_with("conflict: "), "{other}");
         for wrong in [json!(7), json!(""), json!("a\nb"), json!("x".repeat(300))] {
             let meta = json!({"idempotencyKey": wrong});
             let refused = client.call("send_message", json!({"message": "x"}), meta).await;
             let words = "Invalid arguments for send_message: _meta.idempotencyKey";
-            assert!(said(&refused).starts_with(words), "{refused}");
+            assert!(result_text(&refused).starts_with(words), "{refused}");
         }
         let meta = json!({"instanceId": "a/b"});
         let refused = client.call("send_message", json!({"message": "x"}), meta).await;
         let words = "Invalid arguments for send_message: _meta.instanceId";
-        assert!(said(&refused).starts_with(words), "{refused}");
+        assert!(result_text(&refused).starts_with(words), "{refused}");
         // Codex names its conversation and its call, on this wire too.
         let codex = json!({"sessionId": "s-1", "callId": format!("c-{wire}")});
         let result = client.call("peers", json!({}), codex).await;
@@ -251,7 +251,7 @@ async fn a_call_with_an_id_has_one_effect() {
 async fn the_settings_choose_the_tools() {
     let settings = json!({"tools": "core", "rateLimit": 1, "rateBurst": 2});
     let node = Node::with_settings("short", &settings).await;
-    for wire in WIRES {
+    for wire in PROTOCOLS {
         let client = Client { node: &node, wire, query: &format!("?instance=in-{wire}") };
         let list = client.ask("tools/list", json!({})).await;
         let tools = list["result"]["tools"].to_string();
@@ -269,7 +269,7 @@ async fn the_settings_choose_the_tools() {
             }
         }
         let refused = refused.expect("one of 200 calls is too many");
-        assert_eq!(said(&refused), "Rate limit exceeded: retry after 1s");
+        assert_eq!(result_text(&refused), "Rate limit exceeded: retry after 1s");
     }
     let listed = node.http().call_as(&instance("script"), "list_events", json!({}), None).await;
     assert!(listed.is_ok(), "what a script calls by HTTP has every tool: {listed:?}");

@@ -13,7 +13,7 @@ use nexus_domain::{SUPPORTED, cluster, system};
 use nexus_node::InMemoryNode;
 use nexus_tests::api::{self, Endpoint};
 use nexus_tests::call::Http;
-use nexus_tests::process::{LIMIT, Setup};
+use nexus_tests::process::{Setup, TIMEOUT};
 use nexus_tests::{command, wait};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -31,7 +31,7 @@ pub(crate) struct Node {
 
 impl Node {
     /// Starts a cluster of one.
-    pub(crate) async fn found(name: &str) -> Self {
+    pub(crate) async fn bootstrap(name: &str) -> Self {
         Self::with_settings(name, &Setup::default().settings).await
     }
 
@@ -87,7 +87,7 @@ impl Deref for Node {
 
 /// Starts three voters. The first one leads.
 pub(crate) async fn three_voters([first, second, third]: [&str; 3]) -> [Node; 3] {
-    let first = Node::found(first).await;
+    let first = Node::bootstrap(first).await;
     let second = Node::join(second, &first, Role::Voter).await;
     let third = Node::join(third, &first, Role::Voter).await;
     settle(&[&first, &second, &third], 3).await;
@@ -103,16 +103,16 @@ pub(crate) async fn every_role([first, second, third, learner]: [&str; 4]) -> [N
 }
 
 /// Waits until all nodes have the same digests, and returns that of the content.
-pub(crate) async fn agree(nodes: &[&Node], limit: Duration) -> String {
+pub(crate) async fn converge(nodes: &[&Node], limit: Duration) -> String {
     let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
-    api::agree(&endpoints, limit).await
+    api::converge(&endpoints, limit).await
 }
 
 /// Waits until each node's state has the newest version, all members with their addresses, and this
 /// many voters and signers.
 async fn settle(nodes: &[&Node], voter_count: usize) {
     for node in nodes {
-        wait::until(&format!("a settled cluster on {}", node.name()), LIMIT, async || {
+        wait::until(&format!("a settled cluster on {}", node.name()), TIMEOUT, async || {
             let seen = node.running.cluster().read_local(|view| {
                 let members = cluster::members(view)?;
                 let started = members.iter().filter(|it| !it.addresses.is_empty()).count();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use nexus_tests::api::{call, codex, instance, refused};
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -79,7 +79,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     assert_eq!((&done["progress"], &done["metadata"]), (&json!(1.0), &json!({"only": "this"})));
     seen.extend([timeless(&claimed), timeless(&done)]);
     for other in all {
-        let there = call(other, &Speaker::Nobody, "get_task", json!({"taskId": id})).await;
+        let there = call(other, &Caller::Anonymous, "get_task", json!({"taskId": id})).await;
         assert_eq!(there, done, "on {}", other.name());
     }
     let (code, said) = refused(node, &by, "cancel_task", json!({"taskId": id})).await;
@@ -129,7 +129,7 @@ async fn of_all_that_claim_a_task_one_wins_and_is_named_to_the_others() {
             text(&task["updated_at"])
         );
         for (at, claim) in claims.iter().enumerate().filter(|(at, _)| at != winner) {
-            let Err(Failed::Refused { status: 409, body }) = claim else {
+            let Err(CallError::Refused { status: 409, body }) = claim else {
                 panic!("round {round} on {}: {claim:?}", nodes[at].name());
             };
             assert_eq!((&body["code"], &body["error"]), (&json!("conflict"), &json!(told)));
@@ -143,7 +143,7 @@ async fn of_all_that_claim_a_task_one_wins_and_is_named_to_the_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     for number in 1..=7 {
         call(&node, &by, "create_task", json!({})).await;
@@ -152,7 +152,7 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
             call(&node, &by, "update_task", done).await;
         }
     }
-    let list = async |args: Value| call(&node, &Speaker::Nobody, "list_tasks", args).await;
+    let list = async |args: Value| call(&node, &Caller::Anonymous, "list_tasks", args).await;
     let all = list(json!({})).await;
     assert_eq!(ids(&all), ["7", "6", "5", "4", "3", "2", "1"]);
     assert_eq!((&all["count"], all.get("more")), (&json!(7), None));
@@ -195,12 +195,12 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_with_a_time_to_live_fails_by_itself() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     let made = call(&node, &by, "create_task", json!({"ttl": 1})).await;
     let long = call(&node, &by, "create_task", json!({"ttl": 31_622_400_000_u64})).await;
     let get = json!({"taskId": made["task_id"]});
-    let failed = wait::until("a task that failed", LIMIT, async || {
+    let failed = wait::until("a task that failed", TIMEOUT, async || {
         let task = call(&node, &by, "get_task", get.clone()).await;
         if task["status"] == "failed" { Ok(task) } else { Err(task) }
     })
@@ -216,7 +216,7 @@ async fn a_task_with_a_time_to_live_fails_by_itself() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_same_target_is_told_and_the_same_call_makes_one_task() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     let args = json!({"metadata": {"target": "issue 7"}});
     let one = node.http().call_as(&by, "create_task", args.clone(), Some("r-1")).await.unwrap();
@@ -251,7 +251,7 @@ async fn without_a_majority_tasks_are_read_as_they_were_and_not_changed() {
     call(&one, &by, "create_task", json!({})).await;
     two.disconnect();
     three.disconnect();
-    let list = wait::until("a stale list", LIMIT, async || {
+    let list = wait::until("a stale list", TIMEOUT, async || {
         let list = call(&one, &by, "list_tasks", json!({})).await;
         if list.get("stale").is_some() { Ok(list) } else { Err(list) }
     })

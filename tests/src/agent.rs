@@ -16,7 +16,7 @@ pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 /// Told `clock`, it says the time until then; told `tools`, it uses two; given a task, it notes
 /// that in `done.txt`, uses 100 tokens, and waits. What was said goes into the session's file, as
 /// the real program does it.
-const AGENT: &str = r#"#!/bin/sh
+const FAKE_CLAUDE: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
 echo "$*" >> "$home/arguments"
@@ -99,7 +99,7 @@ pub async fn git(folder: &Path, arguments: &[&str]) -> String {
     git.current_dir(folder)
         .args(["-c", "user.name=test", "-c", "user.email=test@localhost"])
         .args(arguments);
-    command::run(git).await.good().stdout
+    command::run(git).await.success().stdout
 }
 
 /// The home, which goes with this value.
@@ -117,7 +117,7 @@ impl Home {
         let home = tempfile::tempdir_in(command::scratch()).expect("a home can be written");
         let program = home.path().join("bin/claude");
         std::fs::create_dir_all(home.path().join("bin")).expect("a home can be written");
-        std::fs::write(&program, AGENT).expect("a home can be written");
+        std::fs::write(&program, FAKE_CLAUDE).expect("a home can be written");
         std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))
             .expect("a home can be written");
         Self(home)
@@ -131,7 +131,7 @@ impl Home {
 
     /// Returns the file for which the agent waits when it is told to wait.
     #[must_use]
-    pub fn go(&self) -> PathBuf {
+    pub fn resume_file(&self) -> PathBuf {
         self.path().join("go")
     }
 
@@ -139,7 +139,7 @@ impl Home {
     ///
     /// # Panics
     /// When it cannot be written.
-    pub fn say(&self, folder: &Path, question: &str, answer: &str) {
+    pub fn write_session(&self, folder: &Path, question: &str, answer: &str) {
         let line = |kind: &str, content: Value| {
             let message = json!({"role": kind, "content": content});
             let line = json!({

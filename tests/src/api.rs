@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::call::{Failed, Http, Speaker};
-use crate::process::{LIMIT, text};
+use crate::call::{CallError, Caller, Http};
+use crate::process::{TIMEOUT, text};
 use crate::wait;
 
 /// A running node as its clients see it. Both kinds of test node dereference to it.
@@ -49,7 +49,7 @@ impl Endpoint {
     }
 
     /// Returns the digest of the user content.
-    pub async fn content(&self) -> String {
+    pub async fn content_digest(&self) -> String {
         text(&self.digest().await["now"]["content"])
     }
 }
@@ -58,7 +58,7 @@ impl Endpoint {
 ///
 /// # Panics
 /// When they do not agree in time, with what each holds.
-pub async fn agree(nodes: &[&Endpoint], limit: Duration) -> String {
+pub async fn converge(nodes: &[&Endpoint], limit: Duration) -> String {
     wait::until("the same digests everywhere", limit, async || {
         let mut all = Vec::new();
         for node in nodes {
@@ -78,17 +78,17 @@ pub async fn agree(nodes: &[&Endpoint], limit: Duration) -> String {
 }
 
 /// Returns a conversation of Codex as the caller.
-pub fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
+pub fn codex(name: &str) -> Caller {
+    Caller::Codex(name.to_owned())
 }
 
 /// Returns an instance as the caller.
-pub fn instance(name: &str) -> Speaker {
-    Speaker::Instance(name.to_owned())
+pub fn instance(name: &str) -> Caller {
+    Caller::Instance(name.to_owned())
 }
 
 /// Makes a call that must succeed, and returns its result.
-pub async fn call(node: &Endpoint, by: &Speaker, tool: &str, args: Value) -> Value {
+pub async fn call(node: &Endpoint, by: &Caller, tool: &str, args: Value) -> Value {
     let answer = node.http().call_as(by, tool, args.clone(), None).await;
     answer.unwrap_or_else(|failed| {
         panic!("{tool} {:.500} on {}: {failed}", args.to_string(), node.name())
@@ -96,9 +96,9 @@ pub async fn call(node: &Endpoint, by: &Speaker, tool: &str, args: Value) -> Val
 }
 
 /// Makes a call that must be refused, and returns the error's code and message.
-pub async fn refused(node: &Endpoint, by: &Speaker, tool: &str, args: Value) -> (String, String) {
+pub async fn refused(node: &Endpoint, by: &Caller, tool: &str, args: Value) -> (String, String) {
     match node.http().call_as(by, tool, args.clone(), None).await {
-        Err(Failed::Refused { body, .. }) => (text(&body["code"]), text(&body["error"])),
+        Err(CallError::Refused { body, .. }) => (text(&body["code"]), text(&body["error"])),
         other => panic!("{tool} {:.500} on {}: {other:?}", args.to_string(), node.name()),
     }
 }
@@ -110,7 +110,7 @@ pub fn texts(read: &Value) -> Vec<String> {
 
 /// Waits until a conversation is listed with this status.
 pub async fn wait_for_status(node: &Endpoint, id: &str, status: &str) {
-    wait::until(&format!("{id} {status}"), LIMIT, async || {
+    wait::until(&format!("{id} {status}"), TIMEOUT, async || {
         let path = "/api/peers?includeOffline=true";
         let list = node.http().get(path).await.unwrap_or_default();
         let peers = list["peers"].as_array().cloned().unwrap_or_default();

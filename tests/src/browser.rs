@@ -13,7 +13,7 @@ use tungstenite::{Message, WebSocket};
 use crate::{command, wait};
 
 /// How long the browser may take to start, and to answer.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What keeps it from doing anything but showing pages.
 const ARGUMENTS: [&str; 11] = [
@@ -49,7 +49,7 @@ pub struct Browser {
     socket: WebSocket<TcpStream>,
     session: String,
     sent: u64,
-    troubles: Vec<String>,
+    errors: Vec<String>,
 }
 
 impl Browser {
@@ -76,14 +76,14 @@ impl Browser {
             socket,
             session: String::new(),
             sent: 0,
-            troubles: Vec::new(),
+            errors: Vec::new(),
         };
-        let made = browser.ask("Target.createTarget", json!({"url": "about:blank"}));
+        let made = browser.send_command("Target.createTarget", json!({"url": "about:blank"}));
         let attach = json!({"targetId": made["targetId"], "flatten": true});
-        let attached = browser.ask("Target.attachToTarget", attach);
+        let attached = browser.send_command("Target.attachToTarget", attach);
         browser.session = attached["sessionId"].as_str().expect("a session").to_owned();
         for domain in ["Page.enable", "Runtime.enable", "Log.enable"] {
-            browser.ask(domain, json!({}));
+            browser.send_command(domain, json!({}));
         }
         Ok(browser)
     }
@@ -93,7 +93,7 @@ impl Browser {
     /// # Panics
     /// When it does not load.
     pub fn open(&mut self, url: &str) {
-        let answer = self.ask("Page.navigate", json!({"url": url}));
+        let answer = self.send_command("Page.navigate", json!({"url": url}));
         assert!(answer["errorText"].is_null(), "{url}: {answer}");
         // A signed-in browser goes on from a plain URL to the same one under its session's prefix.
         self.wait_for(
@@ -104,18 +104,18 @@ impl Browser {
 
     /// Goes on to machines whose certificates nobody known vouches for, as people do who are told
     /// to.
-    pub fn trust_anybody(&mut self) {
-        self.ask("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
+    pub fn ignore_certificate_errors(&mut self) {
+        self.send_command("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
     }
 
     /// Sets the size of the window in pixels, and whether the user likes it dark.
-    pub fn look(&mut self, (width, height): (u32, u32), is_dark: bool) {
+    pub fn set_viewport(&mut self, (width, height): (u32, u32), is_dark: bool) {
         let size =
             json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
-        self.ask("Emulation.setDeviceMetricsOverride", size);
+        self.send_command("Emulation.setDeviceMetricsOverride", size);
         let scheme = if is_dark { "dark" } else { "light" };
         let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
-        self.ask("Emulation.setEmulatedMedia", json!({"features": features}));
+        self.send_command("Emulation.setEmulatedMedia", json!({"features": features}));
     }
 
     /// Returns what a script comes to on the page; nothing if that gives way to another page.
@@ -123,8 +123,8 @@ impl Browser {
     /// # Panics
     /// When it throws.
     pub fn run(&mut self, script: &str) -> Value {
-        let ask = json!({"expression": script, "awaitPromise": true, "returnByValue": true});
-        let answer = self.ask("Runtime.evaluate", ask);
+        let params = json!({"expression": script, "awaitPromise": true, "returnByValue": true});
+        let answer = self.send_command("Runtime.evaluate", params);
         assert!(answer["exceptionDetails"].is_null(), "{script:.200}: {answer}");
         answer["result"]["value"].clone()
     }
@@ -143,7 +143,7 @@ impl Browser {
         );
         let mut is_true = self.run(&script);
         // The page may give way to another one while its answer is awaited.
-        while is_true.is_null() && since.elapsed() < LIMIT {
+        while is_true.is_null() && since.elapsed() < TIMEOUT {
             is_true = self.run(&script);
         }
         if is_true != json!(true) {
@@ -156,9 +156,9 @@ impl Browser {
     ///
     /// # Panics
     /// When the file cannot be written.
-    pub fn picture(&mut self, path: &Path) {
-        let ask = json!({"format": "png", "captureBeyondViewport": true});
-        let answer = self.ask("Page.captureScreenshot", ask);
+    pub fn screenshot(&mut self, path: &Path) {
+        let params = json!({"format": "png", "captureBeyondViewport": true});
+        let answer = self.send_command("Page.captureScreenshot", params);
         let data = answer["data"].as_str().expect("a picture").as_bytes();
         let picture = data_encoding::BASE64.decode(data).expect("base64");
         std::fs::write(path, picture).expect("the picture can be written");
@@ -166,14 +166,14 @@ impl Browser {
 
     /// Returns what the browser has complained about since the last time: errors of scripts, and
     /// breaches of the page's own policy.
-    pub fn troubles(&mut self) -> Vec<String> {
+    pub fn errors(&mut self) -> Vec<String> {
         // The answer to this comes after everything before.
         self.run("0");
-        std::mem::take(&mut self.troubles)
+        std::mem::take(&mut self.errors)
     }
 
     /// Sends a command, and returns its answer.
-    fn ask(&mut self, method: &str, params: Value) -> Value {
+    fn send_command(&mut self, method: &str, params: Value) -> Value {
         self.sent += 1;
         let id = self.sent;
         let mut command = json!({"id": id, "method": method, "params": params});
@@ -191,21 +191,21 @@ impl Browser {
                 assert!(error.is_empty() || is_gone, "{method}: {message}");
                 return message["result"].clone();
             }
-            self.note(&message);
+            self.record_error(&message);
         }
     }
 
     /// Notes an event, if it is a complaint.
-    fn note(&mut self, event: &Value) {
+    fn record_error(&mut self, event: &Value) {
         let params = &event["params"];
-        let trouble = match event["method"].as_str().unwrap_or_default() {
+        let error = match event["method"].as_str().unwrap_or_default() {
             "Runtime.exceptionThrown" => Some(&params["exceptionDetails"]),
             "Log.entryAdded" if is_session_lookup(&params["entry"]) => None,
             "Log.entryAdded" if params["entry"]["level"] == "error" => Some(&params["entry"]),
             "Runtime.consoleAPICalled" if params["type"] == "error" => Some(&params["args"]),
             _ => None,
         };
-        self.troubles.extend(trouble.map(Value::to_string));
+        self.errors.extend(error.map(Value::to_string));
     }
 }
 
@@ -217,14 +217,14 @@ fn is_session_lookup(entry: &Value) -> bool {
 
 /// Connects to the browser once it has written down where it listens.
 async fn connect(file: &Path) -> WebSocket<TcpStream> {
-    let place = wait::until("Chromium", LIMIT, async || {
+    let place = wait::until("Chromium", TIMEOUT, async || {
         let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
         let (port, path) = text.trim().split_once('\n').ok_or("half a file")?;
         Ok::<_, String>((port.to_owned(), path.to_owned()))
     });
     let (port, path) = place.await;
     let stream = TcpStream::connect(format!("127.0.0.1:{port}")).expect("Chromium listens");
-    stream.set_read_timeout(Some(LIMIT)).expect("a limit can be set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a limit can be set");
     let url = format!("ws://127.0.0.1:{port}{path}");
     tungstenite::client(url, stream).expect("Chromium answers").0
 }

@@ -8,11 +8,11 @@ use nexus_contract::{catalog, validate};
 use serde_json::{Value, json};
 
 /// How long an answer may take: a node ends every call by itself well before that.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why a call has no result.
 #[derive(Debug, Clone)]
-pub enum Failed {
+pub enum CallError {
     /// The node said no: the status, and the body.
     Refused {
         /// The HTTP status.
@@ -24,7 +24,7 @@ pub enum Failed {
     Lost(String),
 }
 
-impl fmt::Display for Failed {
+impl fmt::Display for CallError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused { status, body } => write!(out, "{status} {body}"),
@@ -33,7 +33,7 @@ impl fmt::Display for Failed {
     }
 }
 
-impl Failed {
+impl CallError {
     /// Returns the refusal's code; empty when there was no answer.
     pub fn code(&self) -> &str {
         match self {
@@ -43,7 +43,7 @@ impl Failed {
     }
 
     /// Returns whether the same call under the same request id may succeed later.
-    pub fn may_pass(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         let again =
             ["unknown_outcome", "no_quorum", "starting", "stopping", "busy", "rate_limited"];
         match self {
@@ -53,7 +53,7 @@ impl Failed {
     }
 
     /// Returns whether the call was certainly not done.
-    pub fn is_certain(&self) -> bool {
+    pub fn is_definite(&self) -> bool {
         match self {
             Self::Refused { .. } => self.code() != "unknown_outcome",
             Self::Lost(why) => why.starts_with("not connected"),
@@ -67,7 +67,7 @@ pub struct Http {
     url: String,
     data: PathBuf,
     client: reqwest::Client,
-    pub(crate) is_near: bool,
+    pub(crate) is_reachable: bool,
 }
 
 impl Default for Http {
@@ -78,7 +78,7 @@ impl Default for Http {
 
 /// Who calls a tool, and under which request id.
 #[derive(Debug, Clone, Copy)]
-pub struct As<'a> {
+pub struct CallOptions<'a> {
     /// The instance.
     pub instance: &'a str,
     /// The request id; none lets the node make one.
@@ -87,7 +87,7 @@ pub struct As<'a> {
 
 /// As whom a tool is called.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Speaker {
+pub enum Caller {
     /// An instance, by an id that its user chose.
     Instance(String),
     /// A conversation of Codex, which names itself.
@@ -105,17 +105,17 @@ pub enum Speaker {
     /// A conversation of a program without hooks, as `PROGRAM:ID`.
     Other(String),
     /// Nobody: the call names no caller.
-    Nobody,
+    Anonymous,
 }
 
-impl Speaker {
+impl Caller {
     /// Returns the id under which the cluster knows it; empty for nobody, and where only the node
     /// knows.
     pub fn id(&self) -> String {
         match self {
             Self::Instance(id) | Self::Other(id) => id.clone(),
             Self::Codex(session) | Self::Process(session, _) => format!("codex:{session}"),
-            Self::Claude { .. } | Self::Nobody => String::new(),
+            Self::Claude { .. } | Self::Anonymous => String::new(),
         }
     }
 
@@ -139,7 +139,7 @@ impl Speaker {
                 body["instanceId"] = instance.as_str().into();
             }
             Self::Other(id) => body["conversation"] = id.as_str().into(),
-            Self::Nobody => {}
+            Self::Anonymous => {}
         }
         if let Some(request) = request {
             body["requestId"] = request.into();
@@ -154,10 +154,10 @@ impl Http {
     ///
     /// # Panics
     /// When no HTTP client can be made.
-    pub fn at(url: &str, data: &Path, is_near: bool) -> Self {
-        let client = nexus_rt::http::plain_client().timeout(ANSWER_LIMIT).build();
+    pub fn at(url: &str, data: &Path, is_reachable: bool) -> Self {
+        let client = nexus_rt::http::plain_client().timeout(RESPONSE_TIMEOUT).build();
         let client = client.expect("an HTTP client can be made");
-        Self { url: url.to_owned(), data: data.to_owned(), client, is_near }
+        Self { url: url.to_owned(), data: data.to_owned(), client, is_reachable }
     }
 
     /// Returns `http://ADDRESS:PORT`.
@@ -184,7 +184,7 @@ impl Http {
     ///
     /// # Errors
     /// Refused, or lost.
-    pub async fn get(&self, path: &str) -> Result<Value, Failed> {
+    pub async fn get(&self, path: &str) -> Result<Value, CallError> {
         let request = self.client.get(format!("{}{path}", self.url));
         self.send(request.bearer_auth(self.token())).await
     }
@@ -193,7 +193,7 @@ impl Http {
     ///
     /// # Errors
     /// Refused, or lost.
-    pub async fn post(&self, path: &str, body: &Value) -> Result<Value, Failed> {
+    pub async fn post(&self, path: &str, body: &Value) -> Result<Value, CallError> {
         let request = self.client.post(format!("{}{path}", self.url)).json(body);
         self.send(request.bearer_auth(self.token())).await
     }
@@ -205,9 +205,14 @@ impl Http {
     ///
     /// # Panics
     /// As [`Self::call_as`].
-    pub async fn call(&self, tool: &str, args: Value, who: As<'_>) -> Result<Value, Failed> {
-        let speaker = Speaker::Instance(who.instance.to_owned());
-        self.call_as(&speaker, tool, args, who.request).await
+    pub async fn call(
+        &self,
+        tool: &str,
+        args: Value,
+        who: CallOptions<'_>,
+    ) -> Result<Value, CallError> {
+        let caller = Caller::Instance(who.instance.to_owned());
+        self.call_as(&caller, tool, args, who.request).await
     }
 
     /// Calls a tool as anybody.
@@ -219,12 +224,12 @@ impl Http {
     /// When the result is not as the tool's own schema says.
     pub async fn call_as(
         &self,
-        speaker: &Speaker,
+        caller: &Caller,
         tool: &str,
         args: Value,
         request: Option<&str>,
-    ) -> Result<Value, Failed> {
-        let body = speaker.body(tool, &args, request);
+    ) -> Result<Value, CallError> {
+        let body = caller.body(tool, &args, request);
         let request = self.client.post(format!("{}/api/tools/call", self.url)).json(&body);
         let answer = self.send(request.bearer_auth(self.token())).await?;
         let result = answer["result"].clone();
@@ -238,7 +243,7 @@ impl Http {
     ///
     /// # Errors
     /// Refused, or lost.
-    pub async fn hook(&self, client: &str, input: &Value) -> Result<Value, Failed> {
+    pub async fn hook(&self, client: &str, input: &Value) -> Result<Value, CallError> {
         let body = json!({"client": client, "input": input});
         let request = self.client.post(format!("{}/api/hook", self.url)).json(&body);
         self.send(request.bearer_auth(self.token())).await
@@ -251,11 +256,11 @@ impl Http {
     ///
     /// # Panics
     /// When the answer is stale, or no answer at all.
-    pub async fn history(&self) -> Result<Vec<Value>, Failed> {
+    pub async fn history(&self) -> Result<Vec<Value>, CallError> {
         let mut all: Vec<Value> = Vec::new();
         loop {
             let after = all.last().map_or(json!(0), |last| last["id"].clone());
-            let who = As { instance: "history", request: None };
+            let who = CallOptions { instance: "history", request: None };
             let args = json!({"afterId": after, "count": 500});
             let page = self.call("read_messages", args, who).await?;
             assert!(page.get("stale").is_none(), "a stale history: {page}");
@@ -274,11 +279,11 @@ impl Http {
     ///
     /// # Panics
     /// When the node is in another network namespace.
-    pub async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value, Failed> {
-        assert!(self.is_near, "{} is in another network namespace", self.url);
+    pub async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value, CallError> {
+        assert!(self.is_reachable, "{} is in another network namespace", self.url);
         let lost = |error: &reqwest::Error| {
             let place = if error.is_connect() { "not connected" } else { "broken off" };
-            Failed::Lost(format!("{place}: {}", innermost(error)))
+            CallError::Lost(format!("{place}: {}", innermost(error)))
         };
         let response = request.send().await.map_err(|error| lost(&error))?;
         let status = response.status();
@@ -288,7 +293,7 @@ impl Http {
         if status.is_success() {
             Ok(body)
         } else {
-            Err(Failed::Refused { status: status.as_u16(), body })
+            Err(CallError::Refused { status: status.as_u16(), body })
         }
     }
 }

@@ -9,9 +9,9 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 /// How often a running program is looked at.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a program may run unless the caller says otherwise.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the binary under test: `NEXUS_BIN`, else `nexus` beside the tests' own programs.
 ///
@@ -91,7 +91,7 @@ fn profile_folder() -> PathBuf {
 
 /// How a program ended.
 #[derive(Debug, Clone)]
-pub struct Ended {
+pub struct Output {
     /// Its status.
     pub status: ExitStatus,
     /// What it wrote to standard output.
@@ -100,7 +100,7 @@ pub struct Ended {
     pub stderr: String,
 }
 
-impl fmt::Display for Ended {
+impl fmt::Display for Output {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
@@ -110,7 +110,7 @@ impl fmt::Display for Ended {
     }
 }
 
-impl Ended {
+impl Output {
     /// Returns the exit code; −1 after a signal.
     pub fn code(&self) -> i32 {
         self.status.code().unwrap_or(-1)
@@ -121,7 +121,7 @@ impl Ended {
     /// # Panics
     /// When it did not, with all that it said.
     #[must_use]
-    pub fn good(self) -> Self {
+    pub fn success(self) -> Self {
         assert!(self.status.success(), "{self}");
         self
     }
@@ -149,14 +149,14 @@ impl Running {
     /// # Panics
     /// When it cannot be started.
     pub fn start(command: Command) -> Self {
-        Self::fed(command, b"")
+        Self::with_stdin(command, b"")
     }
 
     /// Starts a program with its own files for what it writes, and something to read.
     ///
     /// # Panics
     /// When it cannot be started.
-    pub fn fed(mut command: Command, input: &[u8]) -> Self {
+    pub fn with_stdin(mut command: Command, input: &[u8]) -> Self {
         let folder = tempfile::tempdir_in(scratch()).expect("a folder can be made");
         let what = format!("{command:?}");
         let given = folder.path().join("stdin");
@@ -197,12 +197,12 @@ impl Running {
     ///
     /// # Panics
     /// When it does not end in time, with all that it said so far.
-    pub async fn end(mut self, limit: Duration) -> Ended {
+    pub async fn wait(mut self, limit: Duration) -> Output {
         let since = Instant::now();
         loop {
             let status = self.child.try_wait().expect("a child can be asked");
             if let Some(status) = status {
-                return Ended { status, stdout: self.stdout(), stderr: self.stderr() };
+                return Output { status, stdout: self.stdout(), stderr: self.stderr() };
             }
             assert!(
                 since.elapsed() < limit,
@@ -212,7 +212,7 @@ impl Running {
                 self.stdout(),
                 self.stderr()
             );
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -229,8 +229,8 @@ impl Drop for Running {
 ///
 /// # Panics
 /// When it cannot be started or does not end within a minute.
-pub async fn run(command: Command) -> Ended {
-    Running::start(command).end(LIMIT).await
+pub async fn run(command: Command) -> Output {
+    Running::start(command).wait(TIMEOUT).await
 }
 
 pub(crate) fn create(path: &Path) -> std::fs::File {

@@ -10,16 +10,16 @@
 pub mod agent;
 pub mod api;
 pub mod browser;
-pub mod cables;
 pub mod call;
-pub mod choices;
 pub mod command;
 pub mod network;
 pub mod process;
+pub mod random;
 pub mod scripted;
 pub mod sdks;
 mod skip;
 pub mod terminal;
+pub mod udp_proxy;
 pub mod wait;
 pub mod web;
 

@@ -45,7 +45,7 @@ impl Network {
     ///
     /// # Errors
     /// What this machine lacks for it.
-    pub fn host_of_containers(&mut self, number: u8) -> Result<String, String> {
+    pub fn docker_host(&mut self, number: u8) -> Result<String, String> {
         let host = self.host(number)?;
         let inside = |arguments: &str| ip(&format!("-n {host} {arguments}"));
         inside(&format!("link add docker0 type veth peer name hidden netns {}", self.name))?;
@@ -75,7 +75,7 @@ impl Network {
     ///
     /// # Errors
     /// What this machine lacks for it.
-    pub fn host_of_ipv6(&mut self, number: u8) -> Result<String, String> {
+    pub fn ipv6_host(&mut self, number: u8) -> Result<String, String> {
         let host = self.bare_host(number)?;
         ip(&format!("-n {host} addr add fd78::{number:x}/64 dev eth0 nodad"))?;
         Ok(host)
@@ -85,7 +85,7 @@ impl Network {
     ///
     /// # Panics
     /// When the switch does not let go of it.
-    pub fn cut(&self, number: u8) {
+    pub fn unplug(&self, number: u8) {
         self.inside(&format!("link set p{number} down")).expect("a port can be set down");
     }
 
@@ -104,7 +104,7 @@ impl Network {
     ///
     /// # Panics
     /// When the switch does not do so.
-    pub fn part(&self, one: u8, other: u8) {
+    pub fn partition(&self, one: u8, other: u8) {
         self.isolate([one, other], "on");
     }
 
@@ -112,7 +112,7 @@ impl Network {
     ///
     /// # Panics
     /// When the switch does not do so.
-    pub fn rejoin(&self, one: u8, other: u8) {
+    pub fn heal(&self, one: u8, other: u8) {
         self.isolate([one, other], "off");
     }
 
@@ -128,7 +128,7 @@ impl Network {
     ///
     /// # Panics
     /// When the switch does not take it.
-    pub fn mend(&self, number: u8) {
+    pub fn plug_in(&self, number: u8) {
         self.inside(&format!("link set p{number} up")).expect("a port can be set up");
     }
 }

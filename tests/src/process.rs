@@ -13,15 +13,15 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::api::{self, Endpoint};
-use crate::call::{Http, Speaker};
-use crate::command::{self, Ended};
+use crate::call::{Caller, Http};
+use crate::command::{self, Output};
 use crate::wait;
 
 /// How long a start, a stop or an agreement may take before the test fails: far more than they
 /// need, since a machine may be busy.
-pub const LIMIT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// How often the ready line is looked for.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Lines of a log that a failing test shows.
 const LOG_LINES: usize = 40;
 
@@ -75,7 +75,7 @@ pub struct Node {
     /// The address of the cluster's port, once it is known: it stays over restarts.
     cluster: Option<String>,
     /// Where it was before it moved away.
-    before: Option<String>,
+    old_address: Option<String>,
 }
 
 impl Node {
@@ -112,7 +112,7 @@ impl Node {
             child: None,
             starts: 0,
             ready_line: String::new(),
-            before: None,
+            old_address: None,
         }
     }
 
@@ -120,7 +120,7 @@ impl Node {
     ///
     /// # Panics
     /// When it does not become ready.
-    pub async fn found(name: &str) -> Self {
+    pub async fn bootstrap(name: &str) -> Self {
         let mut node = Self::new(name);
         node.start(&[]).await;
         node
@@ -133,7 +133,7 @@ impl Node {
     /// When it does not become ready.
     pub async fn join(name: &str, inviter: &Node, role: &[&str]) -> Self {
         let mut node = Self::new(name);
-        node.join_at(inviter, role).await;
+        node.join_via(inviter, role).await;
         node
     }
 
@@ -141,7 +141,7 @@ impl Node {
     ///
     /// # Panics
     /// When it does not become ready.
-    pub async fn join_at(&mut self, inviter: &Node, role: &[&str]) {
+    pub async fn join_via(&mut self, inviter: &Node, role: &[&str]) {
         let invite = inviter.invite(role).await;
         let mut arguments = vec!["--join".to_owned(), text(&invite["code"])];
         for address in invite["addresses"].as_array().into_iter().flatten() {
@@ -192,7 +192,8 @@ impl Node {
         let took = self.ready().await;
         if self.cluster.is_none() && self.setup.namespace.is_none() {
             let what = "the node's own address in the cluster";
-            self.cluster = Some(wait::until(what, LIMIT, async || self.own_address().await).await);
+            self.cluster =
+                Some(wait::until(what, TIMEOUT, async || self.own_address().await).await);
         }
         took
     }
@@ -233,8 +234,8 @@ impl Node {
     pub async fn ready(&mut self) -> Duration {
         let since = Instant::now();
         loop {
-            let said = command::read(&self.file("stdout"));
-            if let Some(line) = said.lines().find(|line| line.starts_with("nexus ready ")) {
+            let output = command::read(&self.file("stdout"));
+            if let Some(line) = output.lines().find(|line| line.starts_with("nexus ready ")) {
                 self.ready_line = line.to_owned();
                 let url = line.split(' ').find_map(|word| word.strip_prefix("http="));
                 let url = url.unwrap_or_else(|| panic!("no address in {line:?}"));
@@ -246,8 +247,8 @@ impl Node {
                 self.child = None;
                 panic!("{} ended before it was ready: {status}\n{}", self.name, self.log());
             }
-            assert!(since.elapsed() < LIMIT, "{} is not ready\n{}", self.name, self.log());
-            tokio::time::sleep(LOOK).await;
+            assert!(since.elapsed() < TIMEOUT, "{} is not ready\n{}", self.name, self.log());
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -255,20 +256,20 @@ impl Node {
     ///
     /// # Panics
     /// When it was not launched.
-    pub fn ended(&mut self) -> Option<Ended> {
+    pub fn try_wait(&mut self) -> Option<Output> {
         let child = self.child.as_mut().expect("the node was launched");
         let status = child.try_wait().expect("a child can be asked")?;
         self.child = None;
-        Some(Ended { status, stdout: command::read(&self.file("stdout")), stderr: self.log() })
+        Some(Output { status, stdout: command::read(&self.file("stdout")), stderr: self.log() })
     }
 
     /// Waits for the end of a start that is expected to fail; returns how it ended.
     ///
     /// # Panics
     /// When it does not end in time.
-    pub async fn refused(&mut self) -> Ended {
-        let status = self.exit(LIMIT).await;
-        Ended { status, stdout: command::read(&self.file("stdout")), stderr: self.log() }
+    pub async fn wait_for_failure(&mut self) -> Output {
+        let status = self.exit(TIMEOUT).await;
+        Output { status, stdout: command::read(&self.file("stdout")), stderr: self.log() }
     }
 
     async fn exit(&mut self, limit: Duration) -> std::process::ExitStatus {
@@ -280,7 +281,7 @@ impl Node {
                 return status;
             }
             assert!(since.elapsed() < limit, "{} does not end\n{}", self.name, self.log());
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -323,8 +324,8 @@ impl Node {
     }
 
     /// Forgets the address of the cluster's port, so that the next start takes another.
-    pub fn move_away(&mut self) {
-        self.before = self.cluster.take();
+    pub fn change_address(&mut self) {
+        self.old_address = self.cluster.take();
     }
 
     /// Asks the node to stop, as a service manager does, and waits until it has; returns how long
@@ -335,7 +336,7 @@ impl Node {
     pub async fn terminate(&mut self) -> Duration {
         let since = Instant::now();
         self.signal_stop();
-        let status = self.exit(LIMIT).await;
+        let status = self.exit(TIMEOUT).await;
         assert!(status.success(), "{} stopped with {status}\n{}", self.name, self.log());
         since.elapsed()
     }
@@ -360,8 +361,8 @@ impl Node {
     ///
     /// # Panics
     /// When it does not end in time.
-    pub async fn stopped(&mut self) -> std::process::ExitStatus {
-        self.exit(LIMIT).await
+    pub async fn wait_for_exit(&mut self) -> std::process::ExitStatus {
+        self.exit(TIMEOUT).await
     }
 
     /// Returns the command of a `nexus` verb on this node, to be changed before it runs.
@@ -394,7 +395,7 @@ impl Node {
     ///
     /// # Panics
     /// When it does not end within a minute.
-    pub async fn nexus(&self, arguments: &[&str]) -> Ended {
+    pub async fn nexus(&self, arguments: &[&str]) -> Output {
         command::run(self.command(arguments)).await
     }
 
@@ -405,7 +406,7 @@ impl Node {
     pub async fn invite(&self, role: &[&str]) -> Value {
         let mut arguments = vec!["invite", "--json"];
         arguments.extend(role);
-        self.nexus(&arguments).await.good().json()
+        self.nexus(&arguments).await.success().json()
     }
 
     /// Returns the cluster's status, as `nexus status --json` prints it.
@@ -428,19 +429,19 @@ impl Node {
     /// Falls back to the command, which also finds a node in another namespace or at a new port.
     async fn query(&self, path: &str, arguments: &[&str]) -> Value {
         if self.child.is_some()
-            && self.http.is_near
+            && self.http.is_reachable
             && let Ok(answer) = self.http.get(path).await
         {
             return answer;
         }
-        self.nexus(arguments).await.good().json()
+        self.nexus(arguments).await.success().json()
     }
 
     /// Returns the digest of what the conversations hold.
     ///
     /// # Panics
     /// When the node does not answer.
-    pub async fn content(&self) -> String {
+    pub async fn content_digest(&self) -> String {
         text(&self.digest().await["now"]["content"])
     }
 
@@ -452,7 +453,7 @@ impl Node {
         let mut addresses = own.filter_map(|member| member["addresses"][0].as_str());
         let address = addresses.next().map(str::to_owned);
         address
-            .filter(|address| self.before.as_ref() != Some(address))
+            .filter(|address| self.old_address.as_ref() != Some(address))
             .ok_or_else(|| view.to_string())
     }
 }
@@ -482,9 +483,9 @@ impl Node {
     #[expect(clippy::print_stderr, reason = "a failing test shows what its nodes said")]
     fn show_log(&mut self) {
         let Some(folder) = self.folder.take() else { return };
-        let said = self.log();
-        let skipped = said.lines().count().saturating_sub(LOG_LINES);
-        let last: Vec<&str> = said.lines().skip(skipped).collect();
+        let output = self.log();
+        let skipped = output.lines().count().saturating_sub(LOG_LINES);
+        let last: Vec<&str> = output.lines().skip(skipped).collect();
         let (name, kept) = (&self.name, folder.keep());
         eprintln!("--- log of {name}, kept whole in {}\n{}", kept.display(), last.join("\n"));
     }
@@ -502,9 +503,9 @@ pub fn text(value: &Value) -> String {
 ///
 /// # Panics
 /// When they do not agree in time, with what each holds.
-pub async fn agree(nodes: &[&Node], limit: Duration) -> String {
+pub async fn converge(nodes: &[&Node], limit: Duration) -> String {
     let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
-    api::agree(&endpoints, limit).await
+    api::converge(&endpoints, limit).await
 }
 
 /// Starts four nodes, so that every role is there: the first leads, the next two vote and follow,
@@ -516,7 +517,7 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
     let [first, second, third, learner] = names;
     let [first, second, third] = three_voters([first, second, third]).await;
     let learner = Node::join(learner, &first, &["--learner"]).await;
-    wait::until("a learner that has everything", LIMIT, async || {
+    wait::until("a learner that has everything", TIMEOUT, async || {
         let status = learner.status().await;
         let members = status["members"].as_array().into_iter().flatten();
         let mut own = members.filter(|member| member["name"] == learner.name());
@@ -524,8 +525,8 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
         if own == Some((true, true)) { Ok(()) } else { Err(format!("{status:#}")) }
     })
     .await;
-    upgraded(&first).await;
-    agree(&[&first, &second, &third, &learner], LIMIT).await;
+    wait_upgraded(&first).await;
+    converge(&[&first, &second, &third, &learner], TIMEOUT).await;
     [first, second, third, learner]
 }
 
@@ -534,12 +535,12 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
 ///
 /// # Panics
 /// When it does not in time, with the steps that it has made.
-pub async fn upgraded(node: &Node) {
+pub async fn wait_upgraded(node: &Node) {
     let given = std::env::var_os("NEXUS_TEST_STATE_VERSION").map(|it| it.display().to_string());
     let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
-    wait::until("the newest state version", LIMIT, async || {
+    wait::until("the newest state version", TIMEOUT, async || {
         let asked = serde_json::json!({"action": "cluster.upgrade"});
-        let found = node.http().call_as(&Speaker::Nobody, "list_events", asked, None).await;
+        let found = node.http().call_as(&Caller::Anonymous, "list_events", asked, None).await;
         let found = found.unwrap_or_default();
         found.to_string().contains(&format!(" to {version}")).then_some(()).ok_or(found)
     })
@@ -561,10 +562,10 @@ pub async fn three_voters(names: [&str; 3]) -> [Node; 3] {
 pub async fn start_voters(nodes: [Node; 3]) -> [Node; 3] {
     let [mut first, mut second, mut third] = nodes;
     first.start(&[]).await;
-    second.join_at(&first, &["--voter"]).await;
-    third.join_at(&first, &["--voter"]).await;
+    second.join_via(&first, &["--voter"]).await;
+    third.join_via(&first, &["--voter"]).await;
     for node in [&first, &second, &third] {
-        wait::until("three voters, led by the first", LIMIT, async || {
+        wait::until("three voters, led by the first", TIMEOUT, async || {
             let status = node.status().await;
             let members = status["members"].as_array().into_iter().flatten();
             let voters = members.filter(|member| member["role"] == "voter").count();

@@ -14,11 +14,11 @@ use crate::command::{self, Running};
 use crate::wait;
 
 /// How long the model's program may take to listen.
-const LISTENS: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The events that clients tell their hooks and a node wants to know.
 const EVENTS: [&str; 5] = ["SessionStart", "UserPromptSubmit", "PreToolUse", "PostToolUse", "Stop"];
 /// One that Codex does not have.
-const END: &str = "SessionEnd";
+const SESSION_END: &str = "SessionEnd";
 /// What a client's environment has besides its own settings.
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -141,7 +141,7 @@ impl Clients {
     ///
     /// # Panics
     /// When its home cannot be written.
-    pub fn claude_at_keyboard(&self, home: &Home, model: &Model) -> Command {
+    pub fn interactive_claude(&self, home: &Home, model: &Model) -> Command {
         let project = home.path.join("project");
         let known = json!({"hasTrustDialogAccepted": true, "hasCompletedProjectOnboarding": true});
         let state = json!({
@@ -186,7 +186,7 @@ impl Clients {
     }
 
     /// Returns the command that ends what Claude Code runs in the background of a home.
-    pub fn end_background(&self, home: &Home) -> Command {
+    pub fn stop_background(&self, home: &Home) -> Command {
         let mut command = home.command(&self.claude);
         command.args(["daemon", "stop", "--any"]);
         command
@@ -196,7 +196,7 @@ impl Clients {
     ///
     /// # Panics
     /// When its home cannot be written.
-    pub fn codex_at_keyboard(&self, home: &Home, model: &Model) -> Command {
+    pub fn interactive_codex(&self, home: &Home, model: &Model) -> Command {
         let project = home.path.join("project");
         let settings = format!("[projects.{}]\ntrust_level = \"trusted\"\n", json!(project));
         write_new(&home.path.join(".codex/config.toml"), &settings);
@@ -214,7 +214,7 @@ impl Clients {
     ///
     /// # Panics
     /// When its home cannot be written.
-    pub fn codex_of_server(&self, home: &Home, model: &Model, asks: bool) -> Command {
+    pub fn codex_with_server(&self, home: &Home, model: &Model, asks: bool) -> Command {
         let (project, url) = (home.path.join("project"), format!("{}/v1", model.url));
         let (policy, sandbox) =
             if asks { ("on-request", "read-only") } else { ("never", "danger-full-access") };
@@ -239,7 +239,7 @@ impl Clients {
         let mut command = home.command(&self.codex);
         command.args(["app-server", "--listen"]).arg(format!("unix://{}", socket.display()));
         let server = Running::start(command);
-        wait::file(&socket, LISTENS).await;
+        wait::file(&socket, START_TIMEOUT).await;
         server
     }
 }
@@ -302,19 +302,24 @@ impl Home {
     ///
     /// # Panics
     /// When the home cannot be written.
-    pub fn tell_of_claude(&self, data: &Path) -> PathBuf {
-        self.tell_of("claude", &[&EVENTS[..], &[END]].concat(), ".claude/settings.json", data)
+    pub fn install_claude_hooks(&self, data: &Path) -> PathBuf {
+        self.install_hooks(
+            "claude",
+            &[&EVENTS[..], &[SESSION_END]].concat(),
+            ".claude/settings.json",
+            data,
+        )
     }
 
-    /// As [`Self::tell_of_claude`], of Codex.
+    /// As [`Self::install_claude_hooks`], of Codex.
     ///
     /// # Panics
     /// When the home cannot be written.
-    pub fn tell_of_codex(&self, data: &Path) -> PathBuf {
-        self.tell_of("codex", &EVENTS, ".codex/hooks.json", data)
+    pub fn install_codex_hooks(&self, data: &Path) -> PathBuf {
+        self.install_hooks("codex", &EVENTS, ".codex/hooks.json", data)
     }
 
-    fn tell_of(&self, client: &str, events: &[&str], settings: &str, data: &Path) -> PathBuf {
+    fn install_hooks(&self, client: &str, events: &[&str], settings: &str, data: &Path) -> PathBuf {
         let log = self.path.join("hooks.jsonl");
         let source = command::clients().join("hook.py");
         let quoted = |path: &Path| format!("'{}'", path.display());
@@ -359,7 +364,7 @@ impl Model {
         let mut command = Command::new("python3");
         command.arg(source).arg("--steps").arg(script).arg("--log").arg(&log);
         let mut program = Running::start(command);
-        let url = wait::until("the scripted model", LISTENS, async || {
+        let url = wait::until("the scripted model", START_TIMEOUT, async || {
             let said = program.stdout();
             match said.lines().find_map(|line| line.strip_prefix("listening on ")) {
                 Some(url) => Ok(url.to_owned()),

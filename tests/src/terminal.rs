@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::{command, wait};
 
 /// How long a screen may take to change.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A terminal with a program in it. Both end with this value.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl Terminal {
     /// # Panics
     /// When it does not in time, with what it shows.
     pub async fn shows(&self, text: &str) {
-        wait::until(&format!("a screen with {text:?}"), LIMIT, async || {
+        wait::until(&format!("a screen with {text:?}"), TIMEOUT, async || {
             let screen = self.screen();
             if screen.contains(text) { Ok(()) } else { Err(screen) }
         })

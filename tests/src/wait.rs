@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often a state is looked at.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until `look` gives a value; what it says instead is the state shown when it never does.
 ///
@@ -15,16 +15,16 @@ const LOOK: Duration = Duration::from_millis(20);
 pub async fn until<T, S: Display>(
     what: &str,
     limit: Duration,
-    mut look: impl AsyncFnMut() -> Result<T, S>,
+    mut poll: impl AsyncFnMut() -> Result<T, S>,
 ) -> T {
     let since = Instant::now();
     loop {
-        match look().await {
+        match poll().await {
             Ok(value) => return value,
             Err(state) if since.elapsed() >= limit => {
                 panic!("{what} did not come within {} s; last seen: {state}", limit.as_secs());
             }
-            Err(_not_yet) => tokio::time::sleep(LOOK).await,
+            Err(_not_yet) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }

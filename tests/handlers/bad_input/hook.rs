@@ -1,6 +1,6 @@
 //! What a hook must not send, and what it may all the same.
 
-use nexus_tests::call::{Failed, Http};
+use nexus_tests::call::{CallError, Http};
 use serde_json::{Value, json};
 
 use super::Intact;
@@ -123,7 +123,7 @@ async fn hooks_are_refused_by_the_field_that_is_wrong() {
     let mut intact = Intact::new().await;
     for (name, input, says) in inputs() {
         let answer = intact.node.http().hook("claude", &input).await;
-        let Err(Failed::Refused { status: 400, body }) = &answer else {
+        let Err(CallError::Refused { status: 400, body }) = &answer else {
             panic!("{name}: {answer:?}");
         };
         let error = body["error"].as_str().unwrap();

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use nexus_tests::call::{Failed, Http};
+use nexus_tests::call::{CallError, Http};
 use serde_json::{Value, json};
 
 use super::Intact;
@@ -426,7 +426,7 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
     for case in BODIES.iter().chain(ARGUMENTS).chain(CALLERS).chain(HOOKS) {
         let http = intact.node.http();
         let answer = http.send((case.request)(http)).await;
-        let Err(Failed::Refused { status, body }) = &answer else {
+        let Err(CallError::Refused { status, body }) = &answer else {
             panic!("{}: {answer:?}", case.name);
         };
         assert_eq!(

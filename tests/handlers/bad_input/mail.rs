@@ -1,7 +1,7 @@
 //! What the tools of direct messages must refuse.
 
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -18,8 +18,8 @@ const UNKNOWN: [&str; 7] =
 async fn mail_is_refused_in_words() {
     let mut stage = Stage::new().await;
     // One message between two that are not the table's own, and one to each of those.
-    let writer = Speaker::Codex("writer".to_owned());
-    let reader = Speaker::Codex("reader".to_owned());
+    let writer = Caller::Codex("writer".to_owned());
+    let reader = Caller::Codex("reader".to_owned());
     stage.call_at(0, &reader, "set_profile", json!({"name": "reader"})).await;
     let note = json!({"to": "reader", "text": "for one alone"});
     let sent = stage.call_at(0, &writer, "send", note).await;

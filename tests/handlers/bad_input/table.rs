@@ -41,13 +41,13 @@ use std::collections::BTreeSet;
 use nexus_contract::testing::{self, InvalidCall};
 use nexus_contract::{ErrorCode, ToolSpec, catalog, limits};
 use nexus_tests::api::call;
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::LIMIT;
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::TIMEOUT;
 use serde_json::{Value, json};
 
 use super::kinds;
 use crate::log;
-use crate::node::{Node, agree, every_role};
+use crate::node::{Node, converge, every_role};
 
 /// Words that a text for people and models never has: they are of our language, or our machine's.
 const FOREIGN: [&str; 9] =
@@ -184,18 +184,18 @@ impl Stage {
 
     /// Calls a tool on the leader, as the instance `maker`, to make what rows need.
     pub(crate) async fn call(&self, tool: &str, args: Value) -> Value {
-        self.call_at(0, &Speaker::Instance("maker".to_owned()), tool, args).await
+        self.call_at(0, &Caller::Instance("maker".to_owned()), tool, args).await
     }
 
     /// Calls a tool on the node of that place: the leader, two followers, the learner.
     pub(crate) async fn call_at(
         &self,
         place: usize,
-        speaker: &Speaker,
+        caller: &Caller,
         tool: &str,
         args: Value,
     ) -> Value {
-        let answer = self.nodes[place].http().call_as(speaker, tool, args.clone(), None).await;
+        let answer = self.nodes[place].http().call_as(caller, tool, args.clone(), None).await;
         answer.unwrap_or_else(|failed| panic!("{tool} {args}: {failed}"))
     }
 
@@ -207,7 +207,7 @@ impl Stage {
         let missing: Vec<String> = tables.iter().flat_map(kinds::missing).collect();
         assert!(missing.is_empty(), "kinds of bad input that no row has: {missing:#?}");
         let all: Vec<&Node> = self.nodes.iter().collect();
-        self.content = agree(&all, LIMIT).await;
+        self.content = converge(&all, TIMEOUT).await;
         for table in &tables {
             for row in &table.rows {
                 self.refuses(table, row).await;
@@ -223,7 +223,7 @@ impl Stage {
         let mut first: Option<String> = None;
         for (place, node) in self.nodes.iter().enumerate() {
             let own = keeper(place, table.is_spoken);
-            let by = if row.by_nobody { &Speaker::Nobody } else { &own };
+            let by = if row.by_nobody { &Caller::Anonymous } else { &own };
             let told = format!("{tool} with {} on {}", row.what, node.name());
             let text = refusal(node, by, tool, row, &told).await.replace(&own.id(), "CALLER");
             let same = first.get_or_insert_with(|| text.clone());
@@ -244,7 +244,7 @@ impl Stage {
                 self.content.as_str(),
                 "{tool} with {what} changed something on {}: {}",
                 node.name(),
-                call(node, &Speaker::Nobody, "list_events", json!({})).await
+                call(node, &Caller::Anonymous, "list_events", json!({})).await
             );
         }
         assert!(!log::text().contains("panicked"), "{tool}, {what}");
@@ -252,16 +252,16 @@ impl Stage {
 }
 
 /// Returns the caller of a node's own: an actor has one home, and would move with each call.
-pub(crate) fn keeper(place: usize, is_spoken: bool) -> Speaker {
+pub(crate) fn keeper(place: usize, is_spoken: bool) -> Caller {
     if is_spoken {
-        Speaker::Codex(format!("keeper-{place}"))
+        Caller::Codex(format!("keeper-{place}"))
     } else {
-        Speaker::Instance(format!("keeper-{place}"))
+        Caller::Instance(format!("keeper-{place}"))
     }
 }
 
 /// Makes one call and returns the text of its refusal, held to the row.
-async fn refusal(node: &Node, by: &Speaker, tool: &str, row: &Row, told: &str) -> String {
+async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, told: &str) -> String {
     let body = by.body(tool, &row.args, None).to_string();
     // A text that is too long for a body ends there.
     let is_too_large = body.len() > limits::CALL_BYTES_MAX;
@@ -270,7 +270,7 @@ async fn refusal(node: &Node, by: &Speaker, tool: &str, row: &Row, told: &str) -
     let request = http.client().post(format!("{}/api/tools/call", http.url()));
     let request = request.bearer_auth(http.token()).header("content-type", "application/json");
     let answer = http.send(request.body(body)).await;
-    let Err(Failed::Refused { status, body }) = &answer else {
+    let Err(CallError::Refused { status, body }) = &answer else {
         panic!("{told} is not refused: {:.2000}", format!("{answer:?}"));
     };
     let expected = (code.status(), Some(code.as_str()), &json!(false));

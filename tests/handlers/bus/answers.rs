@@ -1,6 +1,6 @@
 //! Long, empty and coloured answers of bus agents.
 
-use nexus_tests::api::bus::{good, person};
+use nexus_tests::api::bus::{ok_body, person_call};
 use nexus_tests::process::text;
 use serde_json::json;
 
@@ -10,13 +10,13 @@ use super::alone;
 async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
     let (node, bus) = alone().await;
     let ann = bus.connect("ann", "team").await;
-    let peers = person(&node, "peers", json!({})).await;
+    let peers = person_call(&node, "peers", json!({})).await;
     let question = json!({"to": peers["peers"][0]["id"], "text": "well?"});
     let answer = async |said: &str| {
-        person(&node, "send", question.clone()).await;
+        person_call(&node, "send", question.clone()).await;
         let payload = json!({"agent": "ann", "host": "vm", "text": said});
-        good(ann.reply(&ann.next().await, payload).await);
-        text(&person(&node, "read", json!({})).await["messages"][0]["text"])
+        ok_body(ann.reply(&ann.next().await, payload).await);
+        text(&person_call(&node, "read", json!({})).await["messages"][0]["text"])
     };
     assert_eq!(answer("\u{1b}[31mred\u{1b}[0m\u{7}\nline").await, "red\nline");
     for empty in ["", " \n", "\u{1b}[0m"] {
@@ -33,9 +33,9 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
 async fn a_long_response_to_another_agent_is_cut() {
     let (_node, bus) = alone().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
-    good(bus.send(&ann.envelope("request", "bob", json!({"text": "well?"}))).await);
+    ok_body(bus.send(&ann.envelope("request", "bob", json!({"text": "well?"}))).await);
     let long = json!({"text": "a line\n".repeat(6_000)});
-    good(bob.reply(&bob.next().await, long).await);
+    ok_body(bob.reply(&bob.next().await, long).await);
     let got = text(&ann.next().await["payload"]["text"]);
     assert!(got.starts_with("a line\n") && got.contains("… [cut: "));
 }

@@ -1,6 +1,6 @@
 //! Broadcasts pass the gates of their room.
 
-use nexus_tests::api::bus::{Agent, Answer, good, person_says};
+use nexus_tests::api::bus::{Agent, Answer, ok_body, post_as_person};
 use serde_json::json;
 
 use super::alone;
@@ -28,17 +28,17 @@ async fn agents_have_a_message_each_and_six_after_a_person() {
             agents.push(bus.connect(&format!("{room}-{number}"), room).await);
         }
         round(&agents, count, "lapping").await;
-        person_says(&node, room, "go on").await;
+        post_as_person(&node, room, "go on").await;
         round(&agents, 6, "hard_cap").await;
     }
-    assert_eq!(good(bus.get("/metrics").await)["held"], json!({"lapping": 6, "hard_cap": 6}));
+    assert_eq!(ok_body(bus.get("/metrics").await)["held"], json!({"lapping": 6, "hard_cap": 6}));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeating_hurrying_and_not_reading_are_held() {
     let (node, bus) = alone().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
-    good(ann.say("first").await);
+    ok_body(ann.say("first").await);
     assert_eq!(ann.say(" first ").await, held(409, "verbatim"));
     for attempt in 3..=32 {
         let reason = if attempt > 30 { "rate" } else { "lapping" };
@@ -50,14 +50,14 @@ async fn repeating_hurrying_and_not_reading_are_held() {
     let expected = json!({"held": true, "reason": "freshness", "unseen": unseen, "token": token});
     assert_eq!((status, &body, token.is_string()), (409, &expected, true));
     line["holdToken"] = token.clone();
-    good(bus.send(&line).await);
+    ok_body(bus.send(&line).await);
 
-    person_says(&node, "team", "news").await;
+    post_as_person(&node, "team", "news").await;
     let mut line = bob.line("third");
     line["holdToken"] = token.clone();
     let unseen = json!([{"seq": 3, "from": "pat", "text": "news"}]);
     assert_eq!(bus.send(&line).await.1["unseen"], unseen, "an old token does not help");
-    person_says(&node, "team", "more news").await;
+    post_as_person(&node, "team", "more news").await;
     assert_eq!(bob.poll().await.len(), 3);
-    good(bus.send(&line).await);
+    ok_body(bus.send(&line).await);
 }

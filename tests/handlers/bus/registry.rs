@@ -1,6 +1,6 @@
 //! The directory, channels, relays, and what is refused.
 
-use nexus_tests::api::bus::{Bus, TOKEN, answer, error, good, person};
+use nexus_tests::api::bus::{Bus, TOKEN, answer, error, ok_body, person_call};
 use serde_json::json;
 
 use super::alone;
@@ -10,11 +10,11 @@ use crate::log;
 async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
     let (node, bus) = alone().await;
     let ann = bus.connect("ann", "team").await;
-    let agents = good(bus.get("/agents").await);
+    let agents = ok_body(bus.get("/agents").await);
     let (url, seen) = ("http://127.0.0.1:0", agents["agents"][0]["lastSeen"].as_u64().unwrap());
     let listed = json!({"agentId": "ann", "url": url, "lastSeen": seen, "card": {"os": "linux"}});
     assert_eq!(agents, json!({"agents": [listed]}));
-    assert_eq!(good(bus.get("/resolve?agentId=ann").await), json!({"url": url}));
+    assert_eq!(ok_body(bus.get("/resolve?agentId=ann").await), json!({"url": url}));
     let peers = node.http().get("/api/peers").await.unwrap().to_string();
     for part in [r#""id":"bus:ann""#, r#""name":"ann""#, r#""status":"listening""#] {
         assert!(peers.contains(part), "{peers}");
@@ -26,15 +26,15 @@ async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
         assert!(ann.poll().await.is_empty());
     }
     assert!(index().await < before + 5, "only a young cluster's own entries may come");
-    let members = good(bus.get("/channels/members").await);
+    let members = ok_body(bus.get("/channels/members").await);
     assert_eq!(members, json!({"channel": "default", "members": ["ann"]}));
     for _ in 0..2 {
-        good(bus.post("/unregister", json!({"agentId": "ann"})).await);
+        ok_body(bus.post("/unregister", json!({"agentId": "ann"})).await);
     }
     assert_eq!(bus.get("/resolve?agentId=ann").await, error(404, "Agent not found"));
     assert_eq!(ann.say("hello").await, error(403, "Sender not in channel"));
     ann.heartbeat().await;
-    good(ann.say("hello").await);
+    ok_body(ann.say("hello").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,26 +48,26 @@ async fn channels_of_any_name_are_rooms() {
         let members = async || bus.get(&format!("/channels/members?channel={name}")).await;
         assert_eq!(act("join", Some("bob")).await, error(404, "Channel not found"));
         assert_eq!(members().await, error(404, "Channel not found"));
-        assert_eq!(good(act("leave", Some("bob")).await), ok);
+        assert_eq!(ok_body(act("leave", Some("bob")).await), ok);
         for created in [true, false] {
             assert_eq!(
-                good(act("create", Some("小/明=41")).await),
+                ok_body(act("create", Some("小/明=41")).await),
                 json!({"ok": true, "created": created})
             );
         }
-        assert_eq!(good(act("join", Some("bob")).await), ok);
-        assert_eq!(good(members().await)["members"], json!(["小/明=41", "bob"]));
-        assert_eq!(good(act("leave", Some("bob")).await), ok);
+        assert_eq!(ok_body(act("join", Some("bob")).await), ok);
+        assert_eq!(ok_body(members().await)["members"], json!(["小/明=41", "bob"]));
+        assert_eq!(ok_body(act("leave", Some("bob")).await), ok);
         let listed = json!({"channels": [default, {"name": name, "members": 1}]});
-        assert_eq!(good(bus.get("/channels").await), listed);
-        assert_eq!(good(act("delete", None).await), json!({"ok": true, "deleted": true}));
-        assert_eq!(good(act("delete", None).await), json!({"ok": true, "deleted": false}));
-        assert_eq!(good(act("create", None).await)["created"], true);
-        assert_eq!(good(members().await)["members"], json!([]));
-        good(act("delete", None).await);
+        assert_eq!(ok_body(bus.get("/channels").await), listed);
+        assert_eq!(ok_body(act("delete", None).await), json!({"ok": true, "deleted": true}));
+        assert_eq!(ok_body(act("delete", None).await), json!({"ok": true, "deleted": false}));
+        assert_eq!(ok_body(act("create", None).await)["created"], true);
+        assert_eq!(ok_body(members().await)["members"], json!([]));
+        ok_body(act("delete", None).await);
     }
-    person(&node, "room", json!({"action": "join", "name": "ours"})).await;
-    assert_eq!(good(bus.get("/channels/members?channel=ours").await)["members"], json!(["pat"]));
+    person_call(&node, "room", json!({"action": "join", "name": "ours"})).await;
+    assert_eq!(ok_body(bus.get("/channels/members?channel=ours").await)["members"], json!(["pat"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -78,15 +78,15 @@ async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
     let request = ann.envelope("request", "bob", json!({"sum": [1, 2.5]}));
     let mut line = ann.envelope("event", "broadcast", json!([null, "any JSON"]));
     for _ in 0..2 {
-        assert_eq!(good(bus.send(&request).await), json!({"queued": true}));
-        assert_eq!(good(bus.send(&line).await), json!({"queued": 1}));
+        assert_eq!(ok_body(bus.send(&request).await), json!({"queued": true}));
+        assert_eq!(ok_body(bus.send(&line).await), json!({"queued": 1}));
     }
     line["seq"] = 1.into();
     assert_eq!(bob.poll().await, [request.clone(), line]);
     for agent in [&ann, &bob, &eve] {
         assert!(agent.poll().await.is_empty());
     }
-    good(bob.reply(&request, json!(3.5)).await);
+    ok_body(bob.reply(&request, json!(3.5)).await);
     assert_eq!(ann.next().await["correlationId"], request["id"]);
     for (field, value, refusal) in [
         ("to", "", error(400, "Invalid target")),
@@ -100,7 +100,7 @@ async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
         assert_eq!(bus.post("/relay", wrong).await, refusal);
     }
     let counted = json!({"broadcasts": 1, "relays": 2, "evicted": 0, "llmCalls": 0, "held": {}});
-    assert_eq!(good(bus.get("/metrics").await), counted);
+    assert_eq!(ok_body(bus.get("/metrics").await), counted);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +128,7 @@ async fn bad_input_is_refused() {
         assert_eq!(bus.post(path, json!({"agentId": 7})).await, refusal);
     }
     assert_eq!(bus.get("/poll").await, error(400, "Missing agentId"));
-    assert_eq!(good(bus.get("/poll?agentId=nobody").await), json!({"messages": []}));
+    assert_eq!(ok_body(bus.get("/poll?agentId=nobody").await), json!({"messages": []}));
     for id in ["web-gateway", "broadcast", &"x".repeat(65)] {
         assert_eq!(bus.post("/register", json!({"agentId": id})).await.0, 400);
     }
@@ -144,6 +144,6 @@ async fn bad_input_is_refused() {
     }
     let unasked = ann.envelope("response", "web-gateway", json!({"action": "submit"}));
     assert_eq!(bus.send(&unasked).await, error(404, "Request not found"));
-    assert_eq!(good(bus.get("/metrics").await)["broadcasts"], 0);
+    assert_eq!(ok_body(bus.get("/metrics").await)["broadcasts"], 0);
     assert!(!log::text().contains(TOKEN));
 }

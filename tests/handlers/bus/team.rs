@@ -1,6 +1,6 @@
 //! Agents among people and conversations: talk, tasks, promises, votes and reminders.
 
-use nexus_tests::api::bus::{good, person, person_says};
+use nexus_tests::api::bus::{ok_body, person_call, post_as_person};
 use serde_json::{Value, json};
 
 use super::alone;
@@ -8,38 +8,38 @@ use crate::node::Node;
 
 async fn last_line(node: &Node) -> Value {
     let args = json!({"meetingId": "team", "latest": true, "count": 1});
-    person(node, "read_messages", args).await["messages"][0]["text"].clone()
+    person_call(node, "read_messages", args).await["messages"][0]["text"].clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_mentions_and_direct_messages_go_both_ways() {
     let (node, bus) = alone().await;
     let ann = bus.connect("ann", "team").await;
-    person(&node, "room", json!({"action": "join", "name": "team"})).await;
-    person_says(&node, "team", "hello").await;
+    person_call(&node, "room", json!({"action": "join", "name": "team"})).await;
+    post_as_person(&node, "team", "hello").await;
     let event = ann.next().await;
     let said = json!({"kind": "chat", "room": "team", "from": "pat", "human": true,
         "text": "hello", "context": ["pat: hello"]});
     assert_eq!((&event["type"], &event["payload"]), (&json!("event"), &said));
-    good(ann.say("hello, pat").await);
+    ok_body(ann.say("hello, pat").await);
     assert_eq!(last_line(&node).await, "hello, pat");
 
-    person_says(&node, "team", "@ann which port?").await;
+    post_as_person(&node, "team", "@ann which port?").await;
     let request = ann.next().await;
     assert_eq!(request["payload"]["text"], "@ann which port?");
-    person_says(&node, "team", "no hurry").await;
-    good(ann.reply(&request, json!({"agent": "ann", "host": "h", "text": "9876"})).await);
+    post_as_person(&node, "team", "no hurry").await;
+    ok_body(ann.reply(&request, json!({"agent": "ann", "host": "h", "text": "9876"})).await);
     assert_eq!(last_line(&node).await, "9876");
     assert_eq!(ann.next().await["payload"]["text"], "no hurry");
 
-    let sent = person(&node, "send", json!({"to": "ann", "text": "between us"})).await;
-    good(ann.reply(&ann.next().await, json!({"error": "no model"})).await);
+    let sent = person_call(&node, "send", json!({"to": "ann", "text": "between us"})).await;
+    ok_body(ann.reply(&ann.next().await, json!({"error": "no model"})).await);
     let question = ann.envelope("request", "pat", json!({"text": "may I?"}));
-    good(bus.send(&question).await);
-    let mail = &person(&node, "read", json!({})).await["messages"];
+    ok_body(bus.send(&question).await);
+    let mail = &person_call(&node, "read", json!({})).await["messages"];
     assert_eq!(mail[0]["replyTo"], sent["messageId"]);
     assert_eq!([&mail[0]["text"], &mail[1]["text"]], ["Error: no model", "may I?"]);
-    person(&node, "reply", json!({"messageId": mail[1]["messageId"], "text": "yes"})).await;
+    person_call(&node, "reply", json!({"messageId": mail[1]["messageId"], "text": "yes"})).await;
     let response = ann.next().await;
     assert_eq!([&response["type"], &response["payload"]["text"]], ["response", "yes"]);
     assert_eq!(response["correlationId"], question["id"]);
@@ -49,10 +49,11 @@ async fn lines_mentions_and_direct_messages_go_both_ways() {
 async fn a_task_is_handed_out_promised_reworked_and_accepted() {
     let (node, bus) = alone().await;
     let ann = bus.connect("ann", "team").await;
-    let made = person(&node, "create_task", json!({"title": "Count", "criteria": ["a sum"]})).await;
+    let made =
+        person_call(&node, "create_task", json!({"title": "Count", "criteria": ["a sum"]})).await;
     let board = async |mut args: Value| {
         args["taskId"] = made["task_id"].clone();
-        person(&node, "board", args).await
+        person_call(&node, "board", args).await
     };
     let show = async || board(json!({"action": "show"})).await;
     let submit = |evidence: &str| json!({"kind": "task", "action": "submit", "evidence": evidence});
@@ -60,19 +61,19 @@ async fn a_task_is_handed_out_promised_reworked_and_accepted() {
     let assigned = json!({"kind": "task", "action": "assign", "taskId": "task-00000001",
         "room": "team", "title": "Count", "acceptance": ["a sum"]});
     assert_eq!((&first["from"], &first["payload"]), (&json!("web-gateway"), &assigned));
-    person_says(&node, "team", "lunch?").await;
+    post_as_person(&node, "team", "lunch?").await;
     assert!(ann.poll().await.is_empty(), "it is in focus");
     for (confirm, state) in [(false, "void"), (true, "confirmed")] {
         board(json!({"action": "promise", "owner": "ann", "at": "2h"})).await;
         let asked = ann.next().await;
         assert_eq!(asked["payload"]["taskTitle"], "Count");
-        good(ann.reply(&asked, json!({"kind": "promise", "confirm": confirm})).await);
+        ok_body(ann.reply(&asked, json!({"kind": "promise", "confirm": confirm})).await);
         assert_eq!(show().await["task"]["board"]["promise"]["state"], state);
     }
-    good(ann.reply(&first, submit("will do")).await);
+    ok_body(ann.reply(&first, submit("will do")).await);
     let again = ann.next().await;
     assert_eq!(again["payload"]["action"], "rework");
-    good(ann.reply(&again, submit("the sum is 41")).await);
+    ok_body(ann.reply(&again, submit("the sum is 41")).await);
     assert_eq!(show().await["evidence"]["output"], "the sum is 41");
     assert_eq!(ann.next().await["payload"]["text"], "lunch?");
 
@@ -82,8 +83,8 @@ async fn a_task_is_handed_out_promised_reworked_and_accepted() {
     assert_eq!(ann.reply(&first, submit("the sum is 40")).await.0, 409, "that epoch is over");
     let bob = bus.connect("bob", "team").await;
     assert_eq!(bob.reply(&rework, submit("the sum is 0")).await.0, 404, "it was not asked");
-    good(ann.reply(&rework, json!({"action": "failed", "error": "no engine"})).await);
-    good(bob.reply(&bob.next().await, submit("the sum is 42")).await);
+    ok_body(ann.reply(&rework, json!({"action": "failed", "error": "no engine"})).await);
+    ok_body(bob.reply(&bob.next().await, submit("the sum is 42")).await);
     let done = board(json!({"action": "accept", "text": "that is the sum"})).await;
     assert_eq!(done["task"]["board"]["stage"], "done");
 }
@@ -94,22 +95,23 @@ async fn agents_vote_in_their_round_and_are_reminded() {
     let ann = bus.connect("ann", "team").await;
     let motion =
         json!({"action": "open", "room": "team", "question": "Which?", "options": ["a", "b"]});
-    person(&node, "decide", motion).await;
+    person_call(&node, "decide", motion).await;
     let decided = async || {
-        person(&node, "decide", json!({"action": "list"})).await["decisions"][0]["decided"].clone()
+        person_call(&node, "decide", json!({"action": "list"})).await["decisions"][0]["decided"]
+            .clone()
     };
     let asked = ann.next().await;
     let vote = json!({"kind": "decision", "action": "vote", "decisionId": "dec-00000001",
         "question": "Which?", "options": ["a", "b"], "criterion": ""});
     assert_eq!(asked["payload"], vote);
-    good(ann.reply(&asked, json!({"option": ""})).await);
+    ok_body(ann.reply(&asked, json!({"option": ""})).await);
     assert_eq!(ann.reply(&asked, json!({"option": "c"})).await.0, 400);
-    good(ann.reply(&asked, json!({"option": "b", "rationale": "shorter"})).await);
+    ok_body(ann.reply(&asked, json!({"option": "b", "rationale": "shorter"})).await);
     assert_eq!(decided().await, "b");
     ann.poll().await;
-    person(&node, "decide", json!({"action": "reopen", "id": 1, "text": "b is slow"})).await;
+    person_call(&node, "decide", json!({"action": "reopen", "id": 1, "text": "b is slow"})).await;
     assert_eq!(ann.reply(&asked, json!({"option": "b"})).await.0, 409);
-    good(ann.reply(&ann.next().await, json!({"option": "a"})).await);
+    ok_body(ann.reply(&ann.next().await, json!({"option": "a"})).await);
     assert_eq!(decided().await, "a");
     ann.poll().await;
 
@@ -119,7 +121,7 @@ async fn agents_vote_in_their_round_and_are_reminded() {
             "prompt": prompt, "at": 1});
         let request = ann.envelope("request", "web-gateway", wish);
         for _ in 0..2 {
-            good(bus.send(&request).await);
+            ok_body(bus.send(&request).await);
         }
         let response = ann.next().await;
         assert_eq!(
@@ -129,6 +131,6 @@ async fn agents_vote_in_their_round_and_are_reminded() {
     }
     let due = bob.next().await;
     assert_eq!(due["payload"]["text"], "Reminder from ann: look at the build");
-    good(bob.reply(&due, json!({"text": "it is green"})).await);
+    ok_body(bob.reply(&due, json!({"text": "it is green"})).await);
     assert_eq!(last_line(&node).await, "it is green");
 }

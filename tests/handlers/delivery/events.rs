@@ -1,33 +1,33 @@
 //! What each event of a client brings: who is there, and what is new, each thing once.
 
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use super::{Talker, stays_silent};
+use super::{Conversation, assert_no_news};
 use crate::node::Node;
 
 /// What a hook of the start says.
-async fn started(talker: &Talker<'_>, source: &str) -> String {
-    let answer = talker.event("SessionStart", json!({"source": source})).await;
+async fn started(conversation: &Conversation<'_>, source: &str) -> String {
+    let answer = conversation.event("SessionStart", json!({"source": source})).await;
     text(&answer["output"]["hookSpecificOutput"]["additionalContext"])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_introduction_names_five_others_who_are_there() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let mut others = Vec::new();
     for session in ["gone", "a", "b", "c", "d", "e", "hears"] {
-        others.push(Talker::start(&node, session).await);
+        others.push(Conversation::start(&node, session).await);
     }
     let [gone, .., hears] = others.as_slice() else { panic!() };
     gone.event("SessionEnd", json!({"reason": "other"})).await;
-    gone.until("offline").await;
-    others[5].until("idle").await;
-    hears.told("Stop").await;
-    let new = Talker { node: &node, session: "new".to_owned() };
+    gone.wait_for_status("offline").await;
+    others[5].wait_for_status("idle").await;
+    hears.hook_text("Stop").await;
+    let new = Conversation { node: &node, session: "new".to_owned() };
     let introduced = async {
-        hears.until("listening").await;
+        hears.wait_for_status("listening").await;
         started(&new, "startup").await
     };
     let shown = tokio::select! {
@@ -51,7 +51,12 @@ enum News {
 
 impl News {
     /// Makes it happen; returns what the text about it has in it.
-    async fn happen(self, a: &Talker<'_>, b: &Talker<'_>, meeting: &Value) -> &'static str {
+    async fn happen(
+        self,
+        a: &Conversation<'_>,
+        b: &Conversation<'_>,
+        meeting: &Value,
+    ) -> &'static str {
         match self {
             Self::Mail => {
                 a.send("b", "a letter", json!({})).await;
@@ -59,10 +64,10 @@ impl News {
             }
             Self::Notice => {
                 a.event("UserPromptSubmit", json!({"automatic": false})).await;
-                a.until("working").await;
+                a.wait_for_status("working").await;
                 let note = json!({"wake": false, "notifyWhenIdle": true});
                 b.send("a", "tell me when you are done", note).await;
-                a.told("Stop").await;
+                a.hook_text("Stop").await;
                 "a has ended its turn."
             }
             Self::Meeting => {
@@ -76,8 +81,8 @@ impl News {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prompts_tools_and_ends_bring_mail_notices_and_meetings_once() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
     b.call("join_meeting", json!({"meetingId": meeting})).await;
     for event in ["UserPromptSubmit", "PostToolUse", "Stop"] {
@@ -85,13 +90,13 @@ async fn prompts_tools_and_ends_bring_mail_notices_and_meetings_once() {
             b.prompt().await;
             let words = news.happen(&a, &b, &meeting).await;
             // A notice is written in a moment.
-            let shown = wait::until(&format!("{news:?} at {event}"), LIMIT, async || {
-                let shown = b.told(event).await;
+            let shown = wait::until(&format!("{news:?} at {event}"), TIMEOUT, async || {
+                let shown = b.hook_text(event).await;
                 if shown.contains(words) { Ok(shown) } else { Err(shown) }
             })
             .await;
             assert!(!shown.contains("Automatic turn"), "there is no limit: {shown}");
-            let again = b.told(event).await;
+            let again = b.hook_text(event).await;
             assert!(!again.contains(words), "{news:?} at {event} comes twice: {again}");
             b.call("read", json!({"count": 50})).await;
         }
@@ -100,8 +105,8 @@ async fn prompts_tools_and_ends_bring_mail_notices_and_meetings_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_takes_part_in_a_meeting_by_the_way_is_not_woken_by_it() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
     b.call("join_meeting", json!({"meetingId": meeting, "mode": "async"})).await;
     for (tool, args, words) in [
@@ -110,8 +115,8 @@ async fn who_takes_part_in_a_meeting_by_the_way_is_not_woken_by_it() {
     ] {
         b.prompt().await;
         a.call(tool, args).await;
-        assert_eq!(b.told("Stop").await, "", "{tool}");
-        stays_silent(b.wait("idle", tool, json!({}))).await;
+        assert_eq!(b.hook_text("Stop").await, "", "{tool}");
+        assert_no_news(b.wait("idle", tool, json!({}))).await;
         let shown = b.prompt().await;
         assert!(shown.contains(words), "{tool}: {shown}");
     }
@@ -119,11 +124,11 @@ async fn who_takes_part_in_a_meeting_by_the_way_is_not_woken_by_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_to_wake_waits_for_the_next_prompt() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
-    b.told("Stop").await;
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    b.hook_text("Stop").await;
     a.send("b", "thanks", json!({"wake": false, "expectsReply": false})).await;
-    stays_silent(b.wait("idle", "w", json!({}))).await;
+    assert_no_news(b.wait("idle", "w", json!({}))).await;
     let shown = b.prompt().await;
     assert!(shown.contains("\"thanks\" (no reply needed)"), "{shown}");
     assert!(!shown.contains("reply answers one"), "{shown}");
@@ -131,9 +136,9 @@ async fn what_is_not_to_wake_waits_for_the_next_prompt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_woken_turn_begins_with_what_came_after_the_wake() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
-    b.told("Stop").await;
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    b.hook_text("Stop").await;
     a.send("b", "first", json!({})).await;
     let news = b.wait("idle", "w", json!({})).await;
     assert!(text(&news["text"]).contains("\"first\""), "{news}");
@@ -148,10 +153,10 @@ async fn a_woken_turn_begins_with_what_came_after_the_wake() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_waits_for_a_conversation_that_has_ended() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.event("SessionEnd", json!({"reason": "other"})).await;
-    b.until("offline").await;
+    b.wait_for_status("offline").await;
     let sent = a.send("codex:b", "for tomorrow", json!({})).await;
     assert_eq!(sent["to"]["status"], "offline", "{sent}");
     let shown = started(&b, "resume").await;

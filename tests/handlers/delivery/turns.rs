@@ -1,10 +1,10 @@
 //! Turns: the limit on those that nexus starts by itself, and the notice when one ends.
 
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::json;
 
-use super::{Talker, stays_silent};
+use super::{Conversation, assert_no_news};
 use crate::node::Node;
 
 /// Starts a node that may begin so many turns.
@@ -16,13 +16,13 @@ async fn limited(turns: u32) -> Node {
 #[tokio::test(flavor = "multi_thread")]
 async fn turns_that_are_held_woken_or_listened_for_count() {
     let node = limited(3).await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;
     a.send("b", "one", json!({})).await;
-    let held = b.told("Stop").await;
+    let held = b.hook_text("Stop").await;
     assert!(held.contains("\"one\"") && held.ends_with("Automatic turn 1 of 3."), "{held}");
 
-    assert_eq!(b.told("Stop").await, "");
+    assert_eq!(b.hook_text("Stop").await, "");
     a.send("b", "two", json!({})).await;
     let woken = text(&b.wait("idle", "w", json!({})).await["text"]);
     assert!(woken.contains("\"two\"") && woken.ends_with("Automatic turn 2 of 3."), "{woken}");
@@ -40,31 +40,31 @@ async fn turns_that_are_held_woken_or_listened_for_count() {
     a.send("b", "four", json!({})).await;
     assert_eq!(b.event("Stop", json!({})).await["output"], json!(null));
     for kind in ["listen", "idle"] {
-        stays_silent(b.wait(kind, &format!("late-{kind}"), json!({}))).await;
+        assert_no_news(b.wait(kind, &format!("late-{kind}"), json!({}))).await;
     }
     let shown = b.prompt().await;
     assert!(shown.contains("\"four\"") && !shown.contains("Automatic"), "{shown}");
     a.send("b", "five", json!({})).await;
-    assert!(b.told("Stop").await.ends_with("Automatic turn 1 of 3."), "the count begins anew");
+    assert!(b.hook_text("Stop").await.ends_with("Automatic turn 1 of 3."), "the count begins anew");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn at_the_users_limit_only_meetings_wake() {
     let node = limited(1).await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;
     a.send("b", "one", json!({})).await;
-    assert!(b.told("Stop").await.ends_with("Automatic turn 1 of 1."));
+    assert!(b.hook_text("Stop").await.ends_with("Automatic turn 1 of 1."));
     a.send("b", "two", json!({})).await;
-    assert_eq!(b.told("Stop").await, "", "it is stored, and silent");
-    stays_silent(b.wait("idle", "w", json!({}))).await;
+    assert_eq!(b.hook_text("Stop").await, "", "it is stored, and silent");
+    assert_no_news(b.wait("idle", "w", json!({}))).await;
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await;
     b.call("join_meeting", json!({"meetingId": meeting["meetingId"]})).await;
     let said = json!({"message": "a word", "meetingId": meeting["meetingId"]});
     a.call("send_message", said.clone()).await;
     let woken = text(&b.wait("idle", "x", json!({})).await["text"]);
     a.call("send_message", said).await;
-    for (news, number) in [(woken, "#1"), (b.told("Stop").await, "#2")] {
+    for (news, number) in [(woken, "#1"), (b.hook_text("Stop").await, "#2")] {
         let words = format!("1 new message {number} from a");
         assert!(news.contains("Meeting \"Release\"") && news.contains(&words), "{news}");
         assert!(!news.contains("two") && !news.contains("Automatic"), "mail waits: {news}");
@@ -72,22 +72,22 @@ async fn at_the_users_limit_only_meetings_wake() {
     // The user's next word brings it, and begins the count anew.
     assert!(b.prompt().await.contains("\"two\""));
     a.send("b", "three", json!({})).await;
-    assert!(b.told("Stop").await.contains("three"));
+    assert!(b.hook_text("Stop").await.contains("three"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn notify_when_idle_fires_after_a_short_turn() {
-    let node = Node::found("desk").await;
-    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
-    a.until("idle").await;
+    let node = Node::bootstrap("desk").await;
+    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    a.wait_for_status("idle").await;
     for round in 0..3 {
         b.prompt().await;
         b.send("a", "quick question", json!({"wake": false, "notifyWhenIdle": true})).await;
         a.call("read", json!({})).await;
         a.prompt().await;
-        a.told("Stop").await;
-        wait::until(&format!("notice {round}"), LIMIT, async || {
-            let shown = b.told("PostToolUse").await;
+        a.hook_text("Stop").await;
+        wait::until(&format!("notice {round}"), TIMEOUT, async || {
+            let shown = b.hook_text("PostToolUse").await;
             if shown.contains("a has ended its turn") { Ok(()) } else { Err(shown) }
         })
         .await;

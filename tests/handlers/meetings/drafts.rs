@@ -1,8 +1,10 @@
 //! Drafts: who must agree to one, what is said of it, and when it is decided.
 
-use nexus_tests::api::meetings::{draft, history, join, of, say, shown, stance, start, unread};
+use nexus_tests::api::meetings::{
+    draft, get_meeting, history, join, of, say, stance, start, unread,
+};
 use nexus_tests::api::{call, codex, instance, refused};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -12,14 +14,14 @@ use crate::node::Node;
 struct Table {
     node: Node,
     meeting: String,
-    a: Speaker,
-    b: Speaker,
-    c: Speaker,
+    a: Caller,
+    b: Caller,
+    c: Caller,
 }
 
 impl Table {
     async fn new() -> Self {
-        let node = Node::found("sole").await;
+        let node = Node::bootstrap("sole").await;
         let (a, b, c) = (codex("a"), codex("b"), codex("c"));
         let meeting = start(&node, &a, "plan").await;
         for by in [&b, &c] {
@@ -28,22 +30,22 @@ impl Table {
         Self { node, meeting, a, b, c }
     }
 
-    async fn draft(&self, by: &Speaker, words: &str) -> u64 {
+    async fn draft(&self, by: &Caller, words: &str) -> u64 {
         draft(&self.node, by, &self.meeting, words).await
     }
 
-    async fn stance(&self, by: &Speaker, number: u64, opinion: &str) -> Value {
+    async fn stance(&self, by: &Caller, number: u64, opinion: &str) -> Value {
         stance(&self.node, by, &self.meeting, number, opinion).await
     }
 
-    async fn join(&self, by: &Speaker, args: Value) {
+    async fn join(&self, by: &Caller, args: Value) {
         let mut args = args;
         args["meetingId"] = json!(self.meeting);
         call(&self.node, by, "join_meeting", args).await;
     }
 
     async fn shown(&self) -> Value {
-        shown(&self.node, &self.meeting).await
+        get_meeting(&self.node, &self.meeting).await
     }
 
     /// Returns how the current draft stands: version, required, endorsed, waiting.
@@ -131,7 +133,7 @@ async fn all_who_are_required_endorse_and_it_is_decided() {
 async fn one_has_one_stance_and_an_objection_blocks() {
     let table = Table::new().await;
     let Table { node, meeting, a, b, c } = &table;
-    let name = async |by: &Speaker| {
+    let name = async |by: &Caller| {
         let members = table.shown().await["members"].clone();
         let mut own = members.as_array().unwrap().iter().filter(|it| it["id"] == by.id());
         text(&own.next().unwrap()["name"])
@@ -199,7 +201,7 @@ async fn instances_object_and_never_approve() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fewer_than_two_who_are_required_agree_on_nothing() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, tool) = (codex("a"), instance("tool"));
     let meeting = start(&node, &a, "plan").await;
     join(&node, &tool, &meeting).await;
@@ -209,7 +211,7 @@ async fn fewer_than_two_who_are_required_agree_on_nothing() {
     stance(&node, &tool, &meeting, number, "endorse").await;
     let ended = call(&node, &a, "end_meeting", json!({})).await;
     assert_eq!((&ended["status"], ended.get("summary")), (&json!("closed"), None));
-    let meeting = shown(&node, &meeting).await;
+    let meeting = get_meeting(&node, &meeting).await;
     assert_eq!((&meeting["endReason"], &meeting["decisionCount"]), (&json!("manual"), &json!(0)));
 }
 

@@ -1,8 +1,8 @@
 //! The life of a meeting, and which one is meant when none is named.
 
-use nexus_tests::api::meetings::{events, history, say, shown, start, unread};
+use nexus_tests::api::meetings::{events, get_meeting, history, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, other) = (codex("a"), instance("other"));
     let args = json!({"topic": "Überblick: 計画 2"});
     let started = call(&node, &a, "start_meeting", args).await;
@@ -20,7 +20,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
     });
     assert_eq!(started, expected);
     assert!(id.chars().all(|it| it.is_ascii_alphanumeric() || it == '-'), "{id}");
-    let meeting = shown(&node, &id).await;
+    let meeting = get_meeting(&node, &id).await;
     assert_eq!((&meeting["status"], &meeting["initiator"]), (&json!("active"), &json!("codex:a")));
     assert_eq!((&meeting["endReason"], &meeting["proposal"]), (&Value::Null, &Value::Null));
     assert!(meeting.get("endTime").is_none() && meeting.get("summary").is_none(), "{meeting}");
@@ -37,7 +37,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
     let ended = call(&node, &other, "end_meeting", end.clone()).await;
     let expected = json!({"ok": true, "meetingId": id, "status": "closed", "summary": "we met"});
     assert_eq!(ended, expected);
-    let meeting = shown(&node, &id).await;
+    let meeting = get_meeting(&node, &id).await;
     assert_eq!((&meeting["status"], &meeting["endReason"]), (&json!("closed"), &json!("manual")));
     assert_eq!(meeting["summary"], "we met");
     assert!(text(&meeting["endTime"]) >= text(&meeting["startTime"]), "{meeting}");
@@ -50,10 +50,10 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
         "is archived already; read it (read_messages), or reopen it (reopen_meeting)",
     );
     assert_eq!(refused(&node, &other, "archive_meeting", named.clone()).await, twice);
-    assert_eq!(shown(&node, &id).await["status"], "archived");
+    assert_eq!(get_meeting(&node, &id).await["status"], "archived");
     let reopened = call(&node, &other, "reopen_meeting", named.clone()).await;
     assert_eq!(reopened, json!({"ok": true, "meetingId": id, "status": "active"}));
-    let meeting = shown(&node, &id).await;
+    let meeting = get_meeting(&node, &id).await;
     assert_eq!((&meeting["status"], &meeting["endReason"]), (&json!("active"), &Value::Null));
     assert!(meeting.get("endTime").is_none(), "{meeting}");
     call(&node, &other, "end_meeting", json!({"meetingId": id})).await;
@@ -74,7 +74,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_ended_is_read_and_not_written() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), instance("b"));
     let id = start(&node, &a, "plan").await;
     say(&node, &a, &id, "kept").await;
@@ -100,7 +100,7 @@ async fn what_ended_is_read_and_not_written() {
 }
 
 /// Posts without naming a meeting; returns where it went, and the words.
-async fn post(node: &Node, by: &Speaker) -> (Option<String>, String) {
+async fn post(node: &Node, by: &Caller) -> (Option<String>, String) {
     let sent = call(node, by, "send_message", json!({"message": "hello"})).await;
     let meeting = sent.get("meetingId").map(text);
     let to = if meeting.is_some() { "meeting" } else { "global" };
@@ -109,13 +109,13 @@ async fn post(node: &Node, by: &Speaker) -> (Option<String>, String) {
 }
 
 async fn default(node: &Node) -> Option<String> {
-    let list = call(node, &Speaker::Nobody, "list_meetings", json!({})).await;
+    let list = call(node, &Caller::Anonymous, "list_meetings", json!({})).await;
     list["activeMeetingId"].as_str().map(str::to_owned)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_meeting_is_the_one_started_or_reopened_last() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let nowhere = "meetingId: no meeting is active; start one (start_meeting) or name one";
     assert_eq!(post(&node, &a).await.1, "Message 1 is posted to the global chat.");
@@ -157,7 +157,7 @@ async fn the_default_meeting_is_the_one_started_or_reopened_last() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_same_call_has_one_effect_and_one_answer() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let again = async |tool: &str, args: Value, request: &str| {
         let one = node.http().call_as(&a, tool, args.clone(), Some(request)).await.unwrap();

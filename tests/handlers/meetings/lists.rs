@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use nexus_tests::api::meetings::{history, ids, join, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -16,12 +16,12 @@ use crate::node::{Node, three_voters};
 const ANSWER: usize = 1024 * 1024 + 128 * 1024;
 
 async fn list(node: &Node, args: Value) -> Value {
-    call(node, &Speaker::Nobody, "list_meetings", args).await
+    call(node, &Caller::Anonymous, "list_meetings", args).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let mut all = Vec::new();
     for number in 1..=7 {
@@ -83,14 +83,14 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_read_of_a_room_is_bounded_in_bytes() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), instance("b"));
     let id = start(&node, &a, "plan").await;
     let long = "👍".repeat(32_000);
     for _ in 0..20 {
         say(&node, &a, &id, &long).await;
     }
-    let read = async |by: &Speaker, args: Value| {
+    let read = async |by: &Caller, args: Value| {
         let mut args = args;
         args["meetingId"] = json!(id);
         args["count"] = json!(500);
@@ -101,7 +101,7 @@ async fn what_is_read_of_a_room_is_bounded_in_bytes() {
         (numbers, page["note"].as_str().unwrap_or_default().to_owned())
     };
     let told = |place: &str| format!("One answer cannot hold more text: {place}.");
-    let nobody = Speaker::Nobody;
+    let nobody = Caller::Anonymous;
     let latest = read(&nobody, json!({"latest": true})).await;
     assert_eq!(latest, ((13..=20).collect(), told("read those before 13 with afterId")));
     let first = read(&nobody, json!({"afterId": 0})).await;
@@ -130,7 +130,7 @@ async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
     call(&one, &c, "set_profile", json!({"note": "here"})).await;
     two.disconnect();
     three.disconnect();
-    let page = wait::until("a stale list", LIMIT, async || {
+    let page = wait::until("a stale list", TIMEOUT, async || {
         let page = list(&one, json!({})).await;
         if page.get("stale").is_some() { Ok(page) } else { Err(page) }
     })
@@ -168,8 +168,8 @@ async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn global_true_posts_to_the_global_chat_during_a_meeting() {
-    let node = Node::found("desk").await;
-    let by = Speaker::Codex("a".to_owned());
+    let node = Node::bootstrap("desk").await;
+    let by = Caller::Codex("a".to_owned());
     call(&node, &by, "start_meeting", json!({"topic": "Release"})).await;
     let sent = call(&node, &by, "send_message", json!({"message": "x", "global": true})).await;
     assert_eq!((&sent["sentTo"], sent.get("note")), (&json!("global"), None), "{sent}");

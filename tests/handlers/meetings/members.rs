@@ -1,6 +1,6 @@
 //! Who takes part in a meeting, how, and from where on it reads.
 
-use nexus_tests::api::meetings::{events, history, ids, join, of, say, shown, start, unread};
+use nexus_tests::api::meetings::{events, get_meeting, history, ids, join, of, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::process::text;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_joined_and_participants_spoke() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b, guest, tool) = (codex("a"), codex("b"), codex("guest"), instance("tool"));
     let profile = json!({"name": "anna", "title": "the plan"});
     call(&node, &a, "set_profile", profile).await;
@@ -19,7 +19,7 @@ async fn members_joined_and_participants_spoke() {
     for by in [&guest, &tool] {
         say(&node, by, &id, "hello").await;
     }
-    let meeting = shown(&node, &id).await;
+    let meeting = get_meeting(&node, &id).await;
     // Who started it is its initiator, and takes part as who joins does.
     assert_eq!((&meeting["initiator"], meeting["wakes"].as_u64()), (&json!("codex:a"), Some(0)));
     assert_eq!(json!(ids(&meeting["members"])), of(&[&a, &b, &tool]));
@@ -51,7 +51,7 @@ async fn members_joined_and_participants_spoke() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joining_says_how_news_reach_whom() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b, tool) = (codex("a"), codex("b"), instance("tool"));
     let id = start(&node, &a, "plan").await;
     for (by, args, [mode, approver, identity, delivery]) in [
@@ -84,7 +84,7 @@ async fn joining_says_how_news_reach_whom() {
             expected["uncounted"] = joined["uncounted"].clone();
         }
         assert_eq!(joined, expected, "{args}");
-        let members = shown(&node, &id).await["members"].clone();
+        let members = get_meeting(&node, &id).await["members"].clone();
         let mut own = members.as_array().unwrap().iter().filter(|one| one["id"] == by.id());
         let own = own.next().unwrap();
         assert_eq!((&own["mode"], &own["approver"]), (&json!(mode), &json!(approver)), "{args}");
@@ -98,7 +98,7 @@ async fn joining_says_how_news_reach_whom() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_reads_from_where_it_said() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let id = start(&node, &a, "plan").await;
     for number in 1..=4 {
@@ -133,7 +133,7 @@ async fn a_member_reads_from_where_it_said() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_joins_again_goes_on_and_who_left_begins_at_the_newest() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     let id = start(&node, &a, "plan").await;
     say(&node, &a, &id, "before").await;
@@ -155,7 +155,7 @@ async fn who_joins_again_goes_on_and_who_left_begins_at_the_newest() {
         call(&node, &b, "leave_meeting", args.clone()).await,
         json!({"ok": true, "meetingId": id})
     );
-    assert_eq!(json!(ids(&shown(&node, &id).await["members"])), of(&[&a]));
+    assert_eq!(json!(ids(&get_meeting(&node, &id).await["members"])), of(&[&a]));
     let (code, said) = refused(&node, &b, "leave_meeting", args).await;
     let right =
         format!("meetingId: meeting {id}: you are not a member; join it first (join_meeting)");
@@ -172,5 +172,5 @@ async fn who_joins_again_goes_on_and_who_left_begins_at_the_newest() {
     call(&node, &b, "leave_meeting", json!({"meetingId": id})).await;
     call(&node, &a, "end_meeting", json!({})).await;
     call(&node, &a, "reopen_meeting", json!({"meetingId": id})).await;
-    assert_eq!(json!(ids(&shown(&node, &id).await["members"])), of(&[&a]));
+    assert_eq!(json!(ids(&get_meeting(&node, &id).await["members"])), of(&[&a]));
 }

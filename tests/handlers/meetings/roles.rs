@@ -1,12 +1,12 @@
 //! Every tool of meetings, on the leader, on followers and on a learner: the same results.
 
-use nexus_tests::api::meetings::shown;
+use nexus_tests::api::meetings::get_meeting;
 use nexus_tests::api::{call, codex, instance};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text};
 use serde_json::{Value, json};
 
-use crate::node::{Node, agree, every_role};
+use crate::node::{Node, converge, every_role};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_meetings_works_from_every_role() {
@@ -23,10 +23,10 @@ async fn every_tool_of_meetings_works_from_every_role() {
         }
     }
     let all: Vec<&Node> = nodes.iter().collect();
-    agree(&all, LIMIT).await;
+    converge(&all, TIMEOUT).await;
     let mut lists = Vec::new();
     for node in &nodes {
-        lists.push(call(node, &Speaker::Nobody, "list_meetings", json!({})).await);
+        lists.push(call(node, &Caller::Anonymous, "list_meetings", json!({})).await);
     }
     assert!(lists.iter().all(|list| *list == lists[0]), "{lists:#?}");
     assert_eq!((&lists[0]["count"], lists[0].get("more")), (&json!(4), None), "{}", lists[0]);
@@ -73,7 +73,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
             // What one node answers with, another one shows at once.
             let number = result["messageId"].as_u64().unwrap();
             for other in all {
-                let meeting = shown(other, &id).await;
+                let meeting = get_meeting(other, &id).await;
                 if meeting["proposal"]["messageId"] == number {
                     let approvals = result["approvals"].as_object().unwrap();
                     for (field, value) in approvals {
@@ -84,7 +84,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
         }
         seen.push(result);
     }
-    seen.push(shown(node, &id).await);
+    seen.push(get_meeting(node, &id).await);
     seen.iter().map(|result| plain(result, &id, node.name())).collect()
 }
 

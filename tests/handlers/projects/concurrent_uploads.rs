@@ -1,6 +1,6 @@
 //! Uploads that arrive at the same time, through different nodes.
 
-use nexus_tests::api::projects::{bytes, call, fetch, make, manifest, put, request};
+use nexus_tests::api::projects::{bytes, call, create_project, fetch, manifest, put, request};
 use reqwest::Method;
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::node::{Node, three_voters};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_id_stores_once_wherever_it_is_sent() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let (file, other) = (bytes(500_000, 8), bytes(500_000, 9));
     let send = async |node: &Node, name: &str, file: &[u8]| {
         let name = format!("{name}?instanceId=sender&requestId=r-1");
@@ -36,7 +36,7 @@ async fn a_request_id_stores_once_wherever_it_is_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_than_two_files_at_once_wait_for_a_place() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let nodes = [&one, &two, &three, &two, &three];
     let names = ["a", "b", "c", "d", "e"];
     let file = bytes(2_000_000, 4);

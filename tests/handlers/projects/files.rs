@@ -1,7 +1,9 @@
 //! Files of projects by HTTP: sent, fetched, replaced, deleted, and what is refused.
 
-use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, request, sha256};
-use nexus_tests::call::Failed;
+use nexus_tests::api::projects::{
+    bytes, call, create_project, fetch, get, manifest, put, request, sha256,
+};
+use nexus_tests::call::CallError;
 use reqwest::Method;
 use serde_json::json;
 
@@ -11,7 +13,7 @@ use crate::node::{Node, every_role, three_voters};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_comes_back_byte_for_byte_from_every_node() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    make(&nodes[0], &manifest("web_shop")).await;
+    create_project(&nodes[0], &manifest("web_shop")).await;
     let lengths = [0, 1, 65_536, 65_537, 3_000_017];
     for (at, length) in lengths.into_iter().enumerate() {
         let (node, name) = (&nodes[at % nodes.len()], format!("{length}.png"));
@@ -41,7 +43,7 @@ async fn a_file_comes_back_byte_for_byte_from_every_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let (old, new) = (bytes(300_000, 1), bytes(200_000, 2));
     // Names are cleaned, and found as they were given.
     let stored = put(&two, ("web_shop", "dir%2Fa%20%C3%BC.txt"), old, None).await.unwrap();
@@ -151,19 +153,21 @@ fn cases() -> Vec<Case> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_requests_are_refused_in_words_and_change_nothing() {
-    let node = Node::found("one").await;
-    make(&node, &manifest("web_shop")).await;
+    let node = Node::bootstrap("one").await;
+    create_project(&node, &manifest("web_shop")).await;
     // Whoever is refused is registered by then.
     for by in ["kept?instanceId=me", "kept"] {
         let kept = request(&node, Method::PUT, "web_shop", by).body(vec![1]);
         node.http().send(kept).await.unwrap();
     }
-    let before = node.content().await;
+    let before = node.content_digest().await;
     for (method, project, name, status, code, words) in cases() {
         let what = format!("{method} {project} {name}");
         let asked = request(&node, method, project, name).body("x");
         let failed = node.http().send(asked).await.unwrap_err();
-        let Failed::Refused { status: given, body } = &failed else { panic!("{what}: {failed}") };
+        let CallError::Refused { status: given, body } = &failed else {
+            panic!("{what}: {failed}")
+        };
         assert_eq!((*given, failed.code()), (status, code), "{what}: {body}");
         assert!(body["error"].as_str().unwrap().contains(words), "{what}: {body}");
     }
@@ -172,7 +176,7 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
     assert_eq!(failed.code(), "unauthorized", "{failed}");
     let too_long = too_long(&node).await;
     assert!(too_long.starts_with("HTTP/1.1 413 ") && too_long.contains("268435456"), "{too_long}");
-    assert_eq!(node.content().await, before);
+    assert_eq!(node.content_digest().await, before);
     assert!(!log::text().contains("panicked"));
 }
 

@@ -1,6 +1,6 @@
 //! File names that are stored under the same name never overwrite each other.
 
-use nexus_tests::api::projects::{call, fetch, make, manifest, put, refused, request};
+use nexus_tests::api::projects::{call, create_project, fetch, manifest, put, refused, request};
 use reqwest::Method;
 use serde_json::json;
 
@@ -8,8 +8,8 @@ use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_that_collapse_into_one_are_refused_in_either_order() {
-    let node = Node::found("desk").await;
-    make(&node, &manifest("web_shop")).await;
+    let node = Node::bootstrap("desk").await;
+    create_project(&node, &manifest("web_shop")).await;
     let file =
         |name: &str| json!({"projectId": "web_shop", "fileName": name, "base64Content": "MQ=="});
     for (first, second) in [("x|y.csv", "x_y.csv"), ("a_b", "a:b"), ("c..d", "c_d"), ("e/f", "e?f")]

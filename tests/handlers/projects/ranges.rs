@@ -1,7 +1,7 @@
 //! Downloads of a part of a file.
 
 use nexus_contract::browsers::PATH_BROWSERS;
-use nexus_tests::api::projects::{bytes, fetch, make, manifest, put, request};
+use nexus_tests::api::projects::{bytes, create_project, fetch, manifest, put, request};
 use nexus_tests::process::text;
 use nexus_tests::web::Session;
 use reqwest::Method;
@@ -11,8 +11,8 @@ use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_download_can_be_resumed() {
-    let node = Node::found("desk").await;
-    make(&node, &manifest("web_shop")).await;
+    let node = Node::bootstrap("desk").await;
+    create_project(&node, &manifest("web_shop")).await;
     let file = bytes(600_000, 1);
     put(&node, ("web_shop", "a"), file.clone(), None).await.unwrap();
     let (headers, _) = fetch(&node, "web_shop", "a").await;

@@ -1,12 +1,12 @@
 //! The tools, from every role.
 
-use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, refused};
-use nexus_tests::call::{As, Failed};
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::api::projects::{bytes, call, create_project, fetch, get, manifest, put, refused};
+use nexus_tests::call::{CallError, CallOptions};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::node::{Node, agree, every_role, three_voters};
+use crate::node::{Node, converge, every_role, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_projects_works_from_every_role() {
@@ -30,7 +30,7 @@ async fn every_tool_of_projects_works_from_every_role() {
 async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     let mut seen = Vec::new();
     let (id, renamed) = (format!("web_{}", node.name()), format!("api_{}", node.name()));
-    let made = make(node, &manifest(&id)).await;
+    let made = create_project(node, &manifest(&id)).await;
     assert_eq!(made, json!({"ok": true, "projectId": id}));
     let project = get(node, &id).await;
     let (by, at) = (&project["updatedBy"], &project["lastUpdated"]);
@@ -75,7 +75,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     let (code, _) = refused(node, "host_delete_project", json!({"projectId": renamed})).await;
     assert_eq!(code, "not_found");
     seen.push(events(node).await);
-    make(node, &manifest("web_last")).await;
+    create_project(node, &manifest("web_last")).await;
     seen.into_iter().map(|value| without_names(&value, node)).collect()
 }
 
@@ -101,7 +101,7 @@ async fn relates_to(node: &Node, id: &str) -> String {
     let mut whole = manifest(&other);
     whole["relations"] = json!([{"targetId": id, "type": "parent"}]);
     whole["apiDependencies"] = json!({id: "1.x"});
-    let made = make(node, &whole).await;
+    let made = create_project(node, &whole).await;
     let note = text(&made["note"]);
     assert!(note.starts_with(&format!("{other} has no known prefix; by convention")), "{note}");
     other
@@ -145,9 +145,9 @@ fn timeless(value: &mut Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_field_of_a_manifest_comes_back_and_changes_alone() {
-    let node = Node::found("one").await;
+    let node = Node::bootstrap("one").await;
     let mut expected = manifest("web_shop");
-    make(&node, &expected).await;
+    create_project(&node, &expected).await;
     assert_eq!(get(&node, "web_shop").await["manifest"], expected);
     let changes = json!({
         "name": "Shop 2", "description": "", "techStack": [], "relations": [
@@ -175,7 +175,7 @@ async fn every_field_of_a_manifest_comes_back_and_changes_alone() {
     for field in optional {
         expected.as_object_mut().unwrap().remove(field);
     }
-    make(&node, &expected).await;
+    create_project(&node, &expected).await;
     assert_eq!(get(&node, "web_shop").await["manifest"], expected);
 }
 
@@ -185,7 +185,7 @@ async fn long_notes_are_one_change_however_often_they_are_sent() {
     // Characters lie across the borders of chunks, and all of it is as long as it may be.
     let docs = format!("x{}", "ü€".repeat((1024 * 1024 - 1) / 5));
     let arguments = |docs: &str| json!({"manifest": manifest("web_shop"), "internalDocs": docs});
-    let who = As { instance: "writer", request: Some("r-1") };
+    let who = CallOptions { instance: "writer", request: Some("r-1") };
     let sync = async |node: &Node, docs: &str| {
         node.http().call("sync_project_assets", arguments(docs), who).await
     };
@@ -213,7 +213,7 @@ async fn long_notes_are_one_change_however_often_they_are_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let file = bytes(100_000, 13);
     put(&two, ("web_shop", "a"), file.clone(), None).await.unwrap();
     fetch(&one, "web_shop", "a").await;
@@ -237,19 +237,19 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
     let failed = put(&one, ("web_shop", "b"), file, None).await.unwrap_err();
     assert!(failed.code() == "no_quorum" && failed.to_string().contains("no file is taken"));
     let long = json!({"manifest": manifest("web_shop"), "internalDocs": "x".repeat(100_000)});
-    let who = As { instance: "writer", request: Some("r-2") };
+    let who = CallOptions { instance: "writer", request: Some("r-2") };
     let failed = one.http().call("sync_project_assets", long.clone(), who).await.unwrap_err();
     assert!(matches!(failed.code(), "no_quorum" | "unknown_outcome"), "{failed}");
     one.reconnect_all();
-    wait::until("the same call, done", LIMIT, async || {
+    wait::until("the same call, done", TIMEOUT, async || {
         match one.http().call("sync_project_assets", long.clone(), who).await {
             Ok(done) => Ok(done),
-            Err(failed @ Failed::Refused { .. }) if failed.may_pass() => Err(failed),
+            Err(failed @ CallError::Refused { .. }) if failed.is_retryable() => Err(failed),
             Err(failed) => panic!("{failed}"),
         }
     })
     .await;
-    agree(&[&one, &two], LIMIT).await;
+    converge(&[&one, &two], TIMEOUT).await;
     assert_eq!(get(&two, "web_shop").await["internalDocs"], long["internalDocs"]);
 }
 

@@ -1,6 +1,6 @@
 //! How projects stand to each other.
 
-use nexus_tests::api::projects::{call, make, manifest, relate};
+use nexus_tests::api::projects::{call, create_project, manifest, relate};
 use serde_json::{Value, json};
 
 use crate::node::{Node, three_voters};
@@ -71,14 +71,14 @@ async fn circles_selves_and_targets_that_are_not_there() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_long_descriptions_are_cut_alike_and_it_is_said() {
-    let node = Node::found("one").await;
+    let node = Node::bootstrap("one").await;
     let mut long = manifest("web_0");
     long["relations"] = json!([]);
     long.as_object_mut().unwrap().remove("apiDependencies");
     for at in 0..300 {
         long["id"] = format!("web_{at}").into();
         long["description"] = if at == 0 { "short".into() } else { "€".repeat(2_000).into() };
-        make(&node, &long).await;
+        create_project(&node, &long).await;
     }
     let all = call(&node, "get_global_topology", json!({})).await;
     let projects = all["projects"].as_object().unwrap();

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use serde_json::{Value, json};
 
 use super::Endpoint;
-use crate::call::Speaker;
-use crate::process::{LIMIT, text};
+use crate::call::Caller;
+use crate::process::{TIMEOUT, text};
 use crate::wait;
 
 /// The token of the bus.
@@ -22,7 +22,7 @@ pub fn error(status: u16, text: &str) -> Answer {
 
 /// Returns the body of a response that must be a success.
 #[track_caller]
-pub fn good((status, body): Answer) -> Value {
+pub fn ok_body((status, body): Answer) -> Value {
     assert_eq!(status, 200, "{body}");
     body
 }
@@ -33,14 +33,14 @@ pub fn settings(address: &str, token: Option<&str>) -> Value {
 }
 
 /// Calls a tool as a person.
-pub async fn person(node: &Endpoint, tool: &str, args: Value) -> Value {
-    let pat = Speaker::Other("person:pat".to_owned());
+pub async fn person_call(node: &Endpoint, tool: &str, args: Value) -> Value {
+    let pat = Caller::Other("person:pat".to_owned());
     node.http().call_as(&pat, tool, args, None).await.unwrap()
 }
 
 /// Posts a message to a room as a person.
-pub async fn person_says(node: &Endpoint, room: &str, text: &str) {
-    person(node, "send_message", json!({"meetingId": room, "message": text})).await;
+pub async fn post_as_person(node: &Endpoint, room: &str, text: &str) {
+    person_call(node, "send_message", json!({"meetingId": room, "message": text})).await;
 }
 
 /// Sends a request, and returns the response.
@@ -66,7 +66,7 @@ pub struct Bus {
 impl Bus {
     /// Waits until the node's log names the address of its bus.
     pub async fn of(node: &Endpoint, read_log: impl Fn() -> String) -> Self {
-        let url = wait::until("the address of the bus", LIMIT, async || {
+        let url = wait::until("the address of the bus", TIMEOUT, async || {
             let log = read_log();
             let rest = log.split_once("the bus is served at ").and_then(|it| it.1.split_once('\n'));
             rest.map(|(url, _)| url.to_owned()).ok_or(log)
@@ -91,7 +91,7 @@ impl Bus {
         let agent = Agent { bus: self.clone(), id, channel, count: Cell::new(0) };
         agent.heartbeat().await;
         let greeting = json!({"online": true, "agent": agent.id, "host": "h"});
-        good(self.send(&agent.envelope("event", "broadcast", greeting)).await);
+        ok_body(self.send(&agent.envelope("event", "broadcast", greeting)).await);
         agent
     }
 
@@ -117,9 +117,9 @@ impl Agent {
     /// Registers the agent, and joins its channel.
     pub async fn heartbeat(&self) {
         let own = json!({"agentId": self.id, "url": "http://127.0.0.1:0", "card": {"os": "linux"}});
-        assert_eq!(good(self.bus.post("/register", own).await), json!({"ok": true}));
+        assert_eq!(ok_body(self.bus.post("/register", own).await), json!({"ok": true}));
         let home = json!({"channel": self.channel, "agentId": self.id});
-        good(self.bus.post("/channels/create", home).await);
+        ok_body(self.bus.post("/channels/create", home).await);
     }
 
     /// Returns a new envelope from this agent.
@@ -154,14 +154,14 @@ impl Agent {
 
     /// Returns the envelopes that wait for this agent.
     pub async fn poll(&self) -> Vec<Value> {
-        let answer = good(self.bus.get(&format!("/poll?agentId={}", self.id)).await);
+        let answer = ok_body(self.bus.get(&format!("/poll?agentId={}", self.id)).await);
         answer["messages"].as_array().unwrap().clone()
     }
 
     /// Polls until something comes, which has to be one envelope.
     pub async fn next(&self) -> Value {
         let some = async || Some(self.poll().await).filter(|it| !it.is_empty()).ok_or("nothing");
-        let mut all = wait::until("an envelope", LIMIT, some).await;
+        let mut all = wait::until("an envelope", TIMEOUT, some).await;
         assert_eq!(all.len(), 1, "{all:#?}");
         all.remove(0)
     }

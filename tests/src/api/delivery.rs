@@ -5,29 +5,29 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Endpoint;
-use crate::call::{Failed, Speaker};
-use crate::process::{LIMIT, text};
+use crate::call::{CallError, Caller};
+use crate::process::{TIMEOUT, text};
 use crate::wait;
 
 /// The time for which a test watches that nothing arrives.
-pub const QUIET: Duration = Duration::from_millis(300);
+pub const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// A conversation of Codex beside a node: its hooks say what it does, and its calls name it.
 #[derive(Debug)]
-pub struct Talker<'a> {
+pub struct Conversation<'a> {
     /// The node that the conversation calls.
     pub node: &'a Endpoint,
     /// The session id, which is also the conversation's name.
     pub session: String,
 }
 
-impl<'a> Talker<'a> {
+impl<'a> Conversation<'a> {
     /// Starts a conversation, and waits until others can write to it by its name.
     pub async fn start(node: &'a Endpoint, session: &str) -> Self {
-        let talker = Self { node, session: session.to_owned() };
-        talker.event("SessionStart", json!({"source": "startup"})).await;
-        talker.call("set_profile", json!({"name": session})).await;
-        talker
+        let conversation = Self { node, session: session.to_owned() };
+        conversation.event("SessionStart", json!({"source": "startup"})).await;
+        conversation.call("set_profile", json!({"name": session})).await;
+        conversation
     }
 
     /// Reports an event, and returns the whole answer.
@@ -40,7 +40,7 @@ impl<'a> Talker<'a> {
     }
 
     /// Reports an event, and returns what the model is told; empty for nothing.
-    pub async fn told(&self, name: &str) -> String {
+    pub async fn hook_text(&self, name: &str) -> String {
         let answer = self.event(name, json!({})).await;
         let output = &answer["output"];
         let context = &output["hookSpecificOutput"]["additionalContext"];
@@ -63,8 +63,8 @@ impl<'a> Talker<'a> {
     ///
     /// # Errors
     /// If the call is refused, or its answer is lost.
-    pub async fn try_call(&self, tool: &str, args: Value) -> Result<Value, Failed> {
-        self.node.http().call_as(&Speaker::Codex(self.session.clone()), tool, args, None).await
+    pub async fn try_call(&self, tool: &str, args: Value) -> Result<Value, CallError> {
+        self.node.http().call_as(&Caller::Codex(self.session.clone()), tool, args, None).await
     }
 
     /// Makes a call that must succeed.
@@ -92,8 +92,8 @@ impl<'a> Talker<'a> {
     }
 
     /// Waits until the conversation is listed with this status.
-    pub async fn until(&self, status: &str) {
-        wait::until(&format!("{} {status}", self.session), LIMIT, async || {
+    pub async fn wait_for_status(&self, status: &str) {
+        wait::wait_for_status(&format!("{} {status}", self.session), TIMEOUT, async || {
             let list = self.node.http().get("/api/peers?includeOffline=true").await.unwrap();
             let id = format!("codex:{}", self.session);
             let all = list["peers"].as_array().unwrap();
@@ -105,7 +105,7 @@ impl<'a> Talker<'a> {
 }
 
 /// Checks that a wait brings nothing for a moment.
-pub async fn stays_silent(wait: impl Future<Output = Value>) {
-    let early = tokio::time::timeout(QUIET, wait).await;
+pub async fn assert_no_news(wait: impl Future<Output = Value>) {
+    let early = tokio::time::timeout(QUIET_PERIOD, wait).await;
     assert!(early.is_err(), "{early:?}");
 }

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::{Endpoint, call};
-use crate::call::Speaker;
+use crate::call::Caller;
 use crate::process::text;
 
 /// The size of the longest text in bytes.
-pub const LONGEST: usize = 1024 * 1024;
+pub const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Returns the arguments that write a document.
 pub fn document(id: &str, content: &str) -> Value {
@@ -16,7 +16,7 @@ pub fn document(id: &str, content: &str) -> Value {
 
 /// Returns a document's text.
 pub async fn content(node: &Endpoint, id: &str) -> String {
-    let found = call(node, &Speaker::Nobody, "get_global_doc", json!({"docId": id})).await;
+    let found = call(node, &Caller::Anonymous, "get_global_doc", json!({"docId": id})).await;
     text(&found["content"])
 }
 
@@ -39,6 +39,6 @@ pub fn long_text(bytes: usize) -> String {
 /// Counts the events of an action.
 pub async fn writes(node: &Endpoint, action: &str) -> usize {
     let args = json!({"action": action, "limit": 500});
-    let events = call(node, &Speaker::Nobody, "list_events", args).await;
+    let events = call(node, &Caller::Anonymous, "list_events", args).await;
     events["events"].as_array().unwrap().len()
 }

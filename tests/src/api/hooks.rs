@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::Endpoint;
-use crate::call::Speaker;
-use crate::process::LIMIT;
+use crate::call::Caller;
+use crate::process::TIMEOUT;
 use crate::wait;
 
 /// Reports an event of a Claude Code session, and returns the node's answer.
@@ -21,7 +21,7 @@ pub async fn start(node: &Endpoint, session: &str) {
 }
 
 /// Binds a new use of a tool to a conversation; all of them have one MCP server's instance id.
-pub async fn using(node: &Endpoint, session: &str) -> Speaker {
+pub async fn bind_tool_use(node: &Endpoint, session: &str) -> Caller {
     static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     let tool_use = format!("toolu_{session}_{number}");
@@ -31,12 +31,12 @@ pub async fn using(node: &Endpoint, session: &str) -> Speaker {
 }
 
 /// Returns a tool use of Claude Code as the caller.
-pub fn claude(tool_use: &str) -> Speaker {
-    Speaker::Claude { tool_use: tool_use.to_owned(), instance: "mcp-app".to_owned() }
+pub fn claude(tool_use: &str) -> Caller {
+    Caller::Claude { tool_use: tool_use.to_owned(), instance: "mcp-app".to_owned() }
 }
 
 /// Returns how people see a conversation on a node; null when it is not listed.
-pub async fn shown(node: &Endpoint, session: &str) -> Value {
+pub async fn get_peer(node: &Endpoint, session: &str) -> Value {
     let path = "/api/peers?includeOffline=true";
     let list = node.http().get(path).await.unwrap_or_else(|failed| panic!("peers: {failed}"));
     let mut peers = list["peers"].as_array().unwrap().iter();
@@ -45,10 +45,10 @@ pub async fn shown(node: &Endpoint, session: &str) -> Value {
 }
 
 /// Waits until a conversation is as wanted, on all of these nodes.
-pub async fn until(nodes: &[&Endpoint], session: &str, field: &str, wanted: &str) {
+pub async fn wait_for_field(nodes: &[&Endpoint], session: &str, field: &str, wanted: &str) {
     for node in nodes {
-        wait::until(&format!("{session} with {field} {wanted}"), LIMIT, async || {
-            let shown = shown(node, session).await;
+        wait::wait_for_field(&format!("{session} with {field} {wanted}"), TIMEOUT, async || {
+            let shown = get_peer(node, session).await;
             if shown[field] == wanted { Ok(()) } else { Err(shown) }
         })
         .await;

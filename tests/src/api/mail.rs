@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::{Endpoint, call};
-use crate::call::{Http, Speaker};
+use crate::call::{Caller, Http};
 use crate::process::text;
 
 /// Makes a conversation known on a node, under a name.
-pub async fn settle(node: &Endpoint, by: &Speaker, name: &str) {
+pub async fn register(node: &Endpoint, by: &Caller, name: &str) {
     let set = call(node, by, "set_profile", json!({"name": name})).await;
     assert_eq!((&set["profile"]["id"], &set["profile"]["name"]), (&json!(by.id()), &json!(name)));
 }
@@ -19,7 +19,7 @@ pub async fn receipts(http: &Http, query: &str) -> Value {
 }
 
 /// Returns the state of a message, as its sender sees it on a node.
-pub async fn state(node: &Endpoint, sender: &Speaker, message: &str) -> String {
+pub async fn state(node: &Endpoint, sender: &Caller, message: &str) -> String {
     let query = format!("of={}&message={message}", sender.id());
     text(&receipts(node.http(), &query).await["receipts"][0]["state"])
 }

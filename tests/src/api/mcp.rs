@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Endpoint;
 
 /// The two generations of the protocol.
-pub const WIRES: [&str; 2] = ["2025-11-25", "2026-07-28"];
+pub const PROTOCOLS: [&str; 2] = ["2025-11-25", "2026-07-28"];
 
 /// A client of one node; it keeps nothing but a request id.
 #[derive(Debug)]
@@ -104,6 +104,6 @@ pub async fn read(request: reqwest::RequestBuilder) -> (u16, Value) {
 }
 
 /// Returns the text of a tool's result.
-pub fn said(result: &Value) -> &str {
+pub fn result_text(result: &Value) -> &str {
     result["content"][0]["text"].as_str().unwrap_or_else(|| panic!("{result}"))
 }

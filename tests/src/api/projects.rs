@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::Endpoint;
-use crate::call::{Failed, Speaker};
-use crate::process::LIMIT;
+use crate::call::{CallError, Caller};
+use crate::process::TIMEOUT;
 
 /// Returns the node's own instance. A caller has one home, so each node has its own.
-fn worker(node: &Endpoint) -> Speaker {
-    Speaker::Instance(format!("worker-{}", node.name()))
+fn worker(node: &Endpoint) -> Caller {
+    Caller::Instance(format!("worker-{}", node.name()))
 }
 
 /// Makes a call that must succeed, as the node's own instance.
@@ -33,7 +33,7 @@ pub fn manifest(id: &str) -> Value {
 }
 
 /// Makes a project with notes.
-pub async fn make(node: &Endpoint, manifest: &Value) -> Value {
+pub async fn create_project(node: &Endpoint, manifest: &Value) -> Value {
     let args = json!({"manifest": manifest, "internalDocs": "# Notes"});
     call(node, "sync_project_assets", args).await
 }
@@ -44,7 +44,7 @@ pub async fn relate(node: &Endpoint, id: &str, relations: &[(&str, &str)]) {
     let relation = |(to, kind): &(&str, &str)| json!({"targetId": to, "type": kind});
     manifest["relations"] = relations.iter().map(relation).collect();
     manifest.as_object_mut().unwrap().remove("apiDependencies");
-    make(node, &manifest).await;
+    create_project(node, &manifest).await;
 }
 
 /// Returns a project.
@@ -70,7 +70,7 @@ pub fn bytes(length: usize, seed: u64) -> Vec<u8> {
 /// Begins a request about an asset; both parts of its path are written as given.
 pub fn request(node: &Endpoint, method: Method, project: &str, name: &str) -> RequestBuilder {
     let url = format!("{}/api/projects/{project}/assets/{name}", node.http().url());
-    node.http().client().request(method, url).bearer_auth(node.http().token()).timeout(LIMIT)
+    node.http().client().request(method, url).bearer_auth(node.http().token()).timeout(TIMEOUT)
 }
 
 /// Sends a file as the node's own instance, under a request id if one is given.
@@ -82,7 +82,7 @@ pub async fn put(
     (project, name): (&str, &str),
     file: Vec<u8>,
     request_id: Option<&str>,
-) -> Result<Value, Failed> {
+) -> Result<Value, CallError> {
     let mut query = vec![("instanceId", format!("worker-{}", node.name()))];
     query.extend(request_id.map(|id| ("requestId", id.to_owned())));
     let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();

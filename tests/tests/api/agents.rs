@@ -17,8 +17,8 @@ use std::path::PathBuf;
 
 use nexus_tests::agent::{Home, SESSION as KNOWN};
 use nexus_tests::browser::Browser;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -35,7 +35,11 @@ impl Desk {
 
     async fn with(settings: Value) -> Self {
         let home = Home::new();
-        home.say(home.path(), "why does the kiln test flake", "It reads the clock **twice**.");
+        home.write_session(
+            home.path(),
+            "why does the kiln test flake",
+            "It reads the clock **twice**.",
+        );
         let mut setup = home.setup();
         setup.settings.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
         let mut node = Node::with("desk", setup);
@@ -43,8 +47,8 @@ impl Desk {
         Self { home, node }
     }
 
-    fn go(&self) -> PathBuf {
-        self.home.go()
+    fn resume_file(&self) -> PathBuf {
+        self.home.resume_file()
     }
 }
 
@@ -57,7 +61,7 @@ async fn guest(name: &str, desk: &Node) -> Node {
     let nowhere = ("NEXUS_AGENTS_HOME".to_owned(), "/nonexistent".to_owned());
     let setup = Setup { variables: vec![nowhere], ..Setup::default() };
     let mut node = Node::with(name, setup);
-    node.join_at(desk, &["--learner"]).await;
+    node.join_via(desk, &["--learner"]).await;
     node
 }
 
@@ -73,7 +77,7 @@ async fn outcome(node: &Node, path: &str, body: Value) -> String {
 
 /// Waits until a run is so, and returns it.
 async fn run_is(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
-    wait::until(path, LIMIT, async || {
+    wait::until(path, TIMEOUT, async || {
         let found = get(node, path).await["run"].take();
         if is(&found) { Ok(found) } else { Err(found) }
     })
@@ -98,21 +102,21 @@ async fn other_machines_may_do_what_somebody_there_allows() {
     let asked = &desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"][0];
     assert_eq!((&asked["machine"], &asked["access"]), (&json!("sofa"), &json!("read")));
 
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.good();
-    let seen = wait::until("the session", LIMIT, async || {
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
+    let seen = wait::until("the session", TIMEOUT, async || {
         let list = sofa.nexus(&["sessions", "--json"]).await.json();
         list["sessions"].as_array().unwrap().first().cloned().ok_or(list)
     });
     let seen = seen.await;
     assert_eq!((&seen["id"], &seen["device"]), (&json!(KNOWN), &json!("desk")));
     assert_eq!(seen["title"], "why does the kiln test flake");
-    let said = sofa.nexus(&["sessions", "5f0c"]).await.good();
+    let said = sofa.nexus(&["sessions", "5f0c"]).await.success();
     assert!(said.stdout.contains("It reads the clock **twice**."), "{said:?}");
     let order = ["runs", "start", "claude", "mend it", "--on", "desk"];
     assert!(sofa.nexus(&order).await.stderr.contains("has not let you steer"));
 
-    let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.good();
-    let said = wait::until("an answer", LIMIT, async || {
+    let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.success();
+    let said = wait::until("an answer", TIMEOUT, async || {
         let ended = sofa.nexus(&order).await;
         if ended.status.success() { Ok(ended.stdout) } else { Err(format!("{ended:?}")) }
     });
@@ -120,35 +124,35 @@ async fn other_machines_may_do_what_somebody_there_allows() {
 
     // What it asks while it works is answered from there, too.
     let run = sofa.nexus(&["runs", "start", "claude", "ask", "--on", "desk", "--detach"]).await;
-    let asked = wait::until("the question", LIMIT, async || {
+    let asked = wait::until("the question", TIMEOUT, async || {
         let list = get(&sofa, "/api/coding/approvals").await;
         let first = list["approvals"][0].clone();
         if first.is_null() { Err(list) } else { Ok(first) }
     });
     let asked = asked.await;
     assert_eq!((&asked["tool"], &asked["input"]["command"]), (&json!("Bash"), &json!("make")));
-    let _ended = sofa.nexus(&["agents", "answer", &text(&asked["id"]), "yes"]).await.good();
-    let shown = sofa.nexus(&["runs", "show", run.stdout.trim(), "--on", "desk"]).await.good();
+    let _ended = sofa.nexus(&["agents", "answer", &text(&asked["id"]), "yes"]).await.success();
+    let shown = sofa.nexus(&["runs", "show", run.stdout.trim(), "--on", "desk"]).await.success();
     assert!(shown.stdout.contains("Looking at: ask, allowed"), "{shown}");
 
     // An agent cannot have another one do more than read, nor stop what a person has begun.
-    let other = Speaker::Codex("other".to_owned());
+    let other = Caller::Codex("other".to_owned());
     let order = json!({"action": "send", "agent": "claude", "text": "wait", "device": "desk"});
     let sent = sofa.http().call_as(&other, "coding_agents", order, None).await.unwrap();
     assert_eq!(sent["runs"][0]["status"], "running", "{sent}");
     let run = desk.home.path().join("arguments");
-    wait::until("a run that only reads", LIMIT, async || {
+    wait::until("a run that only reads", TIMEOUT, async || {
         let arguments = std::fs::read_to_string(&run).unwrap_or_default();
         if arguments.contains("--permission-mode plan") { Ok(()) } else { Err(arguments) }
     })
     .await;
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
 
     let found = sofa.nexus(&["agents", "search", "CLOCK", "twice", "--json"]).await.json();
     assert_eq!(found["hits"][0]["id"], KNOWN, "{found}");
 
-    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.good();
-    wait::until("a refusal", LIMIT, async || {
+    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.success();
+    wait::until("a refusal", TIMEOUT, async || {
         let ended = sofa.nexus(&["sessions", "--on", "desk"]).await;
         if ended.status.success() { Err(format!("{ended:?}")) } else { Ok(()) }
     })
@@ -169,7 +173,7 @@ async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
     assert_eq!((&live["session_id"], &live["resumed"]), (&json!(KNOWN), &json!(true)));
     let listed = get(&desk.node, "/api/coding/sessions").await["sessions"][0].take();
     assert_eq!((&listed["status"], &listed["run"]), (&json!("running"), &first["id"]));
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     let done = run_is(&desk.node, &path(&second), |run| run["status"] == "done").await;
     assert_eq!(done["output"], "Looking at: two");
     let session = get(&desk.node, &format!("/api/coding/sessions/claude/{KNOWN}")).await;
@@ -177,13 +181,13 @@ async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
     let said: Vec<String> = said.skip(2).collect();
     assert_eq!(said, ["wait one", "Looking at: wait one", "two", "Looking at: two"]);
 
-    std::fs::remove_file(desk.go()).unwrap();
+    std::fs::remove_file(desk.resume_file()).unwrap();
     let lost = post(&desk.node, "/api/coding/send", order("wait three")).await.unwrap();
     run_is(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
-    let ended = desk.go().with_file_name("ended");
+    let ended = desk.resume_file().with_file_name("ended");
     assert!(!ended.exists());
     desk.node.kill();
-    wait::until("the agent's end with its node", LIMIT, async || std::fs::metadata(&ended)).await;
+    wait::until("the agent's end with its node", TIMEOUT, async || std::fs::metadata(&ended)).await;
     desk.node.start(&[]).await;
     let lost = run_is(&desk.node, &path(&lost), |run| run["ended_at"].is_number()).await;
     assert_eq!(lost["status"], "stopped", "{lost}");
@@ -239,7 +243,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     };
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;
-    browser.look((390, 800), true);
+    browser.set_viewport((390, 800), true);
     let link = text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]);
     browser.open(&link);
     browser.open(&format!("{}/agents", sofa.http().url()));
@@ -247,7 +251,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     browser.run("document.querySelector('#agents-desk form button').click()");
     // Whoever sits at the desk lets her in.
     let link = text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]);
-    wait::until("the question", LIMIT, async || {
+    wait::until("the question", TIMEOUT, async || {
         let list = desk.node.nexus(&["agents", "--json"]).await.json();
         if list["grants"]["requests"] == json!([]) { Err(list) } else { Ok(()) }
     })
@@ -258,7 +262,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     browser.wait_for("!document.querySelector('#to-let-in')");
     let grants = desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["grants"].take();
     assert!(grants[0]["until"].is_string() && grants[0]["access"] == "read", "{grants}");
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
 
     browser.open(&format!("{}/agents", sofa.http().url()));
     browser.wait_for("document.querySelector('.cards a.title')");
@@ -269,8 +273,8 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
          document.querySelector('#say').requestSubmit(document.querySelector('#say .main'))",
     );
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('Look')");
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     browser
         .wait_for("document.querySelector('main').innerText.includes('Looking at: wait for me')");
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }

@@ -6,9 +6,9 @@ mod disk;
 mod quic;
 mod starts;
 
-use nexus_tests::call::As;
-use nexus_tests::command::Ended;
-use nexus_tests::process::{LIMIT, Node, upgraded};
+use nexus_tests::call::CallOptions;
+use nexus_tests::command::Output;
+use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -21,16 +21,16 @@ struct Intact {
 
 impl Intact {
     async fn new() -> Self {
-        let node = Node::found("intact").await;
-        upgraded(&node).await;
+        let node = Node::bootstrap("intact").await;
+        wait_upgraded(&node).await;
         // A new cluster writes down who votes a moment after its start.
-        wait::until("the first voter's entry", LIMIT, async || {
+        wait::until("the first voter's entry", TIMEOUT, async || {
             let events = node.nexus(&["call", "list_events"]).await;
             if events.stdout.contains("node.promote") { Ok(()) } else { Err(events) }
         })
         .await;
         say(&node, "kept").await;
-        let content = node.content().await;
+        let content = node.content_digest().await;
         Self { node, content, messages: 1 }
     }
 
@@ -54,19 +54,19 @@ impl Intact {
         assert_eq!(history.len(), self.messages, "{after}: {history:#?}");
         say(&self.node, after).await;
         self.messages += 1;
-        self.content = self.node.content().await;
+        self.content = self.node.content_digest().await;
     }
 }
 
 async fn say(node: &Node, message: &str) {
-    let who = As { instance: "writer", request: None };
+    let who = CallOptions { instance: "writer", request: None };
     let said = node.http().call("send_message", json!({"message": message}), who).await;
     assert!(said.is_ok(), "{message}: {}", said.unwrap_err());
 }
 
 /// Holds a program to how it must refuse: with this code, nothing on standard output, all of these
 /// words on standard error, and no panic.
-fn refused(ended: &Ended, code: i32, words: &[&str]) {
+fn refused(ended: &Output, code: i32, words: &[&str]) {
     assert_eq!((ended.code(), ended.stdout.as_str()), (code, ""), "{ended}");
     assert!(ended.stderr.contains("error: "), "{ended}");
     assert!(!ended.stderr.contains("panicked"), "{ended}");

@@ -3,9 +3,9 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
-use nexus_tests::api::mcp::{Client, WIRES, read, said};
+use nexus_tests::api::mcp::{Client, PROTOCOLS, read, result_text};
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, every_role, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -15,15 +15,15 @@ async fn any_request_may_go_to_any_node() {
     let [leader, mut follower, other, learner] =
         every_role(["lead", "follow", "third", "learn"]).await;
     // It reads what comes from now on.
-    Client::named(&other, WIRES[1]).call("read_messages", json!({}), json!({})).await;
+    Client::named(&other, PROTOCOLS[1]).call("read_messages", json!({}), json!({})).await;
     let mut sent = 0;
-    for wire in WIRES {
+    for wire in PROTOCOLS {
         for node in [&leader, &follower, &other, &learner] {
             let client = Client::new(node, wire);
             let begun = if client.is_stateless() {
                 let found = client.ask("server/discover", json!({})).await;
                 let versions = found["result"]["supportedVersions"].to_string();
-                assert!(WIRES.iter().all(|wire| versions.contains(wire)), "{found}");
+                assert!(PROTOCOLS.iter().all(|wire| versions.contains(wire)), "{found}");
                 found
             } else {
                 let hello = json!({
@@ -54,13 +54,15 @@ async fn any_request_may_go_to_any_node() {
             sent += 1;
             assert_eq!((status, &answer["result"]["isError"]), (200, &json!(false)), "{answer}");
             assert_eq!(answer["result"]["structuredContent"]["messageId"], sent, "{answer}");
-            let same: Value = serde_json::from_str(said(&answer["result"])).unwrap();
+            let same: Value = serde_json::from_str(result_text(&answer["result"])).unwrap();
             assert_eq!(same, answer["result"]["structuredContent"]);
         }
     }
     // One instance goes from node to node, and reads on where it was.
     let mut seen = Vec::new();
-    for (node, wire) in [(&leader, WIRES[0]), (&learner, WIRES[1]), (&follower, WIRES[0])] {
+    for (node, wire) in
+        [(&leader, PROTOCOLS[0]), (&learner, PROTOCOLS[1]), (&follower, PROTOCOLS[0])]
+    {
         let roamer = Client::named(node, wire);
         let result = roamer.call("read_messages", json!({"count": 3}), json!({})).await;
         let messages = result["structuredContent"]["messages"].as_array().unwrap();
@@ -70,7 +72,7 @@ async fn any_request_may_go_to_any_node() {
     // A node that comes back needs no new beginning.
     follower.kill();
     follower.start(&[]).await;
-    for wire in WIRES {
+    for wire in PROTOCOLS {
         sent += 1;
         let id = Client::named(&follower, wire).say("after the restart", json!({})).await;
         assert_eq!(id, sent);
@@ -84,7 +86,7 @@ async fn any_request_may_go_to_any_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_read_is_answered_as_over_standard_input() {
-    let node = Node::found("strict").await;
+    let node = Node::bootstrap("strict").await;
     let completion = json!({
         "jsonrpc": "2.0", "id": 11, "method": "completion/complete",
         "params": {
@@ -125,7 +127,7 @@ async fn what_cannot_be_read_is_answered_as_over_standard_input() {
         writeln!(input, "{line}").unwrap();
     }
     // Each line has one answer, the batch has two, and so has the handshake its own.
-    let written = wait::until("every answer over standard output", LIMIT, async || {
+    let written = wait::until("every answer over standard output", TIMEOUT, async || {
         let written = std::fs::read_to_string(&path).unwrap();
         let whole = written.matches('\n').count();
         if whole == lines.len() + 2 { Ok(written) } else { Err(written) }
@@ -135,7 +137,7 @@ async fn what_cannot_be_read_is_answered_as_over_standard_input() {
     child.wait().unwrap();
     let parsed = written.lines().map(|line| serde_json::from_str(line).unwrap());
     let near: Vec<Value> = parsed.filter(|answer: &Value| answer["id"] != 0).collect();
-    let client = Client::new(&node, WIRES[0]);
+    let client = Client::new(&node, PROTOCOLS[0]);
     let mut far = Vec::new();
     for line in lines {
         let (status, answer) = read(client.post(line.to_owned())).await;
@@ -156,7 +158,7 @@ async fn what_cannot_be_read_is_answered_as_over_standard_input() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_identical_call_takes_over_what_was_lost() {
     let [leader, second, third] = three_voters(["lead", "second", "third"]).await;
-    let client = Client::named(&leader, WIRES[0]);
+    let client = Client::named(&leader, PROTOCOLS[0]);
     assert_eq!(client.say("first", json!({})).await, 1);
     let last = async || {
         let http = leader.http();
@@ -183,20 +185,20 @@ async fn the_next_identical_call_takes_over_what_was_lost() {
     );
     let mut socket = tokio::net::TcpStream::connect(host).await.unwrap();
     socket.write_all(head.as_bytes()).await.unwrap();
-    wait::until("the write in the leader's log", LIMIT, async || {
+    wait::until("the write in the leader's log", TIMEOUT, async || {
         let now = last().await;
         if now == before { Err(now) } else { Ok(()) }
     })
     .await;
     drop(socket);
-    wait::until("the leader's word that the answer was lost", LIMIT, async || {
+    wait::until("the leader's word that the answer was lost", TIMEOUT, async || {
         let log = leader.log();
         if log.contains("the response to a call was lost") { Ok(()) } else { Err(log) }
     })
     .await;
     second.thaw();
     third.thaw();
-    wait::until("the same call again", LIMIT, async || {
+    wait::until("the same call again", TIMEOUT, async || {
         let result = client.call("send_message", json!({"message": "lost"}), json!({})).await;
         if result["isError"] == false { Ok(()) } else { Err(result.to_string()) }
     })

@@ -1,42 +1,43 @@
 //! People who talk in a terminal: `nexus send`, `inbox`, `chat` and `call --as`.
 
-use nexus_tests::command::Ended;
+use nexus_tests::command::Output;
 use nexus_tests::process::{Node, text};
 
 /// Runs a command as somebody.
-async fn typed(node: &Node, who: &str, arguments: &[&str]) -> Ended {
+async fn typed(node: &Node, who: &str, arguments: &[&str]) -> Output {
     node.nexus(&[arguments, &["--as", who]].concat()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn people_find_each_other_by_name_from_any_machine() {
-    let one = Node::found("one").await;
+    let one = Node::bootstrap("one").await;
     let other = Node::join("other", &one, &[]).await;
-    assert!(typed(&other, "ben", &["inbox"]).await.good().stdout.contains("no new messages"));
+    assert!(typed(&other, "ben", &["inbox"]).await.success().stdout.contains("no new messages"));
 
-    let sent = typed(&one, "Anna", &["send", "BEN", "are", "you there?\nIt is late."]).await.good();
+    let sent =
+        typed(&one, "Anna", &["send", "BEN", "are", "you there?\nIt is late."]).await.success();
     assert!(sent.stdout.contains("is for ben, who gets it when they next look"), "{sent}");
-    let read = typed(&other, "ben", &["inbox"]).await.good();
+    let read = typed(&other, "ben", &["inbox"]).await.success();
     assert!(
         read.stdout.starts_with("anna, ") && read.stdout.contains("\n  It is late.\n"),
         "{read}"
     );
     let id = read.stdout.split(['(', ',']).find(|part| part.starts_with("dm-")).unwrap();
-    let _answered = typed(&other, "ben", &["send", "--answer", id, "yes"]).await.good();
-    let read = typed(&one, "anna", &["inbox", "--json"]).await.good().json();
+    let _answered = typed(&other, "ben", &["send", "--answer", id, "yes"]).await.success();
+    let read = typed(&one, "anna", &["inbox", "--json"]).await.success().json();
     assert_eq!(
         (&read["messages"][0]["text"], &read["messages"][0]["replyTo"]),
         (&"yes".into(), &id.into())
     );
 
-    let _said = typed(&one, "anna", &["chat", "good night"]).await.good();
-    let chat = typed(&other, "ben", &["chat"]).await.good();
+    let _said = typed(&one, "anna", &["chat", "good night"]).await.success();
+    let chat = typed(&other, "ben", &["chat"]).await.success();
     assert!(chat.stdout.starts_with("anna, ") && chat.stdout.ends_with("  good night\n"), "{chat}");
     let started =
         typed(&one, "anna", &["call", "start_meeting", r#"{"topic": "x"}"#, "--json"]).await;
-    let meeting = text(&started.good().json()["result"]["meetingId"]);
-    let _there = typed(&other, "ben", &["chat", "--meeting", &meeting, "here"]).await.good();
-    let peers = one.nexus(&["peers"]).await.good();
+    let meeting = text(&started.success().json()["result"]["meetingId"]);
+    let _there = typed(&other, "ben", &["chat", "--meeting", &meeting, "here"]).await.success();
+    let peers = one.nexus(&["peers"]).await.success();
     assert!(peers.stdout.contains("person:anna") && peers.stdout.contains("person:ben"), "{peers}");
 
     for (arguments, says) in [
@@ -52,18 +53,18 @@ async fn people_find_each_other_by_name_from_any_machine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_word_that_looks_like_a_subcommand_is_not_taken_as_text() {
-    let node = Node::found("one").await;
+    let node = Node::bootstrap("one").await;
     for word in ["list", "LS", "show"] {
-        assert_eq!(node.nexus(&["chat", word]).await.good().stdout, "no messages yet\n");
+        assert_eq!(node.nexus(&["chat", word]).await.success().stdout, "no messages yet\n");
     }
-    let _listed = node.nexus(&["remind", "list"]).await.good();
+    let _listed = node.nexus(&["remind", "list"]).await.success();
     for words in
         [&["chat", "help"][..], &["chat", "list", "dev"], &["backup", "list"], &["export", "help"]]
     {
         assert_eq!(node.nexus(words).await.code(), 2, "{words:?}");
     }
-    let _posted = node.nexus(&["chat", "--", "list"]).await.good();
-    let _posted = node.nexus(&["chat", "list", "is", "done"]).await.good();
+    let _posted = node.nexus(&["chat", "--", "list"]).await.success();
+    let _posted = node.nexus(&["chat", "list", "is", "done"]).await.success();
     let said = node.http().history().await.expect("the node answers");
     let said: Vec<_> = said.iter().map(|message| text(&message["text"])).collect();
     assert_eq!(said, ["list", "list is done"]);

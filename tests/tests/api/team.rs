@@ -8,8 +8,8 @@ mod rooms;
 mod started;
 mod timers;
 
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -20,14 +20,14 @@ struct Agent<'a>(&'a Node, &'a str);
 impl<'a> Agent<'a> {
     async fn start(node: &'a Node, name: &'a str) -> Self {
         let agent = Self(node, name);
-        agent.told("SessionStart").await;
+        agent.hook_text("SessionStart").await;
         agent.call("set_profile", json!({"name": name})).await;
         agent
     }
 
     async fn try_call(self, tool: &str, args: Value) -> Result<Value, String> {
-        match self.0.http().call_as(&Speaker::Codex(self.1.into()), tool, args, None).await {
-            Err(Failed::Refused { body, .. }) => Err(text(&body["error"])),
+        match self.0.http().call_as(&Caller::Codex(self.1.into()), tool, args, None).await {
+            Err(CallError::Refused { body, .. }) => Err(text(&body["error"])),
             other => Ok(other.unwrap()),
         }
     }
@@ -45,7 +45,7 @@ impl<'a> Agent<'a> {
     }
 
     /// Reports an event, and returns what its hook prints; `null` for nothing.
-    async fn told(self, event: &str) -> String {
+    async fn hook_text(self, event: &str) -> String {
         let input = json!({"hook_event_name": event, "session_id": self.1, "cwd": "/src/shop"});
         self.0.http().hook("codex", &input).await.unwrap()["output"].to_string()
     }
@@ -58,22 +58,22 @@ impl<'a> Agent<'a> {
 }
 
 async fn desk() -> Node {
-    let node = Node::found("desk").await;
-    upgraded(&node).await;
+    let node = Node::bootstrap("desk").await;
+    wait_upgraded(&node).await;
     node
 }
 
 /// Types a command as anna, and returns what it prints.
 async fn anna(node: &Node, words: &[&str]) -> String {
-    node.nexus(&[words, &["--as", "anna"]].concat()).await.good().stdout
+    node.nexus(&[words, &["--as", "anna"]].concat()).await.success().stdout
 }
 
 /// Waits until a task is in a stage, and returns what `board` shows of it.
 async fn is_in(node: &Node, id: &str, stage: &str) -> Value {
-    wait::until(&format!("task {id} {stage}"), LIMIT, async || {
+    wait::until(&format!("task {id} {stage}"), TIMEOUT, async || {
         let asked = json!({"action": "show", "taskId": id});
         let found =
-            node.http().call_as(&Speaker::Nobody, "board", asked, None).await.unwrap_or_default();
+            node.http().call_as(&Caller::Anonymous, "board", asked, None).await.unwrap_or_default();
         if found["task"]["board"]["stage"] == stage { Ok(found) } else { Err(found) }
     })
     .await

@@ -25,7 +25,7 @@ mod steered;
 
 use std::path::Path;
 
-use nexus_tests::process::{LIMIT, Node, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, three_voters};
 use nexus_tests::scripted::Clients;
 use nexus_tests::terminal::Terminal;
 use nexus_tests::wait;
@@ -121,7 +121,7 @@ async fn converse(asker: Program, answerer: Program, mishap: Mishap) {
 
 /// Waits until others see a conversation do this, and returns what they see.
 async fn is_seen(node: &Node, name: &str, status: &str) -> Value {
-    wait::until(&format!("{name} {status}"), LIMIT, async || {
+    wait::until(&format!("{name} {status}"), TIMEOUT, async || {
         let list = node.http().get("/api/peers?includeOffline=true").await.unwrap_or_default();
         let peers = list["peers"].as_array().cloned().unwrap_or_default();
         let is_it = |peer: &Value| peer["name"] == name && peer["status"] == status;

@@ -25,10 +25,10 @@ async fn the_conformance_suite_passes_but_for_what_is_listed() {
             return;
         }
     };
-    let leader = Node::found("lead").await;
+    let leader = Node::bootstrap("lead").await;
     let setup = Setup { binary: Some(binary), ..Setup::default() };
     let mut follower = Node::with("follow", setup);
-    follower.join_at(&leader, &["--voter"]).await;
+    follower.join_via(&leader, &["--voter"]).await;
     let third = Node::join("third", &leader, &["--voter"]).await;
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     for revision in ["2025-11-25", "2026-07-28"] {
@@ -41,7 +41,7 @@ async fn the_conformance_suite_passes_but_for_what_is_listed() {
                 return;
             }
         };
-        let ended = Running::start(suite).end(SUITE).await;
+        let ended = Running::start(suite).wait(SUITE).await;
         assert!(ended.status.success(), "{revision}: {ended}");
     }
     drop(third);

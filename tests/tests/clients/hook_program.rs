@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use nexus_rt::platform;
-use nexus_tests::call::Speaker;
-use nexus_tests::command::{self, Ended, Running};
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::call::Caller;
+use nexus_tests::command::{self, Output, Running};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -41,19 +41,19 @@ fn event(name: &str, session: &str) -> Value {
     json!({"hook_event_name": name, "session_id": session, "cwd": "/src/app"})
 }
 
-async fn run(command: Command, input: &[u8]) -> Ended {
-    Running::fed(command, input).end(LIMIT).await
+async fn run(command: Command, input: &[u8]) -> Output {
+    Running::with_stdin(command, input).wait(TIMEOUT).await
 }
 
 async fn send(node: &Node, to: &str, text: &str) {
-    let by = Speaker::Codex("sender".to_owned());
+    let by = Caller::Codex("sender".to_owned());
     let sent = node.http().call_as(&by, "send", json!({"to": to, "text": text}), None).await;
     sent.unwrap_or_else(|failed| panic!("{text}: {failed}"));
 }
 
 /// Waits until others see that a conversation reacts at once.
 async fn is_heard(node: &Node) {
-    wait::until("listening", LIMIT, async || {
+    wait::until("listening", TIMEOUT, async || {
         let list = node.http().get("/api/peers").await.unwrap();
         let is_listening =
             list["peers"].as_array().unwrap().iter().any(|p| p["status"] == "listening");
@@ -64,7 +64,7 @@ async fn is_heard(node: &Node) {
 
 /// Waits until the sender of the newest message knows that it was announced.
 async fn is_announced(node: &Node) {
-    wait::until("announced", LIMIT, async || {
+    wait::until("announced", TIMEOUT, async || {
         let receipts = node.http().get("/api/receipts?of=codex:sender").await.unwrap();
         if receipts["receipts"][0]["state"] == "announced" { Ok(()) } else { Err(receipts) }
     })
@@ -73,7 +73,7 @@ async fn is_announced(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_is_told_in_its_own_words_and_woken() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let client = client();
     let tell = async |name: &str| {
         let input = event(name, "c").to_string();
@@ -94,23 +94,23 @@ async fn a_client_is_told_in_its_own_words_and_woken() {
 
     // The second hook of Claude Code's, which runs in the background: what it says opens a turn.
     let stop = event("Stop", "c").to_string();
-    let waiting = Running::fed(hook(&node, &["--wait"], &client, "c"), stop.as_bytes());
+    let waiting = Running::with_stdin(hook(&node, &["--wait"], &client, "c"), stop.as_bytes());
     is_heard(&node).await;
     send(&node, "claude:c", "two").await;
-    let woken = waiting.end(LIMIT).await;
+    let woken = waiting.wait(TIMEOUT).await;
     assert_eq!((woken.code(), woken.stdout.as_str()), (2, ""), "{woken}");
     assert!(woken.stderr.contains("\"two\""), "{woken}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_monitor_prints_a_line_for_each_news_and_ends_with_its_client() {
-    let mut node = Node::found("desk").await;
+    let mut node = Node::bootstrap("desk").await;
     let client = client();
     let started = event("SessionStart", "c").to_string();
     assert_eq!(run(hook(&node, &[], &client, "c"), started.as_bytes()).await.code(), 0);
     let mut monitor = Running::start(hook(&node, &["--monitor"], &client, "c"));
     let lines = async |wanted: usize| {
-        wait::until(&format!("{wanted} lines"), LIMIT, async || {
+        wait::until(&format!("{wanted} lines"), TIMEOUT, async || {
             let lines: Vec<String> = monitor.stdout().lines().map(str::to_owned).collect();
             if lines.len() >= wanted { Ok(lines) } else { Err(format!("{lines:?}")) }
         })
@@ -127,13 +127,13 @@ async fn a_monitor_prints_a_line_for_each_news_and_ends_with_its_client() {
     assert!(all.len() == 2 && all[1].contains("\"two\"") && !all[1].contains("\"one\""), "{all:?}");
     assert!(monitor.is_running());
     drop(client);
-    let ended = monitor.end(LIMIT).await;
+    let ended = monitor.wait(TIMEOUT).await;
     assert_eq!(ended.code(), 0, "{ended}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_node_and_with_any_input_the_client_goes_on() {
-    let mut node = Node::found("desk").await;
+    let mut node = Node::bootstrap("desk").await;
     let client = client();
     let long = format!(
         r#"{{"hook_event_name": "PostToolUse", "session_id": "c", "tool_response": "{}"}}"#,
@@ -174,7 +174,7 @@ async fn without_a_node_and_with_any_input_the_client_goes_on() {
 /// `claude -p` and `codex exec` end only when their hooks have.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_without_a_user_ends_though_mail_waits() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let client = client();
     let home = tempfile::tempdir().unwrap();
     let record = home.path().join("rollout.jsonl");
@@ -206,15 +206,15 @@ async fn a_run_without_a_user_ends_though_mail_waits() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_turn_that_listens_goes_on_with_what_comes() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
-    let by = Speaker::Codex("x".to_owned());
+    let by = Caller::Codex("x".to_owned());
     node.http().call_as(&by, "listen", json!({"on": true}), None).await.unwrap();
     let stop = event("Stop", "x").to_string();
-    let listening = Running::fed(codex_hook(&node, home.path()), stop.as_bytes());
+    let listening = Running::with_stdin(codex_hook(&node, home.path()), stop.as_bytes());
     is_heard(&node).await;
     send(&node, "codex:x", "one").await;
-    let held = listening.end(LIMIT).await.good().json();
+    let held = listening.wait(TIMEOUT).await.success().json();
     assert_eq!(held["decision"], "block");
     assert!(held["reason"].as_str().unwrap().contains("\"one\""), "{held}");
 }
@@ -229,14 +229,14 @@ printf '%s' "$*" >"$0.$at/new" && mv "$0.$at/new" "$0.$at/said"
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_codex_did_not_take_is_given_to_it_again() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
     let codex = home.path().join("codex");
     std::fs::write(&codex, CODEX).unwrap();
     std::fs::set_permissions(&codex, Permissions::from_mode(0o755)).unwrap();
     let tell = async |event: Value| {
         let command = codex_hook(&node, home.path());
-        run(command, event.to_string().as_bytes()).await.good().stdout
+        run(command, event.to_string().as_bytes()).await.success().stdout
     };
     tell(event("SessionStart", "x")).await;
     assert_eq!(tell(event("Stop", "x")).await, "", "Codex does not wait for news");
@@ -244,7 +244,7 @@ async fn what_codex_did_not_take_is_given_to_it_again() {
     send(&node, "codex:x", "one").await;
     let said = async |at: u32| {
         let file = home.path().join(format!("codex.{at}/said"));
-        wait::file(&file, LIMIT).await;
+        wait::file(&file, TIMEOUT).await;
         std::fs::read_to_string(file).unwrap()
     };
     let (first, second) = (said(1).await, said(2).await);
@@ -268,7 +268,7 @@ async fn what_codex_did_not_take_is_given_to_it_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_waits_for_a_codex_that_has_ended() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
     let stop = home.path().join("stop.json");
     std::fs::write(&stop, event("Stop", "x").to_string()).unwrap();
@@ -288,7 +288,7 @@ async fn nobody_waits_for_a_codex_that_has_ended() {
         executable.display()
     );
     drop(codex);
-    wait::until("the end of the wait", LIMIT, async || {
+    wait::until("the end of the wait", TIMEOUT, async || {
         let is_over = platform::process_start(process).is_none();
         if is_over { Ok(()) } else { Err(format!("process {process} still runs")) }
     })

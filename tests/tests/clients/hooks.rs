@@ -6,9 +6,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::command::{self, Running};
-use nexus_tests::process::{LIMIT, Node, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -77,7 +77,7 @@ async fn author(nodes: &[Node], status: &str) -> Value {
     let mut id = Value::Null;
     for node in nodes {
         let what = format!("the author {status} on {}", node.name());
-        let shown = wait::until(&what, LIMIT, async || {
+        let shown = wait::until(&what, TIMEOUT, async || {
             let shown = named(node, "author").await;
             if shown["status"] == status { Ok(shown) } else { Err(shown) }
         });
@@ -116,13 +116,13 @@ async fn writes_as_its_conversation(way: Way) {
     let folder = folder.path();
     let nodes = three_voters(["second", "beside", "third"]).await;
     let [second, beside, _third] = &nodes;
-    let reader = Speaker::Codex("reader".to_owned());
+    let reader = Caller::Codex("reader".to_owned());
     // A machine that is busy with clients may lose its leader for a moment.
     let patiently = async |tool: &str, args: Value| {
-        wait::until(tool, LIMIT, async || {
+        wait::until(tool, TIMEOUT, async || {
             let answer = second.http().call_as(&reader, tool, args.clone(), Some(tool)).await;
             answer.map_err(|failed| {
-                assert!(failed.may_pass(), "{tool}: {failed}");
+                assert!(failed.is_retryable(), "{tool}: {failed}");
                 failed
             })
         })
@@ -133,8 +133,8 @@ async fn writes_as_its_conversation(way: Way) {
     let model = Model::start(folder, way.client(), &script(folder, way)).await;
     let home = Home::new(folder, way.client());
     let hooks = match way {
-        Way::Stdio | Way::Http => home.tell_of_claude(beside.data()),
-        Way::Codex => home.tell_of_codex(beside.data()),
+        Way::Stdio | Way::Http => home.install_claude_hooks(beside.data()),
+        Way::Codex => home.install_codex_hooks(beside.data()),
     };
     let command = match way {
         Way::Stdio => clients.claude(&home, &model, beside.data()),
@@ -150,7 +150,7 @@ async fn writes_as_its_conversation(way: Way) {
     reached(&folder.join("named"), &mut client, &model, &hooks).await;
     let id = author(&nodes, "working").await;
     std::fs::write(folder.join("seen"), "").unwrap();
-    let ended = client.end(CLIENT).await;
+    let ended = client.wait(CLIENT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is sent"), "{ended}");
     assert_eq!(model.mismatch(), None, "{:#}", json!(model.steps()));
     let (status, last) = way.end();

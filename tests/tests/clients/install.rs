@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use nexus_tests::call::Speaker;
-use nexus_tests::command::{self, Ended, Running};
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::call::Caller;
+use nexus_tests::command::{self, Output, Running};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ fn typed(home: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-async fn nexus(home: &Path, arguments: &[&str]) -> Ended {
+async fn nexus(home: &Path, arguments: &[&str]) -> Output {
     command::run(typed(home, arguments)).await
 }
 
@@ -42,7 +42,7 @@ async fn write_to(node: &Node, id: &str) {
     let mut peers = list["peers"].as_array().unwrap().iter().map(|peer| &peer["id"]);
     let to = peers.find(|peer| peer.as_str().unwrap().starts_with(id));
     let args = json!({"to": to, "text": "one more thing"});
-    let by = Speaker::Codex("sender".to_owned());
+    let by = Caller::Codex("sender".to_owned());
     node.http().call_as(&by, "send", args, None).await.unwrap();
 }
 
@@ -56,7 +56,7 @@ async fn calls_from_an_empty_home(
     client: &str,
     call: Value,
     way: impl Fn(&Clients, &Home, &Model) -> Command,
-) -> Option<(Ended, Ended)> {
+) -> Option<(Output, Output)> {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
@@ -65,11 +65,11 @@ async fn calls_from_an_empty_home(
         }
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let node = Node::found("beside").await;
+    let node = Node::bootstrap("beside").await;
     let home = Home::new(folder.path(), client);
     // Neither client passes the environment on as it is: the data folder must be in what it starts.
     let data = node.data().to_str().unwrap();
-    let installed = nexus(home.path(), &["install", client, "--data", data]).await.good();
+    let installed = nexus(home.path(), &["install", client, "--data", data]).await.success();
 
     let id = format!("{client}:");
     let [about_to_end, written] = ["about-to-end", "written"].map(|name| folder.path().join(name));
@@ -86,12 +86,12 @@ async fn calls_from_an_empty_home(
     .await;
     write_to(&node, &id).await;
     std::fs::write(written, "").unwrap();
-    let ended = running.end(CLIENT).await;
+    let ended = running.wait(CLIENT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is seen"), "{ended}");
     assert_eq!(model.mismatch(), None, "{:#}", json!(model.steps()));
     let answers = model.requests().into_iter().map(|request| request["answer"]["text"].clone());
     assert!(!answers.into_iter().any(|text| text == "the script is over"), "it was held: {ended}");
-    wait::until("the end of the conversation", LIMIT, async || {
+    wait::until("the end of the conversation", TIMEOUT, async || {
         let list = node.http().get("/api/peers?includeOffline=true").await;
         let list = list.map_err(|failed| failed.to_string())?;
         let peers = list["peers"].as_array().unwrap();
@@ -103,7 +103,7 @@ async fn calls_from_an_empty_home(
     .await;
 
     assert_eq!(nexus(home.path(), &["uninstall", client]).await.code(), 0);
-    let again = nexus(home.path(), &["uninstall", client]).await.good();
+    let again = nexus(home.path(), &["uninstall", client]).await.success();
     assert!(again.stdout.contains("has nothing of nexus"), "{again}");
     Some((installed, ended))
 }
@@ -137,17 +137,17 @@ async fn clients_are_found_and_let_go_of() {
 
     std::fs::create_dir(home.join(".codex")).unwrap();
     std::fs::create_dir(home.join(".cursor")).unwrap();
-    let dry = nexus(home, &["install", "--dry-run", "--json"]).await.good().json();
+    let dry = nexus(home, &["install", "--dry-run", "--json"]).await.success().json();
     let clients: Vec<&Value> =
         dry["clients"].as_array().unwrap().iter().map(|client| &client["client"]).collect();
     assert_eq!((clients, &dry["dryRun"]), (vec![&json!("codex"), &json!("cursor")], &json!(true)));
     assert!(home.join(".codex").read_dir().unwrap().next().is_none());
 
     assert_eq!(nexus(home, &["install"]).await.code(), 0);
-    let again = nexus(home, &["install", "codex"]).await.good();
+    let again = nexus(home, &["install", "codex"]).await.success();
     assert!(again.stdout.contains("has all of nexus already"), "{again}");
     assert_eq!(nexus(home, &["uninstall"]).await.code(), 0);
-    let again = nexus(home, &["uninstall", "all"]).await.good();
+    let again = nexus(home, &["uninstall", "all"]).await.success();
     assert_eq!(again.stdout.matches("has nothing of nexus").count(), 3, "{again}");
     assert!(home.join(".cursor").read_dir().unwrap().next().is_none());
 }
@@ -183,7 +183,7 @@ async fn words_and_folders_that_users_of_n2n_nexus_know_are_taken() {
     let endpoint = "http://127.0.0.1:5688";
     let old = ["install", "claude", "--endpoint", endpoint, "--node", "/usr/bin/node"];
     let folders = ["--claude-dir", one.to_str().unwrap(), "--claude-dir", other.to_str().unwrap()];
-    let said = nexus(folder.path(), &[&old[..], &folders].concat()).await.good();
+    let said = nexus(folder.path(), &[&old[..], &folders].concat()).await.success();
     assert!(said.stderr.contains("nexus runs without Node.js"), "{said}");
     for folder in [one, other] {
         let server = std::fs::read_to_string(folder.join("skills/nexus/.mcp.json")).unwrap();
@@ -197,9 +197,9 @@ async fn words_and_folders_that_users_of_n2n_nexus_know_are_taken() {
 async fn discover_means_the_default() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    let _installed = nexus(home, &["install", "all"]).await.good();
+    let _installed = nexus(home, &["install", "all"]).await.success();
     let plain = written(all(home));
-    let told = nexus(home, &["install", "all", "--endpoint", "discover"]).await.good();
+    let told = nexus(home, &["install", "all", "--endpoint", "discover"]).await.success();
     assert_eq!(told.stdout.matches("has all of nexus already").count(), 3, "{told}");
     assert_eq!(written(all(home)), plain);
 }
@@ -214,20 +214,20 @@ async fn what_was_installed_into_other_folders_is_found_again() {
         ["one", "other", "codex"].map(|name| home.join(name).display().to_string());
     let folders = ["--claude-dir", &one, "--claude-dir", &other, "--codex-dir", &codex];
     let install = [&["install"], &folders[..]].concat();
-    let _installed = nexus(home, &install).await.good();
+    let _installed = nexus(home, &install).await.success();
     std::fs::remove_dir_all(home.join("one/skills/nexus/hooks")).unwrap();
     let sick = nexus(home, &["doctor", "--endpoint", "127.0.0.1:1"]).await;
     let cure = format!("-> nexus install claude --claude-dir {one}\n");
     assert!(sick.stdout.contains(&cure) && !sick.stdout.contains("have nexus yet"), "{sick}");
-    let dry = nexus(home, &["uninstall", "--dry-run"]).await.good();
+    let dry = nexus(home, &["uninstall", "--dry-run"]).await.success();
     for folder in [&one, &other, &codex] {
         assert!(dry.stdout.contains(&format!("{folder}/skills/nexus is removed")), "{dry}");
     }
     // Whoever names a folder means that one, and hears of the others.
-    let named = nexus(home, &["uninstall", "claude", "--claude-dir", &one]).await.good();
+    let named = nexus(home, &["uninstall", "claude", "--claude-dir", &one]).await.success();
     let left = format!("nexus uninstall claude --claude-dir {other}");
     assert!(named.stderr.contains(&left) && !named.stderr.contains("codex"), "{named}");
-    let _rest = nexus(home, &["uninstall"]).await.good();
+    let _rest = nexus(home, &["uninstall"]).await.success();
     for folder in [one, other, codex] {
         std::fs::remove_dir(folder).unwrap();
     }
@@ -286,14 +286,14 @@ impl homes::Home {
     }
 
     /// Runs a verb as its user does.
-    async fn run(&self, home: &Path, verb: &str) -> Ended {
+    async fn run(&self, home: &Path, verb: &str) -> Output {
         let mut command = typed(home, &[verb]);
         command.args(self.arguments.iter().map(|word| match word.strip_prefix("~/") {
             Some(below) => home.join(below).into_os_string(),
             None => word.into(),
         }));
         command.envs(self.environment.iter().map(|(name, below)| (name, home.join(below))));
-        command::run(command).await.good()
+        command::run(command).await.success()
     }
 }
 
@@ -342,10 +342,10 @@ async fn a_codex_that_is_started_again_takes_its_name_again() {
         Err(why) => return skip("Codex that starts again", why),
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let node = Node::found("beside").await;
+    let node = Node::bootstrap("beside").await;
     let home = Home::new(folder.path(), "codex");
     let data = node.data().to_str().unwrap();
-    let _installed = nexus(home.path(), &["install", "codex", "--data", data]).await.good();
+    let _installed = nexus(home.path(), &["install", "codex", "--data", data]).await.success();
     let mut names = json!({"name": "one"});
     for round in ["first", "second"] {
         let at = folder.path().join(round);
@@ -353,7 +353,7 @@ async fn a_codex_that_is_started_again_takes_its_name_again() {
         let named = json!({"tool": "set_profile", "namespace": "mcp__n2n_nexus", "input": names});
         let script = json!([named, {"text": "all is seen", "expect": "\"one\""}]);
         let model = Model::start(&at, "codex", &script).await;
-        let ended = Running::start(clients.installed_codex(&home, &model)).end(CLIENT).await;
+        let ended = Running::start(clients.installed_codex(&home, &model)).wait(CLIENT).await;
         assert!(ended.stdout.contains("all is seen"), "{round}: {ended}");
         assert_eq!(model.mismatch(), None, "{round}: {:#}", json!(model.steps()));
         names["note"] = "again".into();

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 
-use nexus_tests::process::{LIMIT, Node, upgraded};
+use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
 use nexus_tests::{command, wait};
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ impl Mcp {
         self.asked += 1;
         self.noises += 1;
         self.line(line);
-        wait::until("the answer to a line that is no JSON", LIMIT, async || {
+        wait::until("the answer to a line that is no JSON", TIMEOUT, async || {
             let of_noise =
                 |answer: &Value| answer["id"].is_null() && answer["error"]["code"] == -32700;
             let written = self.written();
@@ -105,7 +105,7 @@ impl Mcp {
     }
 
     async fn answer(&self, id: u64) -> Value {
-        wait::until("an answer of nexus mcp", LIMIT, async || {
+        wait::until("an answer of nexus mcp", TIMEOUT, async || {
             let found = self.written().into_iter().find(|answer| answer["id"] == id);
             found.ok_or_else(|| {
                 let said = std::fs::read_to_string(self.path("stderr")).unwrap();
@@ -144,7 +144,7 @@ impl Mcp {
     /// Closes its input, and waits for its good end.
     async fn close(mut self) {
         self.input = None;
-        let status = wait::until("the end of nexus mcp", LIMIT, async || {
+        let status = wait::until("the end of nexus mcp", TIMEOUT, async || {
             self.child.try_wait().unwrap().ok_or("it still runs")
         });
         assert!(status.await.success());
@@ -209,7 +209,7 @@ async fn without_a_node_a_call_says_so_in_the_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_goes_on_over_a_restart_of_its_node() {
     both_wires(async |stateless| {
-        let mut node = Node::found("beside").await;
+        let mut node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let mut other = Mcp::start(&node, true, &["--id", "other"]);
         let first = mcp.call("read_messages", json!({})).await;
@@ -241,7 +241,7 @@ async fn a_conversation_goes_on_over_a_restart_of_its_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
     both_wires(async |stateless| {
-        let node = Node::found("beside").await;
+        let node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
         // No hook told of this one, and none of this client's before: it is the instance's.
@@ -275,8 +275,8 @@ async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_works_without_a_session_and_lists_opencode() {
     both_wires(async |stateless| {
-        let node = Node::found("desk").await;
-        upgraded(&node).await;
+        let node = Node::bootstrap("desk").await;
+        wait_upgraded(&node).await;
         let mut opencode = Mcp::ready(&node, stateless).await;
         let mut plain = Mcp::ready(&node, stateless).await;
         let listed = plain.call("peers", json!({})).await["structuredContent"].clone();
@@ -285,7 +285,7 @@ async fn peers_works_without_a_session_and_lists_opencode() {
         let meta = json!({"ai.opencode/sessionID": "ses_1"});
         let own = opencode.call_with("peers", json!({}), meta).await;
         assert_eq!(own["structuredContent"]["self"]["id"], "opencode:ses_1", "{own}");
-        let typed = node.nexus(&["call", "peers"]).await.good();
+        let typed = node.nexus(&["call", "peers"]).await.success();
         assert!(typed.stdout.contains("opencode:ses_1"), "{typed}");
         opencode.close().await;
         plain.close().await;
@@ -296,7 +296,7 @@ async fn peers_works_without_a_session_and_lists_opencode() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_results_and_never_retried() {
     both_wires(async |stateless| {
-        let node = Node::found("strict").await;
+        let node = Node::bootstrap("strict").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let result = mcp.call("send_message", json!({"message": [7]})).await;
         assert_eq!(result["isError"], true);
@@ -309,7 +309,7 @@ async fn refusals_are_results_and_never_retried() {
         let typed = node.nexus(&["call", "read"]).await;
         assert_eq!(typed.code(), 1, "{typed}");
         assert!(typed.stderr.contains("This call carries no agent session"), "{typed}");
-        let shown = node.nexus(&["peers"]).await.good();
+        let shown = node.nexus(&["peers"]).await.success();
         assert!(shown.stdout.contains("no conversations"), "{shown}");
         let unknown = json!({"name": "send_mesage", "arguments": {}});
         let answer = mcp.ask("tools/call", unknown).await;

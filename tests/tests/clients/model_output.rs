@@ -8,9 +8,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use nexus_contract::limits::MODEL_RESULT_BYTES_MAX;
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::command::{self, Running};
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -65,7 +65,7 @@ fn texts(kind: &str) -> Vec<String> {
 
 /// Calls a tool of the node as somebody else than the client.
 async fn call(node: &Node, tool: &str, args: Value) -> Value {
-    let author = Speaker::Codex("author".to_owned());
+    let author = Caller::Codex("author".to_owned());
     let answer = node.http().call_as(&author, tool, args, None).await;
     answer.unwrap_or_else(|failed| panic!("{tool}: {failed}"))
 }
@@ -75,7 +75,7 @@ async fn offsets(node: &Node, document: &str) -> Vec<u64> {
     let mut offsets = vec![0];
     loop {
         let args = json!({"docId": document, "offset": offsets.last()});
-        let mut body = Speaker::Nobody.body("get_global_doc", &args, None);
+        let mut body = Caller::Anonymous.body("get_global_doc", &args, None);
         body["resultBytesMax"] = MODEL_RESULT_BYTES_MAX.into();
         let request = node.http().client().post(format!("{}/api/tools/call", node.http().url()));
         let request = request.json(&body).bearer_auth(node.http().token());
@@ -140,7 +140,7 @@ async fn reads_everything(client: Client) {
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let line = |at: usize| format!("{at:06} a line of a long \"document\"\n");
     let document: String = (0..18_000).map(line).collect();
     assert!(document.len() > 600_000);
@@ -151,7 +151,7 @@ async fn reads_everything(client: Client) {
     let model = Model::start(folder, client.name(), &script(client, folder, &offsets)).await;
     let home = Home::new(folder, client.name());
     if client == Client::Claude {
-        home.tell_of_claude(node.data());
+        home.install_claude_hooks(node.data());
     }
     let mut running = Running::start(client.command(&clients, &home, &model, node.data()));
     wait::until("the client's place in the chat", CLIENT, async || {
@@ -168,7 +168,7 @@ async fn reads_everything(client: Client) {
         call(&node, "send", json!({"to": "reader", "text": text})).await;
     }
     std::fs::write(folder.join("sent"), "").unwrap();
-    let ended = running.end(CLIENT).await;
+    let ended = running.wait(CLIENT).await;
     assert!(ended.stdout.contains("all is read"), "{ended}\n{:?}", model.mismatch());
 
     assert!(messages(&model, "read_messages") == texts("chat"), "{:#}", json!(model.steps()));
@@ -226,14 +226,14 @@ async fn without_a_node_claude_code_has_the_tools_at_once_and_says_how_to_start_
     let command = Client::Claude.command(&clients, &home, &model, &folder.join("data"));
     let since = Instant::now();
     let running = Running::start(command);
-    let first = wait::until("the first request with our tools", LIMIT, async || {
+    let first = wait::until("the first request with our tools", TIMEOUT, async || {
         let requests = model.requests();
         let asked =
             requests.iter().any(|request| request.to_string().contains("mcp__n2n-nexus__peers"));
         if asked { Ok(since.elapsed()) } else { Err(format!("{} requests", requests.len())) }
     });
     let first = first.await;
-    let ended = running.end(CLIENT).await;
+    let ended = running.wait(CLIENT).await;
     assert!(ended.stdout.contains("no node"), "{ended}\n{:?}", model.mismatch());
     eprintln!(
         "Claude Code had the tools {:.1} s after its start, without a node",

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nexus_tests::browser::Browser;
 use nexus_tests::command::{self, Running};
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -109,15 +109,15 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     browser.open(&format!("{}/tasks/1", of_anna.http().url()));
     says(&mut browser, "in progress");
     press(&mut browser, "Done");
-    let ended = claude.end(CLIENT).await;
+    let ended = claude.wait(CLIENT).await;
     let told = format!("{ended}\n{:#}", json!(model.steps()));
     assert!(ended.status.success() && ended.stdout.contains("claude is done"), "{told}");
-    assert_eq!((model.mismatch(), browser.troubles()), (None, Vec::new()), "{told}");
+    assert_eq!((model.mismatch(), browser.errors()), (None, Vec::new()), "{told}");
 }
 
 /// Waits until the others know the person.
 async fn known(node: &Node) {
-    wait::until("anna", LIMIT, async || {
+    wait::until("anna", TIMEOUT, async || {
         let peers = node.http().get("/api/peers").await.map_err(|failed| failed.to_string())?;
         let mut names = peers["peers"].as_array().unwrap().iter().map(|peer| &peer["name"]);
         if names.any(|name| name == "anna") { Ok(()) } else { Err(peers.to_string()) }

@@ -66,7 +66,7 @@ async fn the_official_sdks_list_and_call_on_both_wires_over_stdio_and_http() {
         for wire in ["2025-11-25", "2026-07-28"] {
             for is_http in [false, true] {
                 let client = sdks.client(sdk, wire, &target(node, is_http));
-                let ended = Running::start(client).end(CLIENT).await;
+                let ended = Running::start(client).wait(CLIENT).await;
                 assert!(ended.status.success(), "{language}, {wire}, HTTP {is_http}: {ended}");
                 sent.push(check(&ended.json(), language, wire));
             }
@@ -94,7 +94,7 @@ async fn a_missing_prerequisite_fails_in_ci_and_is_recorded_elsewhere() {
     assert!(in_ci.code() != 0 && in_ci.stdout.contains("CI skips no test"), "{in_ci}");
     assert!(!skips.exists());
 
-    let _passed = run_with_ci("false").await.good();
+    let _passed = run_with_ci("false").await.success();
     let recorded = std::fs::read_to_string(&skips).unwrap();
     assert_eq!(recorded.lines().count(), 1, "{recorded}");
     assert!(recorded.contains("\tthe clients of the official SDKs: "), "{recorded}");

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nexus_tests::command::{self, Running};
-use nexus_tests::process::{LIMIT, Node, agree, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, converge, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -170,7 +170,7 @@ fn commands(
 /// Waits until the nodes agree; checks that all four messages are there once, in one order, each of
 /// its conversation. Returns the digest.
 async fn one_record(nodes: [&Node; 3]) -> String {
-    let digest = agree(&nodes, LIMIT).await;
+    let digest = converge(&nodes, TIMEOUT).await;
     for node in nodes {
         let history = node.http().history().await.unwrap();
         let texts: Vec<&Value> = history.iter().map(|message| &message["text"]).collect();
@@ -228,9 +228,9 @@ async fn converse(way: Way, victim: Victim) {
     }
     reached(&folder.join("c2"), [&mut claude, &mut codex], models).await;
     let gap = killed.elapsed();
-    let ended = claude.end(CLIENT).await;
+    let ended = claude.wait(CLIENT).await;
     assert!(ended.status.success() && ended.stdout.contains("claude is done"), "{ended}");
-    let ended = codex.end(CLIENT).await;
+    let ended = codex.wait(CLIENT).await;
     assert!(ended.status.success() && ended.stdout.contains("codex is done"), "{ended}");
     assert_eq!(models.map(Model::mismatch), [None, None], "{}", told(models));
 

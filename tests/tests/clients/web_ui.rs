@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use nexus_tests::agent;
 use nexus_tests::browser::Browser;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, three_voters, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters, wait_upgraded};
 use nexus_tests::wait;
 use nexus_tests::web::Session;
 use nexus_tests::{command, skip};
@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 const STRANGE: &str =
     "<script>alert(1)</script><img src=x onerror=alert(1)> \u{202e}drow & \"q\" '";
 
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
+fn codex(name: &str) -> Caller {
+    Caller::Codex(name.to_owned())
 }
 
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
+async fn call(node: &Node, by: &Caller, tool: &str, args: Value) -> Value {
     let answer = node.http().call_as(by, tool, args.clone(), None).await;
     answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
 }
@@ -35,7 +35,7 @@ async fn link(node: &Node, name: &str) -> String {
 /// Fills a cluster with something of everything; returns the meeting.
 async fn fill(node: &Node) -> String {
     let (one, two) = (codex("one"), codex("two"));
-    let anna = Speaker::Other("person:anna".to_owned());
+    let anna = Caller::Other("person:anna".to_owned());
     call(node, &one, "set_profile", json!({"name": "codex@shop", "note": STRANGE})).await;
     call(node, &two, "set_profile", json!({"title": "Rate limits"})).await;
     call(node, &anna, "set_profile", json!({"note": "here"})).await;
@@ -108,7 +108,7 @@ async fn every_page_is_clean_in_every_size_and_colour() {
         (Ok(browser), Ok(axe)) => (browser, axe),
         (Err(why), _) | (_, Err(why)) => return skip("the look of the pages", why),
     };
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let meeting = fill(&node).await;
     fill_team(&node).await;
     browser.open(&link(&node, "anna").await);
@@ -138,7 +138,7 @@ async fn every_page_is_clean_in_every_size_and_colour() {
     let mut found = Vec::new();
     for size in [(1280, 900), (390, 800)] {
         for is_dark in [false, true] {
-            browser.look(size, is_dark);
+            browser.set_viewport(size, is_dark);
             for page in pages.iter().filter(|page| *page != "/nowhere") {
                 browser.open(&format!("{}{page}", node.http().url()));
                 browser.wait_for("document.querySelector('main h1')");
@@ -148,18 +148,18 @@ async fn every_page_is_clean_in_every_size_and_colour() {
                      ['serious', 'critical'].includes(one.impact)).map((one) => one.id + ' ' + \
                      one.nodes.map((node) => node.html).join(' ')).join('; '))"
                 ));
-                let troubles = browser.troubles();
+                let errors = browser.errors();
                 let is_wide = browser.run(is_wide);
-                if serious != "" || !troubles.is_empty() || is_wide != json!(false) {
+                if serious != "" || !errors.is_empty() || is_wide != json!(false) {
                     found.push(format!(
-                        "{page} {size:?} dark {is_dark}: {serious}, {troubles:?}, wide {is_wide}"
+                        "{page} {size:?} dark {is_dark}: {serious}, {errors:?}, wide {is_wide}"
                     ));
                 }
                 // To look at: NEXUS_TEST_PICTURES=FOLDER.
                 if let Some(folder) = std::env::var_os("NEXUS_TEST_PICTURES") {
                     let name = page.replace(['/', '?', '='], "_");
                     let name = format!("{name}-{}-{is_dark}.png", size.0);
-                    browser.picture(&PathBuf::from(folder).join(name));
+                    browser.screenshot(&PathBuf::from(folder).join(name));
                 }
             }
         }
@@ -185,7 +185,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
     // A message appears without a reload, and the answer gets back.
     browser.run("window.isSame = true");
     let question = json!({"to": "anna", "text": "Rounding, or the test?"});
-    wait::until("anna", LIMIT, async || {
+    wait::until("anna", TIMEOUT, async || {
         let sent = nodes[there].http().call_as(&writer, "send", question.clone(), None).await;
         sent.map_err(|failed| failed.to_string())
     })
@@ -196,7 +196,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
          document.querySelector('.letter form').requestSubmit(\
          document.querySelector('.letter button.main'))",
     );
-    let answer = wait::until("the answer", LIMIT, async || {
+    let answer = wait::until("the answer", TIMEOUT, async || {
         let read = call(&nodes[there], &writer, "read", json!({})).await;
         let answer = read["messages"][0].clone();
         if answer.is_null() { Err(read) } else { Ok(answer) }
@@ -209,7 +209,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
     nodes[killed].kill();
     let there = (0..3).find(|at| *at != killed && *at != here).unwrap();
     let news = json!({"message": "still here", "meetingId": "global"});
-    wait::until("a new leader", LIMIT, async || {
+    wait::until("a new leader", TIMEOUT, async || {
         let sent = nodes[there].http().call_as(&writer, "send_message", news.clone(), None).await;
         sent.map_err(|failed| failed.to_string())
     })
@@ -248,7 +248,7 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
         Ok(browser) => browser,
         Err(why) => return skip("typing on the pages", why),
     };
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     browser.open(&link(&node, "anna").await);
     let other = codex("other");
     let meeting = call(&node, &other, "start_meeting", json!({"topic": "Rounding"})).await;
@@ -271,7 +271,7 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
         assert_eq!(kept, json!("half a sent"), "{page}");
     }
     // A form that goes leaves what was typed into it.
-    let anna = Speaker::Other("person:anna".to_owned());
+    let anna = Caller::Other("person:anna".to_owned());
     call(&node, &anna, "join_meeting", json!({"meetingId": meeting})).await;
     browser.open(&format!("{}/meetings/{meeting}", node.http().url()));
     browser.wait_for("document.querySelector('#say textarea')");
@@ -282,7 +282,7 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
         "guests.querySelector('input').value = 'guest'; \
          guests.querySelector('form').requestSubmit(guests.querySelector('.main'))",
     );
-    let asked = wait::until("the question", LIMIT, async || {
+    let asked = wait::until("the question", TIMEOUT, async || {
         let read = call(&node, &codex("guest"), "read", json!({})).await;
         if read["messages"][0].is_null() { Err(read) } else { Ok(read["messages"][0].clone()) }
     });
@@ -292,12 +292,12 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
     browser.run("document.querySelector('#say textarea').value = 'half a thought'");
     call(&node, &other, "end_meeting", json!({"meetingId": meeting, "summary": "over"})).await;
     browser.wait_for("document.querySelector('#notice').innerText.includes('half a thought')");
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_is_for_those_who_were_let_in() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let client =
         nexus_rt::http::plain_client().redirect(reqwest::redirect::Policy::none()).build().unwrap();
     let link = link(&node, "anna").await;
@@ -355,17 +355,17 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
         Ok(browser) => browser,
         Err(why) => return skip("a phone", why),
     };
-    let mut node = Node::found("desk").await;
+    let mut node = Node::bootstrap("desk").await;
     let made = node.nexus(&["open", "--phone", "--as", "anna", "--json"]).await;
     if made.stdout.contains("is in no network") {
         return skip("a phone", "this machine has no network");
     }
-    let made = made.good().json();
+    let made = made.success().json();
     let link = text(&made["url"]);
     let (door, _) = link.split_once("/enter/").unwrap();
     assert!(door.starts_with("https://") && text(&made["certificate"]).len() == 95, "{made}");
-    browser.trust_anybody();
-    browser.look((390, 800), false);
+    browser.ignore_certificate_errors();
+    browser.set_viewport((390, 800), false);
     browser.open(&link);
     browser.wait_for("document.querySelector('main h1')");
     // What is sent from there counts, and the way of programs is closed.
@@ -401,7 +401,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
         let served = log.lines().rev().find(|line| line.contains("web UI to phones"))?;
         served.split_once("port=")?.1.split(' ').next()?.parse::<u16>().ok()
     };
-    let port = wait::until("the port", LIMIT, async || port().await.ok_or("none")).await;
+    let port = wait::until("the port", TIMEOUT, async || port().await.ok_or("none")).await;
     let at = door.rsplit_once(':').unwrap().0;
     browser.open(&format!("{at}:{port}{chat}"));
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('from the train')");
@@ -409,7 +409,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     let id = text(&list["browsers"][0]["id"]);
     assert_eq!(node.nexus(&["open", "shut", &id]).await.code(), 0);
     let address = format!("{}:{port}", at.trim_start_matches("https://"));
-    wait::until("a closed port", LIMIT, async || {
+    wait::until("a closed port", TIMEOUT, async || {
         let open = tokio::net::TcpStream::connect(&address).await;
         if open.is_err() { Ok(()) } else { Err("it is open") }
     })
@@ -422,7 +422,7 @@ async fn two_who_write_one_document_lose_nothing() {
         Ok(browser) => browser,
         Err(why) => return skip("writing on the pages", why),
     };
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     browser.open(&link(&node, "anna").await);
     let press = |browser: &mut Browser, form: &str| {
         let form = format!("document.querySelector({})", json!(form));
@@ -470,7 +470,7 @@ async fn two_who_write_one_document_lose_nothing() {
     press(&mut browser, "main form");
     browser
         .wait_for("document.querySelector('#strategy')?.parentElement.innerText.includes('Mine.')");
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }
 
 /// Returns the links of a page that stay on the node, without their fragments.
@@ -485,14 +485,14 @@ async fn every_link_of_a_filled_cluster_leads_to_a_page() {
     let shop = home.path().join("shop");
     agent::repository(&shop).await;
     std::fs::write(shop.join("cart.rs"), "fn total() {}\n").unwrap();
-    home.say(&shop, "add a cart", "Done.");
+    home.write_session(&shop, "add a cart", "Done.");
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    upgraded(&node).await;
+    wait_upgraded(&node).await;
     fill(&node).await;
     fill_team(&node).await;
     let run = ["runs", "start", "claude", "hello", "--folder", shop.to_str().unwrap()];
-    let _ran = node.nexus(&run).await.good();
+    let _ran = node.nexus(&run).await.success();
     let session = Session::sign_in(&link(&node, "anna").await).await;
 
     let mut seen = BTreeSet::from(["/".to_owned()]);

@@ -9,14 +9,14 @@ use nexus_tests::command::{Running, binary, scratch};
 use serde_json::Value;
 
 /// How long one may take on a busy machine, in a build that is not optimised.
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs `nexus bench` in a folder of its own; returns its report.
 async fn bench(line: &str) -> Value {
     let folder = tempfile::tempdir_in(scratch()).unwrap();
     let mut command = Command::new(binary());
     command.args(["bench"]).args(line.split(' ')).args(["--json", "--folder"]).arg(folder.path());
-    let report = Running::start(command).end(LIMIT).await.good().json();
+    let report = Running::start(command).wait(TIMEOUT).await.success().json();
     assert_eq!(left(folder.path()), Vec::<String>::new(), "is left of bench {line}");
     report
 }

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use nexus_tests::cables::Cables;
-use nexus_tests::call::Speaker;
-use nexus_tests::choices::{Choices, number};
-use nexus_tests::process::{LIMIT, Node, agree, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, converge, text};
+use nexus_tests::random::{Rng, env_number};
+use nexus_tests::udp_proxy::UdpProxy;
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -35,15 +35,15 @@ enum Cut {
 }
 
 impl Cut {
-    fn chosen(choices: &mut Choices) -> Self {
-        let at = usize::try_from(choices.below(3)).unwrap();
-        if choices.below(3) == 0 { Cut::Between(at, (at + 1) % 3) } else { Cut::Alone(at) }
+    fn chosen(rng: &mut Rng) -> Self {
+        let at = usize::try_from(rng.below(3)).unwrap();
+        if rng.below(3) == 0 { Cut::Between(at, (at + 1) % 3) } else { Cut::Alone(at) }
     }
 
-    fn make(self, cables: &Cables) {
+    fn make(self, proxy: &UdpProxy) {
         match self {
-            Cut::Alone(at) => cables.cut(at),
-            Cut::Between(one, other) => cables.part(one, other),
+            Cut::Alone(at) => proxy.isolate(at),
+            Cut::Between(one, other) => proxy.partition(one, other),
         }
     }
 }
@@ -51,7 +51,7 @@ impl Cut {
 /// Someone who claims, at its own node.
 struct Claimer {
     node: usize,
-    speaker: Speaker,
+    caller: Caller,
     name: String,
 }
 
@@ -59,14 +59,14 @@ struct Claimer {
 /// text of the refusal.
 async fn to_the_end(
     node: &Node,
-    by: &Speaker,
+    by: &Caller,
     (tool, args): (&str, &Value),
     request: &str,
 ) -> Result<Value, String> {
-    wait::until("the end of a call", 2 * LIMIT, async || {
+    wait::until("the end of a call", 2 * TIMEOUT, async || {
         match node.http().call_as(by, tool, args.clone(), Some(request)).await {
             Ok(result) => Ok(Ok(result)),
-            Err(failed) if failed.may_pass() => Err(failed),
+            Err(failed) if failed.is_retryable() => Err(failed),
             Err(failed) => Ok(Err(failed.to_string())),
         }
     })
@@ -78,11 +78,11 @@ async fn claimers(nodes: &[Node; 3], generation: u64) -> Vec<Claimer> {
     let mut all = Vec::new();
     for at in 0..nodes.len() * CALLERS {
         let (node, name) = (at % nodes.len(), format!("worker-{at}-{generation}"));
-        let speaker = Speaker::Codex(name.clone());
+        let caller = Caller::Codex(name.clone());
         let args = json!({"name": name});
-        let named = to_the_end(&nodes[node], &speaker, ("set_profile", &args), &name).await;
+        let named = to_the_end(&nodes[node], &caller, ("set_profile", &args), &name).await;
         assert_eq!(named.unwrap()["profile"]["name"], name.as_str());
-        all.push(Claimer { node, speaker, name });
+        all.push(Claimer { node, caller, name });
     }
     all
 }
@@ -90,7 +90,7 @@ async fn claimers(nodes: &[Node; 3], generation: u64) -> Vec<Claimer> {
 /// One round: a task, and all that claim it; returns who won, as a place in the list.
 async fn round(
     nodes: &[Node; 3],
-    cables: &Cables,
+    proxy: &UdpProxy,
     claimers: &[Claimer],
     number: u64,
     cut: Option<(Cut, Duration, Duration)>,
@@ -98,32 +98,32 @@ async fn round(
     let maker = &claimers[usize::try_from(number).unwrap() % claimers.len()];
     let (make, request) = (json!({}), format!("make-{number}"));
     let make = ("create_task", &make);
-    let made = to_the_end(&nodes[maker.node], &maker.speaker, make, &request).await;
+    let made = to_the_end(&nodes[maker.node], &maker.caller, make, &request).await;
     let task = text(&made.unwrap()["task_id"]);
     let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
     let request = format!("claim-{number}");
     let network = async {
         if let Some((cut, after, length)) = cut {
             tokio::time::sleep(after).await;
-            cut.make(cables);
+            cut.make(proxy);
             tokio::time::sleep(length).await;
-            cables.mend();
+            proxy.heal();
         }
     };
     let claim = |at: usize| {
-        let Claimer { node, speaker, .. } = &claimers[at];
-        to_the_end(&nodes[*node], speaker, ("update_task", &args), &request)
+        let Claimer { node, caller, .. } = &claimers[at];
+        to_the_end(&nodes[*node], caller, ("update_task", &args), &request)
     };
     let (a, b, c, d, e, f, ()) =
         tokio::join!(claim(0), claim(1), claim(2), claim(3), claim(4), claim(5), network);
     let ends = [a, b, c, d, e, f];
     let winners: Vec<usize> = (0..ends.len()).filter(|at| ends[*at].is_ok()).collect();
     let [winner] = winners.as_slice() else { panic!("round {number}, {cut:?}: {ends:#?}") };
-    let Claimer { speaker, name, .. } = &claimers[*winner];
-    let told = format!("task {task}: is running, set by {name} ({}), updated_at ", speaker.id());
+    let Claimer { caller, name, .. } = &claimers[*winner];
+    let told = format!("task {task}: is running, set by {name} ({}), updated_at ", caller.id());
     for end in &ends {
         match end {
-            Ok(task) => assert_eq!(task["updated_by"], speaker.id(), "round {number}: {task}"),
+            Ok(task) => assert_eq!(task["updated_by"], caller.id(), "round {number}: {task}"),
             Err(said) => {
                 assert!(said.starts_with("409 "), "round {number}, {cut:?}: {said}");
                 assert!(said.contains(&told), "round {number}, {cut:?}: no {told:?} in {said}");
@@ -135,21 +135,21 @@ async fn round(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_claim_wins_whatever_the_network_does() {
-    let rounds = number("NEXUS_TEST_CLAIMS").unwrap_or(ROUNDS);
-    let (mut choices, seed) = Choices::seeded();
+    let rounds = env_number("NEXUS_TEST_CLAIMS").unwrap_or(ROUNDS);
+    let (mut rng, seed) = Rng::seeded();
     eprintln!(
         "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_CLAIMS={rounds} cargo test -p nexus-tests \
          --test cluster claims"
     );
-    let cables = Cables::new(3);
+    let proxy = UdpProxy::new(3);
     let mut nodes: [Node; 3] =
-        std::array::from_fn(|at| Node::with(["one", "two", "three"][at], cables.setup(at)));
+        std::array::from_fn(|at| Node::with(["one", "two", "three"][at], proxy.setup(at)));
     nodes[0].start(&[]).await;
     let [first, others @ ..] = &mut nodes;
     for node in others {
-        node.join_at(first, &["--voter"]).await;
+        node.join_via(first, &["--voter"]).await;
     }
-    wait::until("three voters", LIMIT, async || {
+    wait::until("three voters", TIMEOUT, async || {
         let status = nodes[1].status().await;
         let members = status["members"].as_array().into_iter().flatten();
         let voters = members.filter(|member| member["role"] == "voter").count();
@@ -158,14 +158,14 @@ async fn one_claim_wins_whatever_the_network_does() {
     .await;
     // A cable that is pulled is pulled: else all that follows shows nothing.
     let is_ready = async || nodes[2].http().get("/ready").await;
-    cables.cut(2);
-    wait::until("a node that is cut off", LIMIT, async || {
+    proxy.isolate(2);
+    wait::until("a node that is cut off", TIMEOUT, async || {
         let ready = is_ready().await;
         if ready.is_err() { Ok(()) } else { Err(format!("{ready:?}")) }
     })
     .await;
-    cables.mend();
-    wait::until("a node that is back", LIMIT, is_ready).await;
+    proxy.heal();
+    wait::until("a node that is back", TIMEOUT, is_ready).await;
     let since = Instant::now();
     let (mut cuts, mut next_cut, mut longest) = (0_u64, 0_u64, Duration::ZERO);
     let mut won = [0_u64; 3];
@@ -175,14 +175,14 @@ async fn one_claim_wins_whatever_the_network_does() {
             all = claimers(&nodes, number / CALLS).await;
         }
         let cut = (number >= next_cut).then(|| {
-            next_cut = number + 1 + choices.below(ROUNDS_BETWEEN.min(rounds / 4 + 1));
-            let after = Duration::from_millis(choices.below(BEGINS_MILLIS));
-            let length = Duration::from_millis(100 + choices.below(LASTS_MILLIS));
-            (Cut::chosen(&mut choices), after, length)
+            next_cut = number + 1 + rng.below(ROUNDS_BETWEEN.min(rounds / 4 + 1));
+            let after = Duration::from_millis(rng.below(BEGINS_MILLIS));
+            let length = Duration::from_millis(100 + rng.below(LASTS_MILLIS));
+            (Cut::chosen(&mut rng), after, length)
         });
         cuts += u64::from(cut.is_some());
         let begun = Instant::now();
-        let winner = round(&nodes, &cables, &all, number, cut).await;
+        let winner = round(&nodes, &proxy, &all, number, cut).await;
         longest = longest.max(begun.elapsed());
         won[all[winner].node] += 1;
         if (number + 1) % 500 == 0 {
@@ -191,7 +191,7 @@ async fn one_claim_wins_whatever_the_network_does() {
         }
     }
     // What every node holds of each task is the same, and so is who has it.
-    agree(&[&nodes[0], &nodes[1], &nodes[2]], LIMIT).await;
+    converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;
     eprintln!(
         "{rounds} rounds of {} claims, {cuts} of them under a cut, in {:.1} s, the longest {:.1} \
          s: each won by one, by node {won:?}",

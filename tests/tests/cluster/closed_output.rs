@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write 
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ fn up(node: &Node, writer: PipeWriter) -> Command {
 
 /// Waits until the node answers, and lets it do something that it logs.
 async fn works(node: &Node) {
-    wait::until("an answer of the node", LIMIT, async || {
+    wait::until("an answer of the node", TIMEOUT, async || {
         let said = node.nexus(&["call", "send_message", r#"{"message": "x"}"#]).await;
         if said.code() == 0 { Ok(()) } else { Err(said.to_string()) }
     })
@@ -73,7 +73,7 @@ async fn a_node_outlives_the_reader_of_its_first_line() {
     for _ in 0..3 {
         works(&node).await;
     }
-    let down = node.nexus(&["down"]).await.good();
+    let down = node.nexus(&["down"]).await.success();
     assert!(down.stdout.contains("has stopped"), "{down}");
     assert!(started.ended(SOON).await.success());
 }
@@ -84,7 +84,7 @@ async fn a_node_works_and_ends_while_its_terminal_stands_still() {
     let (reader, writer) = full_pipe();
     let mut started = Started::new(&mut up(&node, writer));
     works(&node).await;
-    let _stopped = node.nexus(&["down"]).await.good();
+    let _stopped = node.nexus(&["down"]).await.success();
     assert!(started.ended(SOON).await.success());
     drop(reader);
 }
@@ -100,7 +100,7 @@ async fn whoever_reads_again_gets_every_line_to_the_last() {
         reader.read_to_string(&mut said).unwrap();
         said
     });
-    let _stopped = node.nexus(&["down"]).await.good();
+    let _stopped = node.nexus(&["down"]).await.success();
     assert!(started.ended(SOON).await.success());
     let said = reads.join().unwrap();
     assert!(said.contains("\nnexus ready http="), "{said}");
@@ -123,7 +123,7 @@ async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
         kill_process(Pid::from_child(&started.0), Signal::HUP).unwrap();
         if stays {
             works(&node).await;
-            let _stopped = node.nexus(&["down"]).await.good();
+            let _stopped = node.nexus(&["down"]).await.success();
         }
         // In order: with an exit code, and not by the signal.
         assert!(started.ended(SOON).await.success());
@@ -132,7 +132,7 @@ async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_mcp_server_answers_a_client_that_reads_no_log() {
-    let node = Node::found("quiet").await;
+    let node = Node::bootstrap("quiet").await;
     let (_reader, writer) = full_pipe();
     let mut command = node.command(&["mcp"]);
     command.env("NEXUS_LOG", "trace").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(writer);
@@ -157,7 +157,8 @@ async fn an_mcp_server_answers_a_client_that_reads_no_log() {
             assert_eq!(answer["result"]["isError"], false, "{answer}");
         }
     });
-    wait::until("all answers", LIMIT, async || answers.is_finished().then_some(()).ok_or("")).await;
+    wait::until("all answers", TIMEOUT, async || answers.is_finished().then_some(()).ok_or(""))
+        .await;
     answers.join().unwrap();
     // Its input is closed.
     assert!(mcp.ended(SOON).await.success());

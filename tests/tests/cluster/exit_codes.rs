@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::Command;
 
-use nexus_tests::command::{self, Ended};
+use nexus_tests::command::{self, Output};
 use nexus_tests::process::Node;
 
 /// Where the table is.
@@ -32,7 +32,7 @@ fn rows() -> Vec<Row> {
 }
 
 /// Types a line into a shell, as on the machine of a node.
-async fn typed(node: &Node, line: &str) -> Ended {
+async fn typed(node: &Node, line: &str) -> Output {
     let mut command = Command::new("sh");
     command.arg("-c").arg(format!("nexus() {{ \"$UNDER_TEST\" \"$@\"; }}; {line}"));
     command.env("UNDER_TEST", command::binary()).env("NEXUS_ROOT", node.data());
@@ -44,7 +44,7 @@ async fn typed(node: &Node, line: &str) -> Ended {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_line_of_the_table_ends_as_it_says() {
-    let node = Node::found("typed").await;
+    let node = Node::bootstrap("typed").await;
     let rows = rows();
     for code in 0..=3 {
         assert!(rows.iter().any(|row| row.code == code), "the table has no line of code {code}");

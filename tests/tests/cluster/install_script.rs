@@ -5,9 +5,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::process::Command;
 
-use nexus_tests::command::{Ended, binary, run, scratch};
+use nexus_tests::command::{Output, binary, run, scratch};
 
-async fn install(folder: &Path) -> Ended {
+async fn install(folder: &Path) -> Output {
     let mut bash = Command::new("bash");
     bash.args(["-c", r#". ../ops/needs.sh; . ../ops/install.sh; install_binaries "$@""#, "-"]);
     bash.arg(binary().parent().unwrap()).arg(folder);
@@ -19,12 +19,12 @@ async fn a_link_into_the_cache_is_replaced_by_a_stripped_copy_once() {
     let folder = tempfile::tempdir_in(scratch()).unwrap();
     let nexus = folder.path().join("nexus");
     std::os::unix::fs::symlink(binary(), &nexus).unwrap();
-    let _ended = install(folder.path()).await.good();
+    let _ended = install(folder.path()).await.success();
     let copy = nexus.symlink_metadata().unwrap();
     assert!(copy.is_file() && copy.len() < binary().metadata().unwrap().len());
     assert!(folder.path().join("nexus-hook").is_file());
     assert!(Command::new(&nexus).arg("version").output().unwrap().status.success());
-    let _ended = install(folder.path()).await.good();
+    let _ended = install(folder.path()).await.success();
     assert_eq!(nexus.metadata().unwrap().ino(), copy.ino());
 }
 
@@ -51,7 +51,7 @@ async fn copies_are_signed_on_macos() {
         . ../ops/needs.sh; . ../ops/install.sh; install_binaries "$@""#;
     let mut bash = Command::new("bash");
     bash.args(["-c", script, "-"]).arg(binary().parent().unwrap()).arg(folder.path());
-    assert_eq!(run(bash).await.good().stdout, "lan.nexus.hook\nlan.nexus.node\n");
+    assert_eq!(run(bash).await.success().stdout, "lan.nexus.hook\nlan.nexus.node\n");
     let plist = fs::read_to_string("../node/Info.plist").unwrap();
     assert!(plist.contains("<string>lan.nexus.node</string>"), "{plist}");
 }

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_rt::{Backoff, Jobs};
-use nexus_tests::call::{As, Failed, Http};
-use nexus_tests::choices::{Choices, number};
-use nexus_tests::process::{LIMIT, Node, agree, three_voters};
+use nexus_tests::call::{CallError, CallOptions, Http};
+use nexus_tests::process::{Node, TIMEOUT, converge, three_voters};
+use nexus_tests::random::{Rng, env_number};
 use nexus_tests::wait;
 use serde_json::json;
 use tokio::time::Instant;
@@ -97,7 +97,7 @@ async fn patient(ledger: Arc<Ledger>, own: usize) {
             if since.elapsed() > ANSWERED {
                 return ledger.fail(format!("{text}: not answered in {ANSWERED:?}, last {last}"));
             }
-            let who = As { instance: &instance, request: Some(&request) };
+            let who = CallOptions { instance: &instance, request: Some(&request) };
             let args = json!({"message": text});
             match ledger.node(at).call("send_message", args, who).await {
                 Ok(message) => {
@@ -105,7 +105,7 @@ async fn patient(ledger: Arc<Ledger>, own: usize) {
                     break;
                 }
                 // Another call of the same conversation may have moved it meanwhile.
-                Err(failed) if failed.may_pass() || failed.code() == "not_here" => {
+                Err(failed) if failed.is_retryable() || failed.code() == "not_here" => {
                     ledger.again.fetch_add(1, Ordering::Relaxed);
                     last = failed.to_string();
                     at += 1;
@@ -129,7 +129,7 @@ async fn impatient(ledger: Arc<Ledger>, own: usize) {
             return;
         }
         let text = format!("{instance} {count}");
-        let who = As { instance: &instance, request: None };
+        let who = CallOptions { instance: &instance, request: None };
         let args = json!({"message": text});
         // It stays where it is for a while, since a conversation that moves is registered anew.
         match ledger.node(own + count / 50).call("send_message", args, who).await {
@@ -138,12 +138,12 @@ async fn impatient(ledger: Arc<Ledger>, own: usize) {
                 ledger.enter(text, &message);
             }
             Err(failed) => {
-                let certain = failed.is_certain();
+                let certain = failed.is_definite();
                 match failed {
-                    Failed::Refused { .. } if !failed.may_pass() => {
+                    CallError::Refused { .. } if !failed.is_retryable() => {
                         return ledger.fail(format!("{text}: {failed}"));
                     }
-                    Failed::Refused { .. } | Failed::Lost(_) => {}
+                    CallError::Refused { .. } | CallError::Lost(_) => {}
                 }
                 let list = if certain { &ledger.refused } else { &ledger.unknown };
                 list.lock().unwrap().push(text);
@@ -154,10 +154,10 @@ async fn impatient(ledger: Arc<Ledger>, own: usize) {
 }
 
 /// One round: some traffic, a kill, traffic without the dead node, its return.
-async fn round(ledger: &Ledger, nodes: &mut [Node], choices: &mut Choices) -> Duration {
-    let enough = ledger.answers() + usize::try_from(1 + choices.below(60)).unwrap();
+async fn round(ledger: &Ledger, nodes: &mut [Node], rng: &mut Rng) -> Duration {
+    let enough = ledger.answers() + usize::try_from(1 + rng.below(60)).unwrap();
     more_answers(ledger, enough).await;
-    let victim = usize::try_from(choices.below(3)).unwrap();
+    let victim = usize::try_from(rng.below(3)).unwrap();
     nodes[victim].kill();
     let since = Instant::now();
     // The answers under way when it died count for nothing: the next ones are of the others.
@@ -166,13 +166,13 @@ async fn round(ledger: &Ledger, nodes: &mut [Node], choices: &mut Choices) -> Du
     let gap = since.elapsed();
     nodes[victim].start(&[]).await;
     ledger.nodes.lock().unwrap()[victim] = nodes[victim].http().clone();
-    wait::until("the node's return", LIMIT, async || nodes[victim].http().get("/ready").await)
+    wait::until("the node's return", TIMEOUT, async || nodes[victim].http().get("/ready").await)
         .await;
     gap
 }
 
 async fn more_answers(ledger: &Ledger, enough: usize) {
-    wait::until("more answers", LIMIT, async || {
+    wait::until("more answers", TIMEOUT, async || {
         ledger.check();
         let answers = ledger.answers();
         if answers >= enough { Ok(()) } else { Err(format!("{answers} of {enough}")) }
@@ -182,8 +182,8 @@ async fn more_answers(ledger: &Ledger, enough: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whatever_is_answered_is_there_once_everywhere_in_one_order() {
-    let rounds = number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
-    let (mut choices, seed) = Choices::seeded();
+    let rounds = env_number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
+    let (mut rng, seed) = Rng::seeded();
     eprintln!(
         "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_ROUNDS={rounds} cargo test -p nexus-tests \
          --test cluster kills"
@@ -201,23 +201,23 @@ async fn whatever_is_answered_is_there_once_everywhere_in_one_order() {
     let since = Instant::now();
     let mut gaps = Vec::new();
     for _ in 0..rounds {
-        gaps.push(round(&ledger, &mut nodes, &mut choices).await);
+        gaps.push(round(&ledger, &mut nodes, &mut rng).await);
     }
     ledger.stop.store(true, Ordering::Release);
-    let left = jobs.shutdown(ANSWERED + LIMIT).await;
+    let left = jobs.shutdown(ANSWERED + TIMEOUT).await;
     assert!(left.is_empty(), "writers still wait for an answer: {left:?}");
     ledger.check();
     gaps.sort();
     let took = since.elapsed();
     let all: Vec<&Node> = nodes.iter().collect();
     for node in &nodes {
-        wait::until("an empty outbox", LIMIT, async || {
+        wait::until("an empty outbox", TIMEOUT, async || {
             let queued = node.status().await["queued"].clone();
             if queued == 0 { Ok(()) } else { Err(queued) }
         })
         .await;
     }
-    let digest = agree(&all, LIMIT).await;
+    let digest = converge(&all, TIMEOUT).await;
     verify(&ledger, &nodes).await;
     eprintln!(
         "{rounds} rounds in {:.1} s: {} answered, {} sent again, {} queued, {} unknown, {} \

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use nexus_tests::network::Network;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -54,7 +54,7 @@ fn agreed(status: &Value) -> Value {
 }
 
 async fn all_agree(nodes: &[Node]) -> Value {
-    wait::until("three voters on which all agree", LIMIT, async || {
+    wait::until("three voters on which all agree", TIMEOUT, async || {
         let mut all = Vec::new();
         for node in nodes {
             all.push(node.status().await);
@@ -73,13 +73,13 @@ async fn all_agree(nodes: &[Node]) -> Value {
 
 async fn say(node: &Node, message: &str) -> u64 {
     let args = json!({"message": message}).to_string();
-    let said = node.nexus(&["call", "send_message", &args]).await.good().json();
+    let said = node.nexus(&["call", "send_message", &args]).await.success().json();
     said["messageId"].as_u64().unwrap()
 }
 
 async fn newest(node: &Node) -> Value {
     let args = r#"{"latest": true, "count": 10}"#;
-    node.nexus(&["call", "read_messages", args]).await.good().json()
+    node.nexus(&["call", "read_messages", args]).await.success().json()
 }
 
 fn texts(read: &Value) -> Vec<String> {
@@ -131,7 +131,7 @@ async fn part_a_follower_from_the_leader(lan: &Lan) {
     let (leading, followers): (Vec<&Node>, Vec<&Node>) = lan.nodes.iter().partition(leads);
     let (leading, parted) = (leading[0], followers[0]);
     let [one, other] = [leading, parted].map(|node| lan.number(node.name()));
-    lan.network.part(one, other);
+    lan.network.partition(one, other);
 
     let since = Instant::now();
     for count in 1..=3 {
@@ -143,7 +143,7 @@ async fn part_a_follower_from_the_leader(lan: &Lan) {
     let gap = since.elapsed();
     // Its log goes on without a word of its own, and it is no nuisance: nobody else leads.
     let message = say(leading, "to all").await;
-    wait::until("what the leader said", LIMIT, async || {
+    wait::until("what the leader said", TIMEOUT, async || {
         let read = newest(parted).await;
         let has_it = read.get("stale").is_none() && texts(&read).last() == Some(&"to all".into());
         if has_it { Ok(()) } else { Err(format!("message {message}: {read:#}")) }
@@ -152,7 +152,7 @@ async fn part_a_follower_from_the_leader(lan: &Lan) {
     let after = all_agree(&lan.nodes).await;
     assert_eq!((&after["leader"], &after["term"]), (&status["leader"], &status["term"]));
 
-    lan.network.rejoin(one, other);
+    lan.network.heal(one, other);
     say(parted, "directly").await;
     all_agree(&lan.nodes).await;
     eprintln!("leader and follower parted: three writes and reads in {} ms", gap.as_millis());
@@ -165,7 +165,7 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
         lan.nodes.iter().partition(|node| node.name() == cut_off);
     let (lone, other) = (minority[0], majority[0]);
     let before = texts(&newest(lone).await);
-    lan.network.cut(number);
+    lan.network.unplug(number);
     let since = Instant::now();
     let message = format!("without {cut_off}");
     say(other, &message).await;
@@ -173,7 +173,7 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
     assert_eq!(texts(&newest(other).await).last(), Some(&message));
 
     // The old leader believes for a moment that it leads: only what it says after that is judged.
-    let stale = wait::until("a stale read of the lone node", LIMIT, async || {
+    let stale = wait::until("a stale read of the lone node", TIMEOUT, async || {
         let read = newest(lone).await;
         if read["stale"] == true { Ok(read) } else { Err(format!("{read:#}")) }
     })
@@ -181,14 +181,14 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
     assert_eq!(texts(&stale), before, "{stale:#}");
     assert!(stale["asOf"].is_string(), "{stale:#}");
     // A timeout that is too long would delay every read; load delays only some.
-    wait::until("a prompt stale read", LIMIT, async || {
+    wait::until("a prompt stale read", TIMEOUT, async || {
         let asked = Instant::now();
         assert_eq!(newest(lone).await["stale"], true);
         let took = asked.elapsed();
         if took < STALE { Ok(()) } else { Err(format!("it took {took:?}")) }
     })
     .await;
-    let status = lone.nexus(&["status", "--json"]).await.good().json();
+    let status = lone.nexus(&["status", "--json"]).await.success().json();
     assert_eq!(status["stale"], true, "{status:#}");
     let args = r#"{"content": "nobody hears this"}"#;
     let refused = lone.nexus(&["call", "update_global_strategy", args, "--json"]).await;
@@ -198,9 +198,9 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
         assert!(error.contains(node.name()), "who is missing is not named: {error}");
     }
 
-    lan.network.mend(number);
+    lan.network.plug_in(number);
     let since = Instant::now();
-    wait::until("the lone node's return", LIMIT, async || {
+    wait::until("the lone node's return", TIMEOUT, async || {
         let read = newest(lone).await;
         let is_back = read.get("stale").is_none() && texts(&read).last() == Some(&message);
         if is_back { Ok(()) } else { Err(format!("{read:#}")) }
@@ -209,7 +209,7 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
     let back = since.elapsed();
     say(lone, &format!("{cut_off} is back")).await;
     all_agree(&lan.nodes).await;
-    wait::until("the same digests everywhere", LIMIT, async || {
+    wait::until("the same digests everywhere", TIMEOUT, async || {
         let mut all = Vec::new();
         for node in &lan.nodes {
             all.push(node.digest().await["now"].clone());

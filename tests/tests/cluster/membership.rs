@@ -5,16 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_rt::Jobs;
-use nexus_tests::call::{As, Failed, Http};
-use nexus_tests::process::{LIMIT, Node, agree, text, three_voters};
+use nexus_tests::call::{CallError, CallOptions, Http};
+use nexus_tests::process::{Node, TIMEOUT, converge, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
-fn writer(request: Option<&str>) -> As<'_> {
-    As { instance: "writer", request }
+fn writer(request: Option<&str>) -> CallOptions<'_> {
+    CallOptions { instance: "writer", request }
 }
 
 async fn say(node: &Node, message: &str) -> u64 {
@@ -28,7 +28,7 @@ async fn texts(node: &Node) -> Vec<String> {
 
 async fn serves(node: &Node) -> Duration {
     let since = Instant::now();
-    wait::until("a linearizable read", LIMIT, async || node.http().get("/ready").await).await;
+    wait::until("a linearizable read", TIMEOUT, async || node.http().get("/ready").await).await;
     since.elapsed()
 }
 
@@ -65,12 +65,12 @@ async fn a_cluster_of_one_serves_at_once_and_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_stops_in_order_and_says_so() {
-    let mut node = Node::found("sole").await;
+    let mut node = Node::bootstrap("sole").await;
     say(&node, "kept").await;
     let address = node.http().url().to_owned();
-    let down = node.nexus(&["down"]).await.good();
+    let down = node.nexus(&["down"]).await.success();
     assert_eq!(down.stdout.trim(), "the node has stopped");
-    assert!(node.stopped().await.success(), "{}", node.log());
+    assert!(node.wait_for_exit().await.success(), "{}", node.log());
     assert!(!node.data().join("endpoint.json").exists());
     let client = nexus_rt::http::plain_client().build().unwrap();
     assert!(client.get(format!("{address}/health")).send().await.is_err());
@@ -107,7 +107,7 @@ async fn write(http: Http, stop: Arc<AtomicBool>, longest: Arc<std::sync::Mutex<
         let request = format!("steady-{count}");
         // One caller can give 1,000 ids a day.
         let instance = format!("steady-{}", count / 500);
-        let who = As { instance: &instance, request: Some(&request) };
+        let who = CallOptions { instance: &instance, request: Some(&request) };
         let said = http.call("send_message", json!({"message": request}), who).await;
         assert!(said.is_ok(), "{}", said.unwrap_err());
         let mut longest = longest.lock().unwrap();
@@ -128,7 +128,7 @@ async fn a_leader_that_is_told_to_stop_hands_over() {
     let stopped = one.terminate().await;
     enough(&two, two.http().history().await.unwrap().len() + 20).await;
     stop.store(true, Ordering::Release);
-    assert!(jobs.shutdown(LIMIT).await.is_empty());
+    assert!(jobs.shutdown(TIMEOUT).await.is_empty());
     let gap = *longest.lock().unwrap();
     eprintln!(
         "hand-over: longest pause between two answers {} ms ({} ms before), stopped in {} ms",
@@ -139,14 +139,14 @@ async fn a_leader_that_is_told_to_stop_hands_over() {
     let status = two.status().await;
     assert!(status["leader"] == "two" || status["leader"] == "three", "{status:#}");
     one.start(&[]).await;
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
     let all = texts(&one).await;
     let steady: Vec<String> = (0..all.len()).map(|count| format!("steady-{count}")).collect();
     assert_eq!(all, steady);
 }
 
 async fn enough(node: &Node, messages: usize) {
-    wait::until("enough messages", LIMIT, async || {
+    wait::until("enough messages", TIMEOUT, async || {
         let count = texts(node).await.len();
         if count >= messages { Ok(()) } else { Err(format!("{count} of {messages}")) }
     })
@@ -177,12 +177,12 @@ async fn a_write_without_an_answer_is_asked_for_again_by_its_id() {
             None => {
                 let failed = answer.unwrap_err();
                 assert_eq!(failed.code(), "unknown_outcome", "{failed}");
-                let Failed::Refused { status, body } = failed else { unreachable!() };
+                let CallError::Refused { status, body } = failed else { unreachable!() };
                 assert_eq!(status, 504);
                 text(&body["requestId"])
             }
         };
-        wait::until("a quorum", LIMIT, async || {
+        wait::until("a quorum", TIMEOUT, async || {
             let read = one.http().call("list_events", json!({}), writer(None)).await;
             let read = read.unwrap_or_else(|failed| panic!("{failed}"));
             let queued = one.status().await["queued"].clone();
@@ -209,7 +209,7 @@ async fn a_write_without_an_answer_is_asked_for_again_by_its_id() {
     }
     let all = texts(&three).await;
     assert_eq!(all.len(), 2, "{all:?}");
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -221,10 +221,10 @@ async fn a_member_that_is_gone_is_removed_and_its_id_never_comes_back() {
     let unknown = one.nexus(&["node", "remove", "nobody"]).await;
     assert_eq!(unknown.code(), 1, "{unknown}");
     assert!(unknown.stderr.contains("one, two, three"), "the members are named: {unknown}");
-    let removed = one.nexus(&["node", "remove", "two"]).await.good();
+    let removed = one.nexus(&["node", "remove", "two"]).await.success();
     assert!(removed.stdout.contains("two"), "{removed}");
     for node in [&one, &three] {
-        wait::until("two members", LIMIT, async || {
+        wait::until("two members", TIMEOUT, async || {
             let status = node.status().await;
             let gone = member(&status, "two").is_none();
             if gone { Ok(()) } else { Err(format!("{status:#}")) }
@@ -234,7 +234,7 @@ async fn a_member_that_is_gone_is_removed_and_its_id_never_comes_back() {
     say(&three, "without two").await;
     // The removed machine is told, and serves nobody as if it belonged.
     two.launch(&[]);
-    let ended = wait::until("the removed node's end, or word of it", LIMIT, async || {
+    let ended = wait::until("the removed node's end, or word of it", TIMEOUT, async || {
         let log = two.log();
         if log.contains("removed") || log.contains("not a member") { Ok(log) } else { Err(log) }
     })
@@ -244,7 +244,7 @@ async fn a_member_that_is_gone_is_removed_and_its_id_never_comes_back() {
     let invite = one.invite(&["--voter"]).await;
     let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
     two.start(&["--join", &code, "--seed", &seed]).await;
-    let status = wait::until("its return as a new member", LIMIT, async || {
+    let status = wait::until("its return as a new member", TIMEOUT, async || {
         let status = one.status().await;
         let role = member(&status, "two").map(|member| member["role"].clone());
         if role == Some(json!("voter")) { Ok(status) } else { Err(format!("{status:#}")) }
@@ -252,7 +252,7 @@ async fn a_member_that_is_gone_is_removed_and_its_id_never_comes_back() {
     .await;
     let new = member(&status, "two").unwrap()["id"].as_u64().unwrap();
     assert!(new > id.as_u64().unwrap(), "{status:#}");
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
     assert_eq!(texts(&two).await, ["with two", "without two"]);
 }
 
@@ -280,7 +280,7 @@ async fn hang_in_calls(node: &Node, front: TcpListener) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     serves(&node).await;
     let args = r#"{"message": "once"}"#;
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -314,7 +314,7 @@ async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names(
     for _ in 0..2 {
         for id in [id, &other] {
             let said = node.nexus(&["call", "send_message", args, "--request-id", id]).await;
-            numbers.push(said.good().json()["messageId"].as_u64().unwrap());
+            numbers.push(said.success().json()["messageId"].as_u64().unwrap());
         }
     }
     assert_eq!((numbers[0], numbers[1]), (numbers[2], numbers[3]), "{numbers:?}");
@@ -323,9 +323,9 @@ async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names(
 
 /// Waits until a node says that it is not ready, with this code; returns what it says.
 async fn unready(node: &Node, code: &str) -> Value {
-    wait::until(&format!("/ready with {code}"), LIMIT, async || {
+    wait::until(&format!("/ready with {code}"), TIMEOUT, async || {
         match node.http().get("/ready").await {
-            Err(Failed::Refused { status: 503, body }) if body["code"] == code => Ok(body),
+            Err(CallError::Refused { status: 503, body }) if body["code"] == code => Ok(body),
             other => Err(format!("{other:?}")),
         }
     })
@@ -339,7 +339,7 @@ async fn a_node_without_a_quorum_is_not_ready_and_says_of_when_it_knows() {
         serves(node).await;
     }
     say(&one, "heard by all").await;
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
     // A follower that hears no leader knows it by itself: nobody calls a tool here.
     one.kill();
     three.kill();
@@ -413,12 +413,12 @@ async fn nodes_return_after_all_died_and_at_other_addresses() {
     for moving in 0..nodes.len() {
         let node = &mut nodes[moving];
         node.kill();
-        node.move_away();
+        node.change_address();
         node.start(&[]).await;
         serves(node).await;
         say(node, &format!("{} moved", node.name())).await;
         // Whoever moves next must have heard of this move, or it would look at the old place.
-        agree(&nodes.each_ref(), LIMIT).await;
+        converge(&nodes.each_ref(), TIMEOUT).await;
     }
     let [one, ..] = &nodes;
     assert_eq!(texts(one).await, ["before", "one moved", "two moved", "three moved"]);
@@ -426,25 +426,25 @@ async fn nodes_return_after_all_died_and_at_other_addresses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_that_both_moved_meet_at_a_seed() {
-    let mut first = Node::found("first").await;
+    let mut first = Node::bootstrap("first").await;
     let mut second = Node::join("second", &first, &[]).await;
-    agree(&[&first, &second], LIMIT).await;
+    converge(&[&first, &second], TIMEOUT).await;
     // Neither is where the other knows it, so only the user's word brings them together.
     second.terminate().await;
     first.terminate().await;
-    first.move_away();
-    second.move_away();
+    first.change_address();
+    second.change_address();
     first.start(&[]).await;
     let seed = text(&first.status().await["members"][0]["addresses"][0]);
     second.start(&["--seed", &seed]).await;
-    agree(&[&first, &second], LIMIT).await;
+    converge(&[&first, &second], TIMEOUT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn words_of_n2n_nexus_work_or_name_the_new_one() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     for word in ["discover", " Discover"] {
-        let _status = node.nexus(&["status", "--endpoint", word]).await.good();
+        let _status = node.nexus(&["status", "--endpoint", word]).await.success();
     }
     for (word, instead) in [("serve", "`nexus up`"), ("autostart", "nexus service install")] {
         let ended = node.nexus(&[word]).await;

@@ -6,8 +6,8 @@
 //! NEXUS_TEST_OLD_BINARY=/path/to/nexus cargo nextest run --run-ignored only mixed_versions
 //! ```
 
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, Setup, agree, start_voters, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge, start_voters, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -18,19 +18,19 @@ async fn mixed_versions_agree_and_the_old_folder_opens() {
     let old = Node::with("old", Setup { binary: Some(binary.into()), ..Setup::default() });
     let [mut old, one, two] = start_voters([old, Node::new("one"), Node::new("two")]).await;
     for node in [&old, &one, &two] {
-        let agent = Speaker::Codex(node.name().to_owned());
+        let agent = Caller::Codex(node.name().to_owned());
         let document = json!({"docId": node.name(), "title": "Notes", "content": "kept"});
         let task = json!({"title": node.name(), "criteria": ["it works"]});
         for (tool, input) in [("sync_global_doc", document), ("create_task", task)] {
             node.http().call_as(&agent, tool, input, None).await.unwrap();
         }
     }
-    agree(&[&old, &one, &two], LIMIT).await;
+    converge(&[&old, &one, &two], TIMEOUT).await;
 
     // Errors that cross machines keep their codes in both directions.
     let order = |device: &str| json!({"agent": "claude", "text": "x", "device": device});
     for (from, to) in [(&old, &one), (&one, &old)] {
-        wait::until("a refusal", LIMIT, async || {
+        wait::until("a refusal", TIMEOUT, async || {
             let answer = from.http().post("/api/coding/send", &order(to.name())).await;
             let code = answer.map_or_else(|error| error.code().to_owned(), |_| "ok".to_owned());
             if code == "not_allowed" { Ok(()) } else { Err(code) }
@@ -42,9 +42,9 @@ async fn mixed_versions_agree_and_the_old_folder_opens() {
     let (data, settings) = (Some(old.data().to_owned()), serde_json::Value::Null);
     let mut new = Node::with("old", Setup { data, settings, ..Setup::default() });
     new.start(&[]).await;
-    upgraded(&new).await;
-    agree(&[&new, &one, &two], LIMIT).await;
+    wait_upgraded(&new).await;
+    converge(&[&new, &one, &two], TIMEOUT).await;
     let read = json!({"docId": "old"});
-    let document = new.http().call_as(&Speaker::Nobody, "get_global_doc", read, None).await;
+    let document = new.http().call_as(&Caller::Anonymous, "get_global_doc", read, None).await;
     assert_eq!(document.unwrap()["content"], "kept");
 }

@@ -19,7 +19,7 @@ use nexus_tests::network::Network;
 use nexus_tests::skip;
 
 /// A finding on a quiet switch takes well under a second; a busy machine may take longer.
-const LIMIT: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 /// Tells a desk from a run of the ignored tests by hand.
 const DESK: &str = "NEXUS_DISCOVERY_DESK";
 
@@ -60,7 +60,7 @@ impl Desk {
 
     /// Waits for a line that begins so, and returns the rest of it.
     fn wait(&self, beginning: &str) -> String {
-        let deadline = tokio::time::Instant::now() + LIMIT;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut heard = Vec::new();
         loop {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
@@ -91,8 +91,7 @@ impl Drop for Desk {
 #[test]
 fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     let Some(mut switch) = switch('a') else { return };
-    let (first, second) =
-        (switch.host_of_containers(1).unwrap(), switch.host_of_containers(2).unwrap());
+    let (first, second) = (switch.docker_host(1).unwrap(), switch.docker_host(2).unwrap());
     let (mut inviter, mut joiner) = (Desk::start(&first), Desk::start(&second));
 
     joiner.order("search aaaa11");
@@ -108,8 +107,8 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
 
     // Both lose their network and get it back; whoever notices rebuilds.
     for number in [1, 2] {
-        switch.cut(number);
-        switch.mend(number);
+        switch.unplug(number);
+        switch.plug_in(number);
     }
     inviter.order("rebuild");
     joiner.order("rebuild");
@@ -187,7 +186,7 @@ async fn follow_orders() {
             ["announce", node, invite] => discovery.announce(announcement(node, invite)),
             ["search", invite] => {
                 let mut search = discovery.search(Hint::Invite(invite.parse().unwrap()));
-                match search.next(LIMIT).await {
+                match search.next(TIMEOUT).await {
                     Some(found) => {
                         let node = found.node.map_or(0, |(_, node)| node);
                         let addresses: Vec<String> =
@@ -199,12 +198,12 @@ async fn follow_orders() {
                 searches.push(search);
             }
             ["rebuild"] => discovery.rebuild(),
-            ["silence"] => say(&format!("silent {}", discovery.withdraw(LIMIT).await)),
+            ["silence"] => say(&format!("silent {}", discovery.withdraw(TIMEOUT).await)),
             ["until-gone"] => {
                 let mut changes = discovery.changes();
                 let cluster = Hint::Cluster(ClusterHint::of("ours"));
                 let gone = changes.wait_for(|known| known.candidates(&cluster, 0).is_empty());
-                if tokio::time::timeout(LIMIT, gone).await.is_ok() {
+                if tokio::time::timeout(TIMEOUT, gone).await.is_ok() {
                     say("gone");
                 } else {
                     say(&format!("still there {:?}", discovery.directory()));
@@ -214,7 +213,7 @@ async fn follow_orders() {
         }
     }
     drop(searches);
-    assert_eq!(jobs.shutdown(LIMIT).await, Vec::<&str>::new());
+    assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
 }
 
 fn announcement(node: &str, invite: &str) -> Announcement {

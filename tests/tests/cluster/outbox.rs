@@ -1,33 +1,33 @@
 //! Messages while no majority answers: they wait on the machine where they were written, say so,
 //! and arrive once when the others are back.
 
-use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, Setup, text, three_voters};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters};
 use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
 
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
+fn codex(name: &str) -> Caller {
+    Caller::Codex(name.to_owned())
 }
 
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value, id: Option<&str>) -> Value {
+async fn call(node: &Node, by: &Caller, tool: &str, args: Value, id: Option<&str>) -> Value {
     let answer = node.http().call_as(by, tool, args.clone(), id).await;
     answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
 }
 
-async fn settle(node: &Node, by: &Speaker, name: &str) {
+async fn register(node: &Node, by: &Caller, name: &str) {
     call(node, by, "set_profile", json!({"name": name}), None).await;
 }
 
 /// Returns what became of a message, as its sender sees it on a node.
-async fn receipt(node: &Node, sender: &Speaker, message: &str) -> Value {
+async fn receipt(node: &Node, sender: &Caller, message: &str) -> Value {
     call(node, sender, "receipts", json!({"messageId": message}), None).await["receipts"][0].clone()
 }
 
 /// Reads until that many messages have come, and returns their texts in order.
-async fn read(node: &Node, by: &Speaker, count: usize) -> Vec<String> {
+async fn read(node: &Node, by: &Caller, count: usize) -> Vec<String> {
     let mut seen = Vec::new();
-    wait::until("the messages", LIMIT, async || {
+    wait::until("the messages", TIMEOUT, async || {
         let read = call(node, by, "read", json!({}), None).await;
         if read.get("stale").is_none() {
             seen.extend(read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])));
@@ -46,8 +46,8 @@ async fn warnings(node: &Node) -> String {
 async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&one, &a, "a").await;
-    settle(&two, &b, "b").await;
+    register(&one, &a, "a").await;
+    register(&two, &b, "b").await;
     call(&two, &b, "send", json!({"to": "a", "text": "question"}), None).await;
     let question = text(&call(&one, &a, "read", json!({}), None).await["messages"][0]["messageId"]);
     two.kill();
@@ -75,7 +75,7 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     assert_eq!(one.status().await["queued"], 3);
     two.start(&[]).await;
     assert_eq!(read(&two, &b, 2).await, ["first", "second"]);
-    wait::until("an empty outbox", LIMIT, async || {
+    wait::until("an empty outbox", TIMEOUT, async || {
         let status = one.status().await;
         if status["queued"] == 0 { Ok(()) } else { Err(status) }
     })
@@ -93,11 +93,11 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lid_that_closes_without_a_word_costs_no_message() {
-    let one = Node::found("one").await;
+    let one = Node::bootstrap("one").await;
     let two = Node::join("two", &one, &["--voter"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&one, &a, "a").await;
-    settle(&two, &b, "b").await;
+    register(&one, &a, "a").await;
+    register(&two, &b, "b").await;
     let voter = if text(&one.status().await["leader"]) == "one" { &one } else { &two };
     let (there, sender, reader) =
         if voter.name() == "one" { (&two, &b, &a) } else { (&one, &a, &b) };
@@ -114,10 +114,10 @@ async fn a_lid_that_closes_without_a_word_costs_no_message() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_wait_is_refused_as_before() {
-    let mut one = Node::found("one").await;
+    let mut one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     let a = codex("a");
-    settle(&two, &a, "a").await;
+    register(&two, &a, "a").await;
     one.kill();
     for (tool, args) in [
         ("send", json!({"to": "nobody", "text": "x"})),
@@ -134,17 +134,17 @@ async fn what_cannot_wait_is_refused_as_before() {
     std::fs::write(two.data().join("settings.json"), r#"{"outbox": false}"#).unwrap();
     two.start(&[]).await;
     let refused = two.http().call_as(&a, "send_message", json!({"message": "x"}), None).await;
-    assert!(matches!(&refused, Err(Failed::Refused { .. })), "{refused:?}");
+    assert!(matches!(&refused, Err(CallError::Refused { .. })), "{refused:?}");
     one.start(&[]).await;
 }
 
 /// A script writes more in a day than the log keeps request ids for.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_no_request_ids_left_is_not_forgotten() {
-    let one = Node::found("one").await;
+    let one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     let a = codex("a");
-    settle(&two, &a, "a").await;
+    register(&two, &a, "a").await;
     for number in 0..1_000 {
         let id = format!("r-{number}");
         call(&two, &a, "send_message", json!({"message": "x"}), Some(&id)).await;
@@ -157,7 +157,7 @@ async fn who_has_no_request_ids_left_is_not_forgotten() {
         assert_eq!(posted["state"], "queued-local", "{posted}");
     }
     one.thaw();
-    wait::until("an empty outbox", LIMIT, async || {
+    wait::until("an empty outbox", TIMEOUT, async || {
         let status = two.status().await;
         if status["queued"] == 0 { Ok(()) } else { Err(status) }
     })
@@ -175,12 +175,12 @@ async fn after_a_day_a_message_ends_and_its_sender_is_told() {
         Ok(binary) => Some(binary),
         Err(why) => return skip("a clock that can be set forward", why),
     };
-    let one = Node::found("one").await;
+    let one = Node::bootstrap("one").await;
     let mut two = Node::with("two", Setup { binary, ..Setup::default() });
-    two.join_at(&one, &["--voter"]).await;
+    two.join_via(&one, &["--voter"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&two, &a, "a").await;
-    settle(&one, &b, "b").await;
+    register(&two, &a, "a").await;
+    register(&one, &b, "b").await;
     // A read brings this node up to there.
     call(&two, &a, "peers", json!({}), None).await;
     one.freeze();
@@ -193,7 +193,7 @@ async fn after_a_day_a_message_ends_and_its_sender_is_told() {
     }
     let day_and_hour = 25 * 3_600 * 1_000;
     std::fs::write(two.data().join("clock-ahead"), day_and_hour.to_string()).unwrap();
-    let ended = wait::until("the end of the second one", LIMIT, async || {
+    let ended = wait::until("the end of the second one", TIMEOUT, async || {
         let receipt = receipt(&two, &a, &ids[1]).await;
         if receipt["state"] == "expired" { Ok(receipt) } else { Err(receipt) }
     })

@@ -8,8 +8,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::command::{Ended, binary, clients, run, scratch};
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::command::{Output, binary, clients, run, scratch};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 use tempfile::TempDir;
@@ -126,7 +126,7 @@ async fn each_package_installs_runs_and_goes_again() {
 }
 
 /// Runs the line in a shell of an empty home; `before` may change what it finds.
-async fn paste(home: &Path, before: &str, line: &str) -> Ended {
+async fn paste(home: &Path, before: &str, line: &str) -> Output {
     let shims = home.join("shims");
     std::fs::create_dir_all(&shims).unwrap();
     let script = format!("{before}\n{line}");
@@ -152,7 +152,7 @@ async fn a_pasted_line_brings_a_machine_that_has_nothing() {
         skip("the pasted line", "a mount namespace needs root");
         return;
     }
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     // A program for machines with another processor.
     let programs = node.data().join("programs");
     std::fs::create_dir_all(programs.join("other")).unwrap();
@@ -197,7 +197,7 @@ async fn a_pasted_line_brings_a_machine_that_has_nothing() {
 
     // Once its invite is used, the program is not handed out any more.
     let url = line.split(' ').find(|word| word.starts_with("http://")).unwrap().to_owned();
-    wait::until("the end of the handout", LIMIT, async || {
+    wait::until("the end of the handout", TIMEOUT, async || {
         let answer = node.http().client().get(&url).send().await;
         if answer.is_err() { Ok(()) } else { Err(format!("{answer:?}")) }
     })
@@ -226,7 +226,7 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
         skip("the pasted line on a simulated Mac", "it needs root and shasum");
         return;
     }
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let programs = node.data().join("programs");
     std::fs::create_dir_all(programs.join("mac")).unwrap();
     std::fs::write(programs.join("mac/nexus"), "#!/bin/sh\necho \"it runs: $*\"\n").unwrap();

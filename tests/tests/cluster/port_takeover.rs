@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 
 use nexus_tests::command::Running;
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::process::{Node, TIMEOUT};
 use serde_json::json;
 
 /// Answers every request as a node of an older version does that wants the token, and notes it.
@@ -33,7 +33,7 @@ fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
-    let mut node = Node::found("crashed").await;
+    let mut node = Node::bootstrap("crashed").await;
     let (url, token) = (node.http().url().to_owned(), node.http().token());
     node.kill();
     let heard = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
@@ -50,7 +50,7 @@ async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
     // A hook says nothing when it fails.
     let event = json!({"hook_event_name": "UserPromptSubmit", "session_id": "c", "prompt": "x"});
     let hook = node.command(&["hook", "claude"]);
-    let ended = Running::fed(hook, event.to_string().as_bytes()).end(LIMIT).await;
+    let ended = Running::with_stdin(hook, event.to_string().as_bytes()).wait(TIMEOUT).await;
     assert_eq!((ended.code(), ended.stdout.as_str()), (0, ""), "{ended}");
     let heard = heard.lock().unwrap().clone();
     assert_eq!(heard.matches("GET /api/proof?nonce=").count(), 4, "{heard}");
@@ -58,5 +58,5 @@ async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
     assert!(!heard.contains(&token) && !heard.contains("secret"), "{heard}");
     // Once the node is back, on another port, everything works again.
     node.start(&[]).await;
-    let _told = node.nexus(&["status"]).await.good();
+    let _told = node.nexus(&["status"]).await.success();
 }

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, every_role, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, every_role, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
+fn codex(name: &str) -> Caller {
+    Caller::Codex(name.to_owned())
 }
 
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
+async fn call(node: &Node, by: &Caller, tool: &str, args: Value) -> Value {
     let answer = node.http().call_as(by, tool, args.clone(), None).await;
     answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
 }
@@ -26,9 +26,9 @@ async fn shown(node: &Node, id: &str) -> Value {
 }
 
 /// Waits until a conversation has a status on all of these nodes.
-async fn status(nodes: &[&Node], by: &Speaker, wanted: &str) {
+async fn status(nodes: &[&Node], by: &Caller, wanted: &str) {
     for node in nodes {
-        wait::until(&format!("{} {wanted}", by.id()), LIMIT, async || {
+        wait::until(&format!("{} {wanted}", by.id()), TIMEOUT, async || {
             let shown = shown(node, &by.id()).await;
             if shown["status"] == wanted { Ok(()) } else { Err(shown) }
         })
@@ -41,7 +41,7 @@ async fn quiet(node: &Node, span: Duration) {
     let applied =
         async || node.http().get("/api/digest").await.unwrap()["now"]["index"].as_u64().unwrap();
     let (since, before) = (Instant::now(), applied().await);
-    wait::until("the end of a quiet time", LIMIT, async || {
+    wait::until("the end of a quiet time", TIMEOUT, async || {
         assert_eq!(applied().await, before, "an idle cluster writes");
         if since.elapsed() >= span { Ok(()) } else { Err("still quiet") }
     })

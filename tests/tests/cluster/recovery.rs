@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use nexus_tests::call::{As, Speaker};
-use nexus_tests::process::{LIMIT, Node, agree, text, three_voters};
+use nexus_tests::call::{CallOptions, Caller};
+use nexus_tests::process::{Node, TIMEOUT, converge, text, three_voters};
 use nexus_tests::{command, wait};
 use serde_json::{Value, json};
 
 /// Sends a message, and returns its text once it was answered.
 async fn say(node: &Node, words: String) -> String {
-    let who = As { instance: "writer", request: None };
+    let who = CallOptions { instance: "writer", request: None };
     node.http().call("send_message", json!({"message": words}), who).await.unwrap();
     words
 }
@@ -49,7 +49,7 @@ async fn a_backup_under_load_is_everything_for_a_new_cluster() {
     };
     let backup = ["backup", path, "--json"];
     let (made, ()) = tokio::join!(nodes[2].nexus(&backup), writing);
-    let made = made.good().json();
+    let made = made.success().json();
     assert_eq!(made["bytes"].as_u64(), Some(file.metadata().unwrap().len()), "{made}");
     let again = nodes[2].nexus(&["backup", path]).await;
     assert_eq!(again.code(), 2, "{again:?}");
@@ -71,7 +71,7 @@ async fn a_backup_under_load_is_everything_for_a_new_cluster() {
     let mut new = Node::new("new");
     let missing = new.nexus(&["restore", "/nowhere.tar"]).await;
     assert!(missing.stderr.contains("/nowhere.tar cannot be read"), "{missing:?}");
-    let restored = new.nexus(&["restore", path]).await.good();
+    let restored = new.nexus(&["restore", path]).await.success();
     assert!(restored.stdout.contains("has everything that cluster"), "{restored:?}");
     new.start(&[]).await;
     let there = said(&new).await;
@@ -83,9 +83,9 @@ async fn a_backup_under_load_is_everything_for_a_new_cluster() {
         come_over(node, &new).await;
     }
     say(&nodes[1], "together".to_owned()).await;
-    agree(&[&new, &nodes[0], &nodes[1]], LIMIT).await;
+    converge(&[&new, &nodes[0], &nodes[1]], TIMEOUT).await;
     assert!(said(&nodes[0]).await.contains("together"));
-    wait::until("what waited", LIMIT, async || {
+    wait::until("what waited", TIMEOUT, async || {
         let there = said(&new).await;
         if there.contains("waited") { Ok(()) } else { Err(there.len().to_string()) }
     })
@@ -103,13 +103,13 @@ async fn the_first_backups_can_be_restored_for_ever() {
     assert_eq!(restored.code(), 0, "{restored}");
     node.start(&[]).await;
     assert_eq!(said(&node).await, BTreeSet::from(["Grüße aus Format 1".to_owned()]));
-    let speaker = Speaker::Codex("a".to_owned());
+    let caller = Caller::Codex("a".to_owned());
     for (tool, args, found) in [
         ("get_global_doc", json!({"docId": "plan"}), "# The plan"),
         ("get_project", json!({"projectId": "web_shop"}), "a.txt"),
         ("list_tasks", json!({}), "Mend it"),
     ] {
-        let answer = node.http().call_as(&speaker, tool, args, None).await.unwrap();
+        let answer = node.http().call_as(&caller, tool, args, None).await.unwrap();
         assert!(answer.to_string().contains(found), "{tool}: {answer}");
     }
 }
@@ -121,10 +121,10 @@ fn exported(folder: &Path, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_has_everything_in_plain_files() {
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let call = async |tool: &str, args: Value| {
-        let speaker = Speaker::Codex("a".to_owned());
-        let answer = node.http().call_as(&speaker, tool, args, None).await;
+        let caller = Caller::Codex("a".to_owned());
+        let answer = node.http().call_as(&caller, tool, args, None).await;
         answer.unwrap_or_else(|failed| panic!("{tool}: {failed}"))
     };
     // More than any list of a tool returns.
@@ -150,7 +150,7 @@ async fn an_export_has_everything_in_plain_files() {
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let (all, then) = (folder.path().join("all"), folder.path().join("then"));
-    let counts = node.nexus(&["export", all.to_str().unwrap(), "--json"]).await.good().json();
+    let counts = node.nexus(&["export", all.to_str().unwrap(), "--json"]).await.success().json();
     let expected = json!({
         "messages": 1, "meetings": 1, "directMessages": 0, "projects": 1, "files": 1,
         "documents": 1_102, "tasks": 1,
@@ -183,7 +183,7 @@ async fn an_export_has_everything_in_plain_files() {
     assert_eq!(backup.code(), 0, "{backup}");
     let (then, file) = (then.to_str().unwrap(), file.to_str().unwrap());
     let idle = Node::new("idle");
-    let again = idle.nexus(&["export", then, "--from", file, "--json"]).await.good().json();
+    let again = idle.nexus(&["export", then, "--from", file, "--json"]).await.success().json();
     assert_eq!(again["documents"], counts["documents"]);
     let taken = idle.nexus(&["export", then, "--from", file]).await;
     assert!(taken.stderr.contains("is not empty") && taken.code() == 2, "{taken:?}");
@@ -193,9 +193,9 @@ async fn an_export_has_everything_in_plain_files() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_message() {
-    let mut one = Node::found("one").await;
+    let mut one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
-    wait::until("a second copy", LIMIT, async || {
+    wait::until("a second copy", TIMEOUT, async || {
         let warnings = one.status().await["warnings"].to_string();
         if warnings.contains("is on the disk of") { Err(warnings) } else { Ok(()) }
     })
@@ -212,7 +212,7 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     let asked = two.nexus(&["recover"]).await;
     assert!(asked.stdout.contains("Nothing was done yet"), "{asked:?}");
     assert_eq!(asked.code(), 0, "{asked:?}");
-    let recovered = two.nexus(&["recover", "--yes", "--json"]).await.good().json();
+    let recovered = two.nexus(&["recover", "--yes", "--json"]).await.success().json();
     let kept = text(&recovered["kept"]);
     assert!(Path::new(&kept).join("member").exists(), "{recovered}");
     two.start(&[]).await;
@@ -229,7 +229,7 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     // The other disk was not lost after all: its machine is told what it has to do.
     let seed = text(&two.invite(&[]).await["addresses"][0]);
     one.start(&["--seed", &seed]).await;
-    wait::until("a hint", LIMIT, async || {
+    wait::until("a hint", TIMEOUT, async || {
         let warnings = one.status().await["warnings"].to_string();
         let says = warnings.contains("two has founded another cluster")
             && warnings.contains("run `nexus invite` on two");
@@ -238,5 +238,5 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     .await;
     one.terminate().await;
     come_over(&mut one, &two).await;
-    agree(&[&one, &two], LIMIT).await;
+    converge(&[&one, &two], TIMEOUT).await;
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use nexus_tests::network::Network;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ async fn three_voters(network: &mut Network) -> Vec<Node> {
         }
         nodes.push(node);
     }
-    wait::until("three voters", LIMIT, async || {
+    wait::until("three voters", TIMEOUT, async || {
         let status = nodes[0].status().await;
         if status["tolerance"] == 1 { Ok(()) } else { Err(status) }
     })
@@ -42,14 +42,14 @@ async fn write(node: &Node, until: Instant) -> Duration {
         let who = ["--instance", node.name()];
         let call = ["call", "send_message", r#"{"message": "on the way"}"#];
         let ended = node.nexus(&[&call[..], &who].concat()).await;
-        let _answer = ended.good();
+        let _answer = ended.success();
         longest = longest.max(begun.elapsed());
     }
     longest
 }
 
 async fn sees(node: &Node, name: &str, address: &str) {
-    wait::until(&format!("{name} at {address}"), LIMIT, async || {
+    wait::until(&format!("{name} at {address}"), TIMEOUT, async || {
         let status = node.status().await;
         let members = status["members"].as_array().unwrap().iter();
         let mut found = members.filter(|member| member["name"] == *name);

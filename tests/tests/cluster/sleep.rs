@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use nexus_rt::Jobs;
-use nexus_tests::call::As;
+use nexus_tests::call::CallOptions;
 use nexus_tests::network::Network;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
 use zbus::OwnedFd;
@@ -71,8 +71,12 @@ impl Bus {
         std::fs::write(&config, text).unwrap();
         let option = format!("--config-file={}", config.display());
         let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
-        wait::until("the bus", LIMIT, async || if socket.exists() { Ok(()) } else { Err("none") })
-            .await;
+        wait::until(
+            "the bus",
+            TIMEOUT,
+            async || if socket.exists() { Ok(()) } else { Err("none") },
+        )
+        .await;
         let logind = Logind::default();
         let held = Arc::clone(&logind.held);
         let builder = zbus::connection::Builder::address(address.as_str());
@@ -84,7 +88,7 @@ impl Bus {
 
     /// Waits until the node has asked to be waited for.
     async fn is_held(&self) {
-        wait::until("a node that wants notice", LIMIT, async || {
+        wait::until("a node that wants notice", TIMEOUT, async || {
             if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
         })
         .await;
@@ -100,7 +104,7 @@ impl Bus {
         self.is_held().await;
         let mut held = self.held.lock().unwrap().pop().unwrap();
         self.say(true).await;
-        held.set_read_timeout(Some(LIMIT)).unwrap();
+        held.set_read_timeout(Some(TIMEOUT)).unwrap();
         let closed = self.jobs.blocking("sleep", move || held.read(&mut [0])).await.unwrap();
         assert_eq!(closed.unwrap(), 0, "the node never lets the machine sleep");
     }
@@ -122,7 +126,7 @@ async fn node_with(
     let variables = vec![("DBUS_SYSTEM_BUS_ADDRESS".to_owned(), bus.address.clone())];
     let mut node = Node::with(name, Setup { variables, ..setup });
     match inviter {
-        Some(inviter) => node.join_at(inviter, &["--voter"]).await,
+        Some(inviter) => node.join_via(inviter, &["--voter"]).await,
         None => drop(node.start(&[]).await),
     }
     bus.is_held().await;
@@ -130,13 +134,13 @@ async fn node_with(
 }
 
 async fn say(node: &Node, words: &str) {
-    let who = As { instance: "writer", request: None };
+    let who = CallOptions { instance: "writer", request: None };
     node.http().call("send_message", json!({"message": words}), who).await.unwrap();
 }
 
 /// Waits until a node shows another one in a state.
 async fn shows(node: &Node, name: &str, state: &str) {
-    wait::until(&format!("{name} {state}"), LIMIT, async || {
+    wait::until(&format!("{name} {state}"), TIMEOUT, async || {
         let status = node.status().await;
         let members = status["members"].as_array().cloned().unwrap_or_default();
         let is = |member: &Value| member["name"] == name && member["state"] == state;
@@ -155,7 +159,7 @@ async fn either_of_two_lids_closes_and_the_other_machine_goes_on() {
     say(&one.0, "both are awake").await;
     let (mut goes, mut stays) = (&one, &two);
     for round in 0..4 {
-        wait::until("a second copy", LIMIT, async || {
+        wait::until("a second copy", TIMEOUT, async || {
             let status = stays.0.status().await;
             let warnings = status["warnings"].to_string();
             if warnings.contains("is on the disk of") { Err(format!("{status:#}")) } else { Ok(()) }
@@ -207,7 +211,7 @@ async fn write_one(node: &Node, words: &str) -> Option<Value> {
 /// Returns who decides now, and who does not.
 async fn deciding(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
     let [one, two] = pair;
-    let leader = wait::until("a machine that decides, and a copy", LIMIT, async || {
+    let leader = wait::until("a machine that decides, and a copy", TIMEOUT, async || {
         let (here, there) = (one.0.status().await, two.0.status().await);
         let is_well = here["leader"] == there["leader"] && here["leader"].is_string();
         let up = here["members"].as_array().unwrap().iter().all(|it| it["state"] == "up");
@@ -230,7 +234,7 @@ async fn close_lids(pair: [&(Node, Bus); 2]) {
         goes.1.say(false).await;
     }
     let [decides, other] = deciding(pair).await;
-    let shown = decides.0.nexus(&["status"]).await.good().stdout;
+    let shown = decides.0.nexus(&["status"]).await.success().stdout;
     let (free, held) = (other.0.name(), decides.0.name());
     let said = format!("may go at any time: {free}; only with notice: {held}");
     assert!(shown.contains(&said), "{shown}");
@@ -243,7 +247,7 @@ async fn close_lids(pair: [&(Node, Bus); 2]) {
     let answer = write_one(&other.0, "only with notice").await.unwrap();
     assert_eq!(answer["state"], "queued-local", "{answer}");
     // Besides that one, those of the writer there.
-    wait::until("more that wait", LIMIT, async || {
+    wait::until("more that wait", TIMEOUT, async || {
         let queued = other.0.status().await["queued"].clone();
         if queued.as_u64() > Some(1) { Ok(()) } else { Err(queued) }
     })
@@ -257,7 +261,7 @@ async fn said(node: &Node) -> BTreeMap<String, usize> {
     let (mut times, mut last) = (BTreeMap::new(), json!(0));
     loop {
         let args = json!({"afterId": last, "count": 500}).to_string();
-        let read = node.nexus(&["call", "read_messages", &args]).await.good().json();
+        let read = node.nexus(&["call", "read_messages", &args]).await.success().json();
         let messages = read["messages"].as_array().unwrap();
         let Some(newest) = messages.last() else { return times };
         last = newest["id"].clone();
@@ -291,7 +295,7 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     };
     tokio::join!(write(&one.0, &written), write(&two.0, &written), lids);
     for (node, _bus) in [&one, &two] {
-        wait::until("an empty outbox", LIMIT, async || {
+        wait::until("an empty outbox", TIMEOUT, async || {
             let status = node.status().await;
             if status["queued"] == 0 { Ok(()) } else { Err(status) }
         })
@@ -303,7 +307,7 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     let (mut lost, mut left) = if is_one { (one, two) } else { (two, one) };
     lost.0.kill();
     left.0.terminate().await;
-    let recovered = left.0.nexus(&["recover", "--yes"]).await.good();
+    let recovered = left.0.nexus(&["recover", "--yes"]).await.success();
     assert!(recovered.stdout.contains("goes on with everything"), "{recovered}");
     left.0.start(&[]).await;
     let answered = written.answered.into_inner().unwrap();

@@ -5,7 +5,7 @@
 #![cfg(target_os = "linux")]
 
 use nexus_tests::network::Network;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ fn node(number: usize, namespace: String, arguments: &[&str]) -> Node {
 /// Waits until all vote and are up, and each of them writes.
 async fn all_serve(nodes: &[Node]) {
     for node in nodes {
-        wait::until("all voters", LIMIT, async || {
+        wait::until("all voters", TIMEOUT, async || {
             let status = node.status().await;
             let members = status["members"].as_array().unwrap().iter();
             let there = members.filter(|it| it["role"] == "voter" && it["state"] == "up");
@@ -32,7 +32,7 @@ async fn all_serve(nodes: &[Node]) {
         })
         .await;
         let said = node.nexus(&["call", "send_message", r#"{"message": "here"}"#]).await;
-        assert!(said.good().json()["messageId"].is_u64(), "{}", node.name());
+        assert!(said.success().json()["messageId"].is_u64(), "{}", node.name());
     }
 }
 
@@ -56,7 +56,7 @@ async fn by_code(namespaces: Vec<String>) -> Vec<Node> {
 #[tokio::test(flavor = "multi_thread")]
 async fn machines_that_speak_ipv6_only_are_a_cluster() {
     let Some(mut network) = network('v') else { return };
-    let hosts = [1, 2, 3].map(|number| network.host_of_ipv6(number).unwrap()).to_vec();
+    let hosts = [1, 2, 3].map(|number| network.ipv6_host(number).unwrap()).to_vec();
     let nodes = by_code(hosts).await;
     all_serve(&nodes).await;
     let status = nodes[0].status().await;

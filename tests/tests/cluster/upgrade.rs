@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 
 /// Puts the program into a folder, as another version if `digit` is given: it stands in the place
@@ -36,7 +36,7 @@ fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
 async fn version(program: &Path) -> String {
     let mut asks = std::process::Command::new(program);
     asks.args(["version", "--json"]);
-    text(&command::run(asks).await.good().json()["version"])
+    text(&command::run(asks).await.success().json()["version"])
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,31 +48,31 @@ async fn a_machine_takes_the_newer_program_of_another_one() {
     let mut desk_node = Node::with("desk", with(desk.clone()));
     desk_node.start(&[]).await;
     let mut lap = Node::with("lap", with(program(&new, Some(b'9'))));
-    lap.join_at(&desk_node, &["--voter"]).await;
+    lap.join_via(&desk_node, &["--voter"]).await;
     let (before, after) = (version(&desk).await, version(&new.join("nexus")).await);
     assert_ne!(before, after);
 
     // Everybody sees who lags, and what to type there.
     let advice = format!("desk runs an older nexus than {after}: type `nexus upgrade` there");
-    wait::until("the advice", LIMIT, async || {
+    wait::until("the advice", TIMEOUT, async || {
         let shown = lap.nexus(&["status"]).await;
         if shown.stderr.contains(&advice) { Ok(()) } else { Err(shown.to_string()) }
     })
     .await;
-    let offered = desk_node.nexus(&["upgrade", "--check"]).await.good();
+    let offered = desk_node.nexus(&["upgrade", "--check"]).await.success();
     assert_eq!(offered.stdout, format!("lap has nexus {after}, and this machine {before}\n"));
     let unknown = desk_node.nexus(&["upgrade", "--from", "box"]).await;
     assert!(unknown.code() == 1 && unknown.stderr.contains("the others are lap"), "{unknown}");
     assert_eq!(version(&desk).await, before, "nothing was changed");
 
     let process = desk_node.pid();
-    let done = desk_node.nexus(&["upgrade", "--yes"]).await.good();
+    let done = desk_node.nexus(&["upgrade", "--yes"]).await.success();
     assert_eq!(done.stdout, format!("this machine runs nexus {after} now, from lap\n"));
     assert_eq!((version(&desk).await, desk_node.pid()), (after.clone(), process));
     assert!(old.join("nexus-hook").is_file());
     let left: Vec<_> = std::fs::read_dir(&old).unwrap().map(|it| it.unwrap().file_name()).collect();
     assert!(left.iter().all(|name| !name.to_string_lossy().starts_with('.')), "{left:?}");
-    wait::until("both as they were", LIMIT, async || {
+    wait::until("both as they were", TIMEOUT, async || {
         let status = lap.status().await;
         let members = status["members"].as_array().unwrap();
         let is_well = members.iter().all(|it| it["state"] == "up" && it["version"] == *after);
@@ -80,13 +80,13 @@ async fn a_machine_takes_the_newer_program_of_another_one() {
         if is_well && is_quiet { Ok(()) } else { Err(status) }
     })
     .await;
-    let again = desk_node.nexus(&["upgrade"]).await.good();
+    let again = desk_node.nexus(&["upgrade"]).await.success();
     assert!(again.stdout.contains("is the newest"), "{again}");
 
     // A program that somebody else put there is taken by a plain restart.
     std::fs::copy(command::binary(), old.join("next")).unwrap();
     std::fs::rename(old.join("next"), &desk).unwrap();
-    let back = desk_node.nexus(&["restart"]).await.good();
+    let back = desk_node.nexus(&["restart"]).await.success();
     assert_eq!(back.stdout, format!("the node serves again, as nexus {before}\n"));
     assert_eq!(desk_node.pid(), process);
 }
@@ -104,10 +104,10 @@ async fn nothing_runs_before_consent_and_a_bad_hook_installs_nothing() {
     let mark = folder.path().join("has-run");
     let hook = format!("#!/bin/sh\n: > '{}'\n", mark.display());
     std::fs::write(other.join("nexus-hook"), hook).unwrap();
-    lap.join_at(&desk, &["--learner"]).await;
+    lap.join_via(&desk, &["--learner"]).await;
     let installed = || std::fs::metadata(own.join("nexus")).unwrap().ino();
     let before = installed();
-    let hash = wait::until("the offer", LIMIT, async || {
+    let hash = wait::until("the offer", TIMEOUT, async || {
         let offered = desk.nexus(&["upgrade", "--from", "lap", "--check", "--json"]).await.json();
         offered["offer"]["hash"].as_str().map(str::to_owned).ok_or(offered)
     });

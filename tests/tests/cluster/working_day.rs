@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_rt::{Backoff, Jobs};
-use nexus_tests::cables::Cables;
-use nexus_tests::call::{Http, Speaker};
-use nexus_tests::choices::{Choices, number};
-use nexus_tests::process::{LIMIT, Node, agree, text};
+use nexus_tests::call::{Caller, Http};
+use nexus_tests::process::{Node, TIMEOUT, converge, text};
+use nexus_tests::random::{Rng, env_number};
+use nexus_tests::udp_proxy::UdpProxy;
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -47,8 +47,8 @@ struct Day {
     wrong: Mutex<Option<String>>,
 }
 
-fn speaker(own: usize) -> Speaker {
-    Speaker::Codex(format!("c-{own}"))
+fn caller(own: usize) -> Caller {
+    Caller::Codex(format!("c-{own}"))
 }
 
 impl Day {
@@ -62,9 +62,9 @@ impl Day {
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
         loop {
             let http = self.nodes.lock().unwrap()[own].clone();
-            match http.call_as(&speaker(own), tool, args.clone(), Some(id)).await {
+            match http.call_as(&caller(own), tool, args.clone(), Some(id)).await {
                 Ok(answer) => return Some(answer),
-                Err(failed) if failed.may_pass() && since.elapsed() < ANSWERED => {
+                Err(failed) if failed.is_retryable() && since.elapsed() < ANSWERED => {
                     tokio::time::sleep(backoff.next()).await;
                 }
                 Err(failed) => {
@@ -112,7 +112,7 @@ async fn converse(day: Arc<Day>, own: usize, all: usize, pause: Duration) {
         if !day.is_evening.load(Ordering::Acquire) {
             let to = (own + 1 + round % (all - 1)) % all;
             let count = day.sent.lock().unwrap().get(&(own, to)).copied().unwrap_or_default();
-            let note = json!({"to": speaker(to).id(), "text": format!("{own} {count}")});
+            let note = json!({"to": caller(to).id(), "text": format!("{own} {count}")});
             let Some(sent) = day.call(own, "send", note, &format!("s-{round}")).await else {
                 return;
             };
@@ -133,15 +133,15 @@ async fn converse(day: Arc<Day>, own: usize, all: usize, pause: Duration) {
 }
 
 /// Something happens to some machines, and passes.
-async fn happen(day: &Day, nodes: &mut [Node], cables: &Cables, choices: &mut Choices) -> String {
+async fn happen(day: &Day, nodes: &mut [Node], proxy: &UdpProxy, rng: &mut Rng) -> String {
     let count = u64::try_from(nodes.len()).unwrap();
-    let at = usize::try_from(choices.below(count)).unwrap();
+    let at = usize::try_from(rng.below(count)).unwrap();
     let other = (at + 1) % nodes.len();
-    let pause = Duration::from_millis(500 + choices.below(3_500));
+    let pause = Duration::from_millis(500 + rng.below(3_500));
     // So long without a majority that nobody waits for it any more.
     let long = pause + Duration::from_secs(4);
     let name = nodes[at].name().to_owned();
-    let what = match choices.below(6) {
+    let what = match rng.below(6) {
         0 => {
             nodes[at].freeze();
             tokio::time::sleep(pause).await;
@@ -179,9 +179,9 @@ async fn happen(day: &Day, nodes: &mut [Node], cables: &Cables, choices: &mut Ch
             "and the next one lost their power"
         }
         _ => {
-            cables.cut(at);
+            proxy.isolate(at);
             tokio::time::sleep(pause).await;
-            cables.mend();
+            proxy.heal();
             "lost its network"
         }
     };
@@ -193,26 +193,26 @@ async fn happen(day: &Day, nodes: &mut [Node], cables: &Cables, choices: &mut Ch
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_working_day_loses_nothing_and_doubles_nothing() {
-    let rounds = number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
-    let all = usize::try_from(number("NEXUS_TEST_NODES").unwrap_or(NODES)).unwrap();
-    let (mut choices, seed) = Choices::seeded();
+    let rounds = env_number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
+    let all = usize::try_from(env_number("NEXUS_TEST_NODES").unwrap_or(NODES)).unwrap();
+    let (mut rng, seed) = Rng::seeded();
     eprintln!(
         "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_ROUNDS={rounds} NEXUS_TEST_NODES={all} cargo \
          test -p nexus-tests --test cluster working_day"
     );
-    let cables = Cables::new(all);
+    let proxy = UdpProxy::new(all);
     let mut nodes: Vec<Node> = Vec::new();
     for at in 0..all {
-        let mut node = Node::with(&format!("desk-{at}"), cables.setup(at));
+        let mut node = Node::with(&format!("desk-{at}"), proxy.setup(at));
         match nodes.first() {
-            Some(first) => node.join_at(first, &["--voter"]).await,
+            Some(first) => node.join_via(first, &["--voter"]).await,
             None => drop(node.start(&[]).await),
         }
         nodes.push(node);
     }
     for (at, node) in nodes.iter().enumerate() {
         let name = json!({"name": format!("c{at}")});
-        node.http().call_as(&speaker(at), "set_profile", name, None).await.unwrap();
+        node.http().call_as(&caller(at), "set_profile", name, None).await.unwrap();
     }
     let day = Arc::new(Day {
         nodes: Mutex::new(nodes.iter().map(|node| node.http().clone()).collect()),
@@ -229,13 +229,13 @@ async fn a_working_day_loses_nothing_and_doubles_nothing() {
         jobs.spawn("conversation", converse(Arc::clone(&day), own, all, pause));
     }
     for _ in 0..rounds {
-        let what = happen(&day, &mut nodes, &cables, &mut choices).await;
+        let what = happen(&day, &mut nodes, &proxy, &mut rng).await;
         eprintln!("{what}");
         assert_eq!(*day.wrong.lock().unwrap(), None);
-        tokio::time::sleep(Duration::from_millis(choices.below(1_500))).await;
+        tokio::time::sleep(Duration::from_millis(rng.below(1_500))).await;
     }
     day.is_evening.store(true, Ordering::Release);
-    wait::until("every message", LIMIT, async || {
+    wait::until("every message", TIMEOUT, async || {
         let missing = day.missing();
         if missing.is_empty() { Ok(()) } else { Err(missing.join("; ")) }
     })
@@ -247,7 +247,7 @@ async fn a_working_day_loses_nothing_and_doubles_nothing() {
         assert_eq!(*read, expected, "{way:?}: each once, and in order");
     }
     let nodes: Vec<&Node> = nodes.iter().collect();
-    agree(&nodes, LIMIT).await;
+    converge(&nodes, TIMEOUT).await;
     let sent: usize = day.sent.lock().unwrap().values().sum();
     eprintln!("{sent} messages, {} of them queued", day.queued.load(Ordering::Relaxed));
 }

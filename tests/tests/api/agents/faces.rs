@@ -3,8 +3,8 @@
 use std::net::TcpStream;
 
 use nexus_tests::agent::SESSION;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tungstenite::protocol::frame::coding::CloseCode;
@@ -39,7 +39,7 @@ fn session(desk: &Desk, id: &str, messages: usize) {
 fn socket(node: &Node, first: &Value) -> WebSocket<TcpStream> {
     let address = node.http().url().trim_start_matches("http://");
     let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(LIMIT)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (mut socket, _) = tungstenite::client(format!("ws://{address}/ws"), stream).unwrap();
     socket.send(Message::text(first.to_string())).unwrap();
     socket
@@ -93,8 +93,8 @@ async fn the_routes_have_their_records_and_bounds_behind_the_token() {
     assert_eq!(known["runs"].as_array().unwrap().last().unwrap()["id"], run["id"]);
 
     // A model gets less of each.
-    let speaker = Speaker::Codex("other".to_owned());
-    let tool = async |input| http.call_as(&speaker, "coding_agents", input, None).await.unwrap();
+    let caller = Caller::Codex("other".to_owned());
+    let tool = async |input| http.call_as(&caller, "coding_agents", input, None).await.unwrap();
     let sessions = tool(json!({"action": "sessions"})).await["sessions"].take();
     assert_eq!((count(&sessions), sessions[0].get("last_user")), (15, None));
     let read = tool(json!({"action": "session", "agent": "claude", "session_id": "long"})).await;
@@ -134,7 +134,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
         (next(&mut late)["kind"].take(), next(&mut late)["run"]["seq"].take()),
         (json!("ready"), json!(2))
     );
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     let all: Vec<_> = (0..6).map(|_| next(&mut early)).collect();
     let of = |pointer| json!(all.iter().map(|it| it.pointer(pointer)).collect::<Vec<_>>());
     assert_eq!(of("/event/kind"), json!(["run", "started", "text", "text", "done", "run"]));
@@ -150,7 +150,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
 async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() {
     let (desk, sofa) = pair().await;
     let listed = async |is: &dyn Fn(&Value) -> bool| {
-        wait::until("the run where it was ordered", LIMIT, async || {
+        wait::until("the run where it was ordered", TIMEOUT, async || {
             let run = get(&sofa, "/api/coding?elsewhere=true").await["runs"][0].take();
             if is(&run) { Ok(run) } else { Err(run) }
         })
@@ -175,15 +175,15 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
     assert!(all["machines"][0]["trouble"].is_null() && all["machines"][1]["trouble"].is_string());
     let cut = listed(&|run| run["error"] != "").await;
     assert!(cut["status"] == "running" && text(&cut["error"]).ends_with("(device_offline)"));
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     desk.node.thaw();
     listed(&|run| run["id"] == id && run["status"] == "done" && run["error"] == "").await;
     let rest = get(&sofa, &format!("{path}?after=2")).await["events"].take();
     assert_eq!([&rest[0]["seq"], &rest[1]["kind"]], [&json!(3), &json!("done")]);
-    std::fs::remove_file(desk.go()).unwrap();
+    std::fs::remove_file(desk.resume_file()).unwrap();
 
     begin(&sofa).await;
-    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.success();
     let refused = listed(&|run| run["ended_at"].is_number()).await;
     assert!(refused["status"] == "failed" && text(&refused["error"]).ends_with("(not_allowed)"));
 }
@@ -192,7 +192,7 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
 async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_one() {
     let desk = Desk::found().await;
     let mut twin = Node::with("twin", desk.home.setup());
-    twin.join_at(&desk.node, &["--learner"]).await;
+    twin.join_via(&desk.node, &["--learner"]).await;
     let order = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
     let send = async |node: &Node| node.http().post("/api/coding/send", &order).await;
     let first = send(&desk.node).await.unwrap();
@@ -215,7 +215,7 @@ async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_
     }
     send(&twin).await.unwrap();
 
-    let _ended = twin.nexus(&["agents", "allow", "desk", "read"]).await.good();
+    let _ended = twin.nexus(&["agents", "allow", "desk", "read"]).await.success();
     let listed = get(&desk.node, "/api/coding/sessions?device=all").await["sessions"].take();
     assert_eq!(
         [&listed[0]["also_on"], &listed[1]["also_on"]],
@@ -223,7 +223,7 @@ async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_
     );
     let unclear = desk.node.nexus(&["sessions", SESSION]).await;
     assert!(unclear.stderr.contains("choose one with --on"), "{unclear}");
-    let _ended = desk.node.nexus(&["sessions", SESSION, "--on", "twin"]).await.good();
+    let _ended = desk.node.nexus(&["sessions", SESSION, "--on", "twin"]).await.success();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -269,7 +269,7 @@ async fn runs_that_cannot_be_read_are_a_warning_and_an_empty_list() {
     std::fs::write(desk.node.data().join("coding/runs.json"), "[{").unwrap();
     desk.node.start(&[]).await;
     assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
-    wait::until("the warning", LIMIT, async || {
+    wait::until("the warning", TIMEOUT, async || {
         let log = desk.node.log();
         let is_it = |line: &str| line.contains("WARN") && line.contains("runs");
         if log.lines().any(is_it) { Ok(()) } else { Err(log) }

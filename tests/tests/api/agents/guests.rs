@@ -3,8 +3,8 @@
 
 use nexus_tests::agent::SESSION;
 use nexus_tests::browser::Browser;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -20,8 +20,8 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
     let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
     assert!(desk.node.nexus(&["agents"]).await.stderr.contains("sofa, which is no machine"));
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
-    upgraded(&desk.node).await;
-    let listed = desk.node.nexus(&["agents"]).await.good().stdout;
+    wait_upgraded(&desk.node).await;
+    let listed = desk.node.nexus(&["agents"]).await.success().stdout;
     assert!(listed.contains("sofa may approve here, by agentRights"), "{listed}");
     assert!(desk.node.nexus(&["agents", "deny", "sofa"]).await.stderr.contains("agentRights"));
     let answer = async |node: &Node, words: &[&str]| {
@@ -30,7 +30,7 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
     let unasked = answer(&sofa, &["allow", "lap", "read"]).await;
     assert!(unasked.stderr.contains("have just asked"), "{unasked}");
     assert!(!sees(&lap).await && !sees(&sofa).await);
-    let shown = sofa.nexus(&["agents"]).await.good().to_string();
+    let shown = sofa.nexus(&["agents"]).await.success().to_string();
     assert!(shown.contains("nexus agents allow lap read --on desk"), "{shown}");
     for (node, words, why) in [
         (&lap, ["allow", "lap", "read"], "needs the right approve"),
@@ -43,13 +43,13 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
         assert!(!refused.status.success() && refused.stderr.contains(why), "{refused}");
     }
     assert!(!sees(&lap).await);
-    let allowed = answer(&sofa, &["allow", "lap", "read"]).await.good();
+    let allowed = answer(&sofa, &["allow", "lap", "read"]).await.success();
     assert!(allowed.stdout.contains("lap may read on desk") && sees(&lap).await, "{allowed}");
 
     // No is an answer, too; and a person who approves does not let themselves in from elsewhere.
     let order = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
     assert_eq!(outcome(&lap, "send", order.clone()).await, "not_allowed");
-    let _ended = answer(&sofa, &["deny", "lap"]).await.good();
+    let _ended = answer(&sofa, &["deny", "lap"]).await.success();
     let refused = lap.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
     assert!(refused.contains("does not let you") && sees(&lap).await, "{refused}");
 }
@@ -62,11 +62,11 @@ async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves()
     };
     let desk = Desk::found().await;
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
-    upgraded(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.good();
+    wait_upgraded(&desk.node).await;
+    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.success();
     let order = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
-    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "approve"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "approve"]).await.success();
     assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
     let own =
         sofa.nexus(&["agents", "allow", "lap", "steer", "--on", "desk", "--as", "anna"]).await;
@@ -86,19 +86,20 @@ async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings_say_so() {
     let desk = Desk::with(json!({"confirmOrders": true})).await;
-    upgraded(&desk.node).await;
-    let speaker = Speaker::Codex("other".to_owned());
+    wait_upgraded(&desk.node).await;
+    let caller = Caller::Codex("other".to_owned());
     let call = async |input: &Value, request| {
-        desk.node.http().call_as(&speaker, "coding_agents", input.clone(), Some(request)).await
+        desk.node.http().call_as(&caller, "coding_agents", input.clone(), Some(request)).await
     };
     let say = async |word| {
-        let asked = wait::until("the question", LIMIT, async || {
+        let asked = wait::until("the question", TIMEOUT, async || {
             let list = get(&desk.node, "/api/coding/approvals").await;
             let first = list["approvals"][0].clone();
             if first["input"].is_null() { Err(list) } else { Ok(first) }
         });
         let asked = asked.await;
-        let _ended = desk.node.nexus(&["agents", "answer", &text(&asked["id"]), word]).await.good();
+        let _ended =
+            desk.node.nexus(&["agents", "answer", &text(&asked["id"]), word]).await.success();
         text(&asked["input"]["command"])
     };
     call(&json!({"action": "sessions"}), "look").await.unwrap();
@@ -109,7 +110,7 @@ async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings
     let words =
         format!(r#"codex:other wants to tell Claude Code on desk, in session "{SESSION}": "wait""#);
     assert_eq!(say("yes").await, words);
-    let run = wait::until("the run that was allowed", LIMIT, async || {
+    let run = wait::until("the run that was allowed", TIMEOUT, async || {
         let view = get(&desk.node, "/api/coding").await;
         view["runs"][0].get("id").cloned().ok_or(view)
     });
@@ -137,7 +138,7 @@ async fn the_owner_says_always_or_no_on_their_own_page() {
     };
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;
-    upgraded(&desk.node).await;
+    wait_upgraded(&desk.node).await;
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
     let mut press = |button: &str| {
         let button = format!("document.querySelector('#to-let-in button[value={button}]')");

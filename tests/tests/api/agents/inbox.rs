@@ -1,7 +1,7 @@
 //! `nexus inbox` lists the same items as the web UI, until they are settled.
 
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, text, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use nexus_tests::web::Session;
 use serde_json::json;
@@ -11,10 +11,11 @@ use crate::agents::Desk;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_inbox_lists_approvals_and_reviews() {
     let desk = Desk::found().await;
-    upgraded(&desk.node).await;
-    let anna =
-        async |words: &[&str]| desk.node.nexus(&[words, &["--as", "anna"]].concat()).await.good();
-    let agent = Speaker::Codex("one".to_owned());
+    wait_upgraded(&desk.node).await;
+    let anna = async |words: &[&str]| {
+        desk.node.nexus(&[words, &["--as", "anna"]].concat()).await.success()
+    };
+    let agent = Caller::Codex("one".to_owned());
     let call = async |tool: &str, args| {
         desk.node.http().call_as(&agent, tool, args, None).await.unwrap();
     };
@@ -23,7 +24,7 @@ async fn the_inbox_lists_approvals_and_reviews() {
     call("board", json!({"action": "hand_in", "taskId": "1", "files": ["cart.rs"]})).await;
     let folder = desk.home.path().to_str().unwrap();
     let _started = anna(&["runs", "start", "claude", "ask", "--detach", "--folder", folder]).await;
-    let inbox = wait::until("the approval", LIMIT, async || {
+    let inbox = wait::until("the approval", TIMEOUT, async || {
         let inbox = anna(&["inbox", "--json"]).await.json();
         if inbox["pending"]["approvals"][0].is_null() { Err(inbox) } else { Ok(inbox) }
     });

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Desk, Speaker, sofa, text};
+use super::{Caller, Desk, sofa, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() {
@@ -14,7 +14,7 @@ async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() 
         std::fs::write(project.join(format!("{number}.jsonl")), format!("{line}\n")).unwrap();
     }
     let sofa = sofa(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     for (command, key, all) in
         [(&["sessions"][..], "sessions", 601), (&["agents", "search", "walrus"], "hits", 600)]
     {
@@ -23,11 +23,11 @@ async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() 
             assert_eq!(list[key].as_array().unwrap().len(), expected);
             assert_eq!(list["more"] == true, expected < all);
         }
-        let short = sofa.nexus(command).await.good();
+        let short = sofa.nexus(command).await.success();
         assert!(short.stderr.contains("for more"), "{short}");
     }
     let (caller, search) =
-        (Speaker::Codex("a".to_owned()), json!({"action": "search", "text": "walrus"}));
+        (Caller::Codex("a".to_owned()), json!({"action": "search", "text": "walrus"}));
     let found = sofa.http().call_as(&caller, "coding_agents", search, None).await.unwrap();
     assert!(text(&found["note"]).contains("Older sessions are left out"), "{found}");
 }

@@ -30,6 +30,6 @@ async fn measure_the_way_of_a_word() {
     desk.node.http().post("/api/coding/send", &order).await.unwrap();
     browser.wait_for("document.body.textContent.includes('Look @')");
     let ages = browser.run(AGES);
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     eprintln!("a word takes {} ms in the median, {} ms at p99", ages[150], ages[296]);
 }

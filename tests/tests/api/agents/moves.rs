@@ -7,7 +7,7 @@ use std::process::Command;
 use nexus_tests::agent::{Home, SESSION};
 use nexus_tests::browser::Browser;
 use nexus_tests::command::Running;
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -33,19 +33,23 @@ impl Team {
             git(&folder, arguments);
         }
         std::fs::write(folder.join("clock.rs"), "two\n").unwrap();
-        desk_home.say(&folder, "why does the kiln test flake", "It reads the clock twice.");
+        desk_home.write_session(
+            &folder,
+            "why does the kiln test flake",
+            "It reads the clock twice.",
+        );
         let mut desk = Node::with("desk", desk_home.setup());
         desk.start(&[]).await;
         let mut sofa = Node::with("sofa", sofa_home.setup());
-        sofa.join_at(&desk, &["--voter"]).await;
+        sofa.join_via(&desk, &["--voter"]).await;
         let third = Node::join("third", &desk, &["--voter"]).await;
-        wait::until("three voters", LIMIT, async || {
+        wait::until("three voters", TIMEOUT, async || {
             let status = desk.status().await;
             if status["tolerance"] == 1 { Ok(()) } else { Err(status) }
         })
         .await;
         for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-            let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.good();
+            let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
         }
         Self { desk, sofa, _third: third, desk_home, sofa_home }
     }
@@ -103,8 +107,8 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     assert!(again.stderr.contains("on sofa already"), "{again}");
 
     std::fs::write(team.there().join("clock.rs"), "three\n").unwrap();
-    team.desk_home.say(&team.desk_home.path().join("kiln"), "another way", "Yes.");
-    let back = desk.nexus(&["move", "5f0c", "--to", "desk", "--json"]).await.good().json();
+    team.desk_home.write_session(&team.desk_home.path().join("kiln"), "another way", "Yes.");
+    let back = desk.nexus(&["move", "5f0c", "--to", "desk", "--json"]).await.success().json();
     let kept = Path::new(&text(&back["set_aside"])).join(format!("1-{SESSION}.jsonl"));
     assert!(std::fs::read_to_string(kept).unwrap().contains("another way"));
     let here = team.desk_home.path().join("kiln/clock.rs");
@@ -116,8 +120,8 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION}).to_string();
     for (node, is_closed) in [(&mut team.desk, false), (&mut team.sofa, true)] {
         node.kill();
-        let hook = Running::fed(node.command(&["hook", "claude"]), input.as_bytes());
-        let told = hook.end(LIMIT).await.good();
+        let hook = Running::with_stdin(node.command(&["hook", "claude"]), input.as_bytes());
+        let told = hook.wait(TIMEOUT).await.success();
         assert_eq!(told.stdout.contains("this session has moved"), is_closed, "{told}");
     }
 }
@@ -133,7 +137,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     // Each turn brings a new one.
     assert_eq!(say(&team.desk, "mend it", "desk").await.unwrap()["status"], "done");
     let before = text(&copies["copies"][0]["as_of"]);
-    wait::until("a new copy", LIMIT, async || {
+    wait::until("a new copy", TIMEOUT, async || {
         let copies = team.desk.nexus(&["move", "--json"]).await.json();
         let as_of = text(&copies["copies"][0]["as_of"]);
         if as_of > before { Ok(()) } else { Err(copies) }
@@ -141,7 +145,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     .await;
     team.desk.kill();
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa", "--json"];
-    let moved = wait::until("the copy goes on", LIMIT, async || {
+    let moved = wait::until("the copy goes on", TIMEOUT, async || {
         let ended = team.sofa.nexus(&take).await;
         if ended.status.success() { Ok(ended.json()) } else { Err(format!("{ended}")) }
     })
@@ -154,7 +158,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
 
     // The lid opens again: nobody writes there any more.
     team.desk.start(&[]).await;
-    wait::until("the desk knows", LIMIT, async || {
+    wait::until("the desk knows", TIMEOUT, async || {
         let held = typed(&team.desk).await;
         if held["decision"] == "block" { Ok(()) } else { Err(held) }
     })
@@ -164,9 +168,9 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
 
     // Back at the desk, it is copied again without anybody saying so.
     sees(&team.desk, "sofa").await;
-    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.good();
+    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
     assert_eq!(say(&team.desk, "once more", "desk").await.unwrap()["status"], "done");
-    wait::until("a copy after its return", LIMIT, async || {
+    wait::until("a copy after its return", TIMEOUT, async || {
         let copies = team.sofa.nexus(&["move", "--json"]).await.json();
         if copies["copies"][0]["from"] == "desk" { Ok(()) } else { Err(copies) }
     })
@@ -180,7 +184,7 @@ async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
         Err(why) => return skip("a copy on the page", why),
     };
     let mut team = Team::found().await;
-    let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.good();
+    let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
     browser.open(&text(&team.sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
     team.desk.kill();
     browser.open(&format!("{}/agents/claude:{SESSION}@desk", team.sofa.http().url()));
@@ -196,7 +200,7 @@ async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
 
 /// Waits until the last run of a machine has said this.
 async fn last_says(node: &Node, words: &str) -> Value {
-    wait::until(words, LIMIT, async || {
+    wait::until(words, TIMEOUT, async || {
         let mut view = node.http().get("/api/coding").await.unwrap();
         if view["runs"][0]["output"] == words { Ok(view["runs"].take()) } else { Err(view) }
     })
@@ -218,7 +222,7 @@ async fn set_to_work(desk: &Node, next: &str) {
 /// Begins a move from the desk, and returns once the log has it.
 async fn begin_move(desk: &Node) -> Running {
     let moving = Running::start(desk.command(&["move", "5f0c", "--to", "sofa"]));
-    wait::until("the session is closed", LIMIT, async || {
+    wait::until("the session is closed", TIMEOUT, async || {
         let held = typed(desk).await;
         if held["decision"] == "block" { Ok(()) } else { Err(moving.stderr()) }
     })
@@ -233,7 +237,7 @@ async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
     set_to_work(&team.desk, "one").await;
     let moving = begin_move(&team.desk).await;
     team.sofa.kill();
-    let failed = moving.end(LIMIT).await;
+    let failed = moving.wait(TIMEOUT).await;
     assert!(failed.stderr.contains("The session stays on desk"), "{failed}");
     last_says(&team.desk, "Looking at: one").await;
     team.sofa.start(&[]).await;
@@ -248,7 +252,7 @@ async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
     sees(&team.sofa, "desk").await;
     let refused = say(&team.sofa, "early", "sofa").await.unwrap_err();
     assert!(refused.contains("on its way"), "{refused}");
-    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.good();
+    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
 
     // Whoever has typed it: the move goes on, with no more rights than the work had.
     set_to_work(&team.desk, "three").await;
@@ -264,7 +268,7 @@ async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
 /// Waits until a machine gets answers from another one, and both are up to date.
 async fn sees(node: &Node, other: &str) {
     let path = format!("/api/coding?device={other}");
-    wait::until(other, LIMIT, async || {
+    wait::until(other, TIMEOUT, async || {
         node.http().get("/api/peers").await?;
         node.http().get(&path).await
     })
@@ -285,8 +289,8 @@ async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
     let refused = team.desk.nexus(&["move", "5f0c", "--to", "sofa"]).await;
     assert!(refused.stderr.contains("another agent"), "{refused}");
     assert_eq!(git(&team.there(), &["branch", "--show-current"]), "hotfix\n");
-    std::fs::write(team.sofa_home.go(), "").unwrap();
-    let moved = wait::until("the move", LIMIT, async || {
+    std::fs::write(team.sofa_home.resume_file(), "").unwrap();
+    let moved = wait::until("the move", TIMEOUT, async || {
         let ended = team.desk.nexus(&["move", "5f0c", "--to", "sofa"]).await;
         if ended.status.success() { Ok(ended) } else { Err(format!("{ended}")) }
     });
@@ -297,7 +301,7 @@ async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_without_the_steer_permission_is_a_permission_error() {
     let team = Team::found().await;
-    let _ended = team.desk.nexus(&["agents", "allow", "sofa", "read"]).await.good();
+    let _ended = team.desk.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
     let refused = team.sofa.nexus(&take).await;
     let expected = "error: permission denied: you may not steer the agents of desk; ask a person \

@@ -1,8 +1,8 @@
 //! Runs on another machine, as programs and conversations have them.
 
 use nexus_tests::agent::SESSION;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text};
 use serde_json::{Value, json};
 
 use crate::agents::{Desk, get, run_is, sofa};
@@ -11,7 +11,7 @@ use crate::agents::{Desk, get, run_is, sofa};
 pub(crate) async fn pair() -> (Desk, Node) {
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     (desk, sofa)
 }
 
@@ -28,7 +28,7 @@ pub(crate) async fn begin(node: &Node) -> (String, String) {
 async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
     let (desk, sofa) = pair().await;
     let http = sofa.http();
-    let events = || http.client().get(format!("{}/api/coding/events", http.url())).timeout(LIMIT);
+    let events = || http.client().get(format!("{}/api/coding/events", http.url())).timeout(TIMEOUT);
     assert_eq!(events().send().await.unwrap().status(), 401);
     let mut events = events().bearer_auth(http.token()).send().await.unwrap();
     let (id, path) = begin(&sofa).await;
@@ -56,7 +56,7 @@ async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
 async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_what_was_known() {
     let (mut desk, sofa) = pair().await;
     let ((own, own_path), (_, foreign)) = (begin(&desk.node).await, begin(&sofa).await);
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     assert_eq!(get(&desk.node, &foreign).await["run"]["status"], "stopped");
     let stop = json!({"run": own, "device": "desk"});
     assert_eq!(
@@ -64,7 +64,7 @@ async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_wha
         "not_allowed"
     );
     assert_eq!(get(&desk.node, &own_path).await["run"]["status"], "running");
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
 
     let all = "/api/coding/sessions?device=all&id=5f0c";
     let known = get(&sofa, all).await;
@@ -79,10 +79,10 @@ async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_wha
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_reads_searches_and_orders_once_within_its_limits() {
     let (desk, sofa) = pair().await;
-    let speaker = Speaker::Codex("other".to_owned());
+    let caller = Caller::Codex("other".to_owned());
     let call = async |mut input: Value, request| {
         input["device"] = json!("desk");
-        sofa.http().call_as(&speaker, "coding_agents", input, request).await
+        sofa.http().call_as(&caller, "coding_agents", input, request).await
     };
     let ask = async |input| call(input, None).await.unwrap();
     assert_eq!(ask(json!({"action": "agents"})).await["machines"][0]["agents"][0], "claude");
@@ -107,9 +107,9 @@ async fn a_conversation_reads_searches_and_orders_once_within_its_limits() {
     let (of_person, _) = begin(&sofa).await;
     call(json!({"action": "stop", "run_id": of_person}), None).await.unwrap_err();
     assert_eq!(ask(json!({"action": "stop", "run_id": first})).await["stopped"], true);
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     run_is(&sofa, &format!("/api/coding/runs/{of_person}"), |run| run["status"] == "done").await;
     // The log has who began what, and no word of it.
-    let events = sofa.nexus(&["call", "list_events", "{}"]).await.good().stdout;
+    let events = sofa.nexus(&["call", "list_events", "{}"]).await.success().stdout;
     assert!(events.contains(&first) && !events.contains("Look"), "{events}");
 }

@@ -1,7 +1,7 @@
 //! Grants end when they should, and damaged local files neither extend them nor get lost.
 
 use nexus_tests::agent::{Home, SESSION};
-use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::agents::remote::begin;
 use crate::agents::{Desk, get, outcome, run_is, sofa};
 
 async fn allow(node: &Node, arguments: &[&str]) -> String {
-    node.nexus(&[&["agents", "allow"], arguments].concat()).await.good().stderr
+    node.nexus(&[&["agents", "allow"], arguments].concat()).await.success().stderr
 }
 
 async fn grants(node: &Node) -> Value {
@@ -25,13 +25,14 @@ async fn restart_with(desk: &mut Desk, file: &str, content: &str) {
 
 async fn is_deleted(desk: &Desk, file: &str) {
     let path = desk.node.data().join(file);
-    wait::until(file, LIMIT, async || if path.exists() { Err("it exists") } else { Ok(()) }).await;
+    wait::until(file, TIMEOUT, async || if path.exists() { Err("it exists") } else { Ok(()) })
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expiries_in_the_local_file_move_into_the_log() {
     let mut desk = Desk::found().await;
-    upgraded(&desk.node).await;
+    wait_upgraded(&desk.node).await;
     allow(&desk.node, &["person:ben", "steer"]).await;
     allow(&desk.node, &["person:eve", "steer"]).await;
     let expiry = |until: u64| json!({"until": until, "before": "read", "by": "person:anna"});
@@ -65,30 +66,30 @@ async fn damaged_files_are_kept_and_reported() {
 async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;
-    upgraded(&desk.node).await;
+    wait_upgraded(&desk.node).await;
     let order = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert!(!allow(&desk.node, &["person:ben@Sofa", "steer"]).await.contains("any machine"));
     assert_eq!(grants(&desk.node).await[0]["who"], "person:ben@sofa");
     assert_eq!(outcome(&sofa, "send", order("person:ben")).await, "ok");
     assert_eq!(outcome(&sofa, "send", order("person:eve")).await, "not_allowed");
     assert!(allow(&desk.node, &["person:ben", "read"]).await.contains("any machine"));
-    let _ended = desk.node.nexus(&["agents", "deny", "person:ben"]).await.good();
+    let _ended = desk.node.nexus(&["agents", "deny", "person:ben"]).await.success();
     assert_eq!(grants(&desk.node).await, json!([]));
 
     allow(&desk.node, &["all", "steer"]).await;
     let (_, path) = begin(&sofa).await;
-    let _ended = desk.node.nexus(&["node", "remove", "sofa"]).await.good();
+    let _ended = desk.node.nexus(&["node", "remove", "sofa"]).await.success();
     run_is(&desk.node, &path, |run| run["status"] == "stopped").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deny_ends_and_deletes_a_copy() {
     let team = crate::agents::moves::Team::found().await;
-    let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.good();
-    let _ended = team.desk.nexus(&["agents", "deny", "sofa"]).await.good();
+    let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
+    let _ended = team.desk.nexus(&["agents", "deny", "sofa"]).await.success();
     let copies = team.desk.nexus(&["move", "--json"]).await.json();
     assert!(text(&copies["copies"][0]["trouble"]).contains("may no longer steer"), "{copies}");
-    wait::until("the copy to be deleted", LIMIT, async || {
+    wait::until("the copy to be deleted", TIMEOUT, async || {
         let copies = team.sofa.nexus(&["move", "--json"]).await.json();
         if copies["copies"] == json!([]) { Ok(()) } else { Err(copies) }
     })
@@ -113,12 +114,12 @@ async fn a_move_drops_and_names_a_prompt_whose_sender_has_no_permission_there() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_temporary_grant_expires_without_a_quorum() {
-    let mut voter = Node::found("hub").await;
+    let mut voter = Node::bootstrap("hub").await;
     let home = Home::new();
     let mut desk = Node::with("desk", home.setup());
-    desk.join_at(&voter, &["--learner"]).await;
+    desk.join_via(&voter, &["--learner"]).await;
     let sofa = sofa(&voter).await;
-    upgraded(&desk).await;
+    wait_upgraded(&desk).await;
     allow(&desk, &["sofa", "steer", "--for", "1h"]).await;
     let (_, path) = begin(&sofa).await;
     allow(&desk, &["sofa", "steer", "--for", "3s"]).await;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use nexus_tests::agent::{SESSION, repository};
 use nexus_tests::browser::Browser;
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -15,12 +15,12 @@ use crate::agents::{Desk, get, outcome, run_is, sofa};
 async fn pair() -> (Desk, Node) {
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;
-    upgraded(&desk.node).await;
+    wait_upgraded(&desk.node).await;
     (desk, sofa)
 }
 
 async fn allow(desk: &Desk, terms: &[&str]) {
-    let _ended = desk.node.nexus(&[&["agents", "allow", "sofa"], terms].concat()).await.good();
+    let _ended = desk.node.nexus(&[&["agents", "allow", "sofa"], terms].concat()).await.success();
 }
 
 fn order(more: Value) -> Value {
@@ -103,7 +103,7 @@ async fn each_right_allows_its_own_thing_and_no_other() {
     // Who may only stop names what is meant in full.
     allow(&desk, &["stop"]).await;
     for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing goes on there")] {
-        let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.good();
+        let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.success();
         assert_eq!(ended.stdout.trim(), said);
     }
 }
@@ -130,7 +130,7 @@ async fn rights_hold_only_for_their_agents_and_folders() {
         .await;
     let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
     assert_eq!((&grant["folders"], &grant["agents"]), (&json!([shop]), &json!(["claude"])));
-    let events = desk.node.nexus(&["call", "list_events", "{}"]).await.good().stdout;
+    let events = desk.node.nexus(&["call", "list_events", "{}"]).await.success().stdout;
     assert!(events.contains("may read, send, stop with claude in /"), "{events}");
 
     // The session that is there is about the home.
@@ -189,9 +189,9 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     allow(&desk, &["read,send,stop"]).await;
     let (_, path) = begin(&sofa).await;
     let session = text(&get(&sofa, &path).await["run"]["session_id"]);
-    let tool = async |speaker| {
+    let tool = async |caller| {
         let input = json!({"action": "sessions"});
-        desk.node.http().call_as(&speaker, "coding_agents", input, None).await
+        desk.node.http().call_as(&caller, "coding_agents", input, None).await
     };
     let used_in = async |session: &str| {
         let hook = json!({
@@ -199,11 +199,11 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
             "tool_name": "mcp__n2n-nexus__coding_agents", "cwd": "/",
         });
         desk.node.http().hook("claude", &hook).await.unwrap();
-        Speaker::Claude { tool_use: session.to_owned(), instance: format!("mcp-{}", &session[..8]) }
+        Caller::Claude { tool_use: session.to_owned(), instance: format!("mcp-{}", &session[..8]) }
     };
-    let unknown = Speaker::Claude { tool_use: "none".into(), instance: "mcp-0a1b2c3d".into() };
-    for speaker in [used_in(&session).await, unknown] {
-        let refused = tool(speaker).await.unwrap_err().to_string();
+    let unknown = Caller::Claude { tool_use: "none".into(), instance: "mcp-0a1b2c3d".into() };
+    for caller in [used_in(&session).await, unknown] {
+        let refused = tool(caller).await.unwrap_err().to_string();
         assert!(refused.contains("uses no others"), "{refused}");
     }
     tool(used_in(SESSION).await).await.unwrap();
@@ -211,7 +211,7 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     // What its agent asks is for those who steer.
     let asking = order(json!({"text": "ask", "session_id": SESSION, "wait": false}));
     let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
-    let asked = wait::until("the question", LIMIT, async || {
+    let asked = wait::until("the question", TIMEOUT, async || {
         let list = get(&desk.node, "/api/coding/approvals").await;
         list["approvals"][0]["id"].as_str().map(str::to_owned).ok_or(list)
     });
@@ -225,7 +225,7 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     allow(&desk, &["send"]).await;
     desk.node.kill();
     desk.node.start(&[]).await;
-    wait::until("the end of its run", LIMIT, async || {
+    wait::until("the end of its run", TIMEOUT, async || {
         let found = sofa.http().get(&path).await.map_err(|failed| failed.to_string())?;
         (found["run"]["status"] == "stopped").then_some(()).ok_or(found.to_string())
     })
@@ -239,7 +239,7 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     assert!(next["status"] == "queued" && next["id"] != own["id"], "{next}");
     let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
     std::fs::write(folder(&desk, ".claude/sessions").join("1.json"), says.to_string()).unwrap();
-    std::fs::write(desk.go(), "").unwrap();
+    std::fs::write(desk.resume_file(), "").unwrap();
     let path = format!("/api/coding/runs/{}", text(&next["id"]));
     let held = run_is(&sofa, &path, |run| run["ended_at"].is_number()).await;
     assert!(text(&held["error"]).contains("cannot be held"), "{held}");
@@ -258,8 +258,8 @@ async fn a_right_for_a_while_ends_with_its_runs_and_the_old_one_comes_back() {
     let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
     let before = json!({"who": "sofa", "access": "read", "rights": ["read"], "agents": ["claude"]});
     assert_eq!(grants, json!([before]));
-    wait::until("the log to have it back", LIMIT, async || {
-        let events = sofa.nexus(&["call", "list_events", "{}"]).await.good().stdout;
+    wait::until("the log to have it back", TIMEOUT, async || {
+        let events = sofa.nexus(&["call", "list_events", "{}"]).await.success().stdout;
         (events.matches("may read with claude").count() == 2).then_some(()).ok_or(events)
     })
     .await;
@@ -271,7 +271,7 @@ async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
     allow(&desk, &["send"]).await;
     // On a busy machine, the first runs may be a minute old before the limit is reached.
     let mut starts = Vec::new();
-    let refused = wait::until("the rate limit", 3 * LIMIT, async || {
+    let refused = wait::until("the rate limit", 3 * TIMEOUT, async || {
         match sofa.http().post("/api/coding/send", &order(json!({}))).await {
             Ok(run) => starts.push(run["started_at"].as_f64().unwrap()),
             Err(refused) => return Ok(refused),
@@ -298,7 +298,7 @@ async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
         get(&sofa, &format!("/api/coding/sessions/claude/{SESSION}?device=desk")).await;
     }
     let noted = async |node: &Node| {
-        wait::until("the end of the run", LIMIT, async || {
+        wait::until("the end of the run", TIMEOUT, async || {
             let notes = node.nexus(&["agents", "audit", "--json"]).await.json()["entries"].take();
             if notes.to_string().contains(r#""end""#) { Ok(notes) } else { Err(notes) }
         })
@@ -336,7 +336,7 @@ async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
         let file = std::fs::read_to_string(node.data().join("coding/audit.jsonl")).unwrap();
         assert!(sent["at"].is_string() && !file.contains("Looking") && !file.contains("secret"));
     }
-    assert!(desk.node.nexus(&["agents", "audit"]).await.good().stdout.contains("person:anna"));
+    assert!(desk.node.nexus(&["agents", "audit"]).await.success().stdout.contains("person:anna"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -347,7 +347,7 @@ async fn single_rights_are_given_and_taken_back_on_a_phone() {
     };
     let (desk, sofa) = pair().await;
     let shop = folder(&desk, "<i>shop");
-    browser.look((390, 800), false);
+    browser.set_viewport((390, 800), false);
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/agents", desk.node.http().url()));
     browser.wait_for("document.querySelector('#single')");
@@ -367,5 +367,5 @@ async fn single_rights_are_given_and_taken_back_on_a_phone() {
     browser.run("document.querySelector('#grant-sofa button').click()");
     browser.wait_for("!document.querySelector('#grant-sofa')");
     assert_eq!(look(&sofa, "sessions").await, "not_allowed");
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }

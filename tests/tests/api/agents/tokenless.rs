@@ -1,7 +1,7 @@
 //! With `localTrust: open`, a caller without the token is an agent and nothing more.
 
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{Node, upgraded};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, wait_upgraded};
 use serde_json::{Value, json};
 
 use crate::agents::{Desk, get};
@@ -16,11 +16,11 @@ async fn post(node: &Node, path: &str, body: &Value) -> u16 {
 async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
     let desk = Desk::with(json!({"localTrust": "open"})).await;
     let node = &desk.node;
-    upgraded(node).await;
-    let call = async |by: &Speaker, tool: &str, args: Value| {
+    wait_upgraded(node).await;
+    let call = async |by: &Caller, tool: &str, args: Value| {
         post(node, "/api/tools/call", &by.body(tool, &args, None)).await
     };
-    let agent = Speaker::Codex("one".to_owned());
+    let agent = Caller::Codex("one".to_owned());
     let task = json!({"title": "Fix it", "criteria": ["it works"]});
     assert_eq!(call(&agent, "send_message", json!({"message": "hello"})).await, 200);
     assert_eq!(call(&agent, "create_task", task.clone()).await, 200);
@@ -28,7 +28,7 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
 
     let run = json!({"action": "send", "agent": "claude", "text": "hello"});
     for id in ["person:anna", "Person:anna"] {
-        let person = Speaker::Other(id.to_owned());
+        let person = Caller::Other(id.to_owned());
         assert_eq!(call(&person, "coding_agents", run.clone()).await, 401);
         assert_eq!(call(&person, "create_task", task.clone()).await, 401);
         assert_eq!(call(&person, "read", json!({})).await, 401);

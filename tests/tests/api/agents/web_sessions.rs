@@ -1,7 +1,7 @@
 //! Sessions of the web UI: who receives the cookie, and what revoking a browser ends.
 
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::web::Session;
 use reqwest::Method;
 use serde_json::json;
@@ -15,7 +15,7 @@ async fn login_link(node: &Node) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cookie_alone_opens_nothing() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let session = Session::sign_in(&login_link(&node).await).await;
     let url = node.http().url();
     for path in ["/", "/tasks", "/projects/a/files/b", "/session/00/tasks", "/enter/00"] {
@@ -39,7 +39,7 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
         Ok(browser) => browser,
         Err(why) => return nexus_tests::skip("the cookie in a browser", why),
     };
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     for _ in 0..2 {
         browser.open(&login_link(&node).await);
     }
@@ -55,7 +55,7 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
         stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
         String::from_utf8(request).unwrap().to_lowercase()
     };
-    let request = tokio::time::timeout(LIMIT, receive).await.unwrap();
+    let request = tokio::time::timeout(TIMEOUT, receive).await.unwrap();
     assert!(!request.contains("cookie:") && !request.contains("/session/"), "{request}");
 
     let plain = format!("{}/tasks?status=pending", node.http().url());
@@ -64,16 +64,16 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
     assert_eq!(browser.run("location.href"), json!(plain));
     browser.run("document.querySelector('nav a[href=\"/machines\"]').click()");
     browser.wait_for("location.pathname === '/machines' && source.readyState === 1");
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 
     let id = text(&get(&node, "/api/browsers").await["browsers"][0]["id"]);
-    let _revoked = node.nexus(&["open", "revoke", &id]).await.good();
+    let _revoked = node.nexus(&["open", "revoke", &id]).await.success();
     browser.wait_for("document.querySelector('.stranger')");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn revoking_a_browser_withdraws_its_invites_and_ends_its_streams() {
-    let mut node = Node::found("desk").await;
+    let mut node = Node::bootstrap("desk").await;
     let session = Session::sign_in(&login_link(&node).await).await;
     let invite = session.request(Method::POST, "/machines").body("do=invite");
     assert_eq!(invite.send().await.unwrap().status(), 200);
@@ -84,9 +84,9 @@ async fn revoking_a_browser_withdraws_its_invites_and_ends_its_streams() {
     node.start(&["--http", &address]).await;
 
     let stream = session.request(Method::GET, "/").header("accept", "text/event-stream");
-    let stream = stream.timeout(LIMIT).send().await.unwrap();
+    let stream = stream.timeout(TIMEOUT).send().await.unwrap();
     let id = text(&get(&node, "/api/browsers").await["browsers"][0]["id"]);
-    let revoked = node.nexus(&["open", "shut", &id]).await.good();
+    let revoked = node.nexus(&["open", "shut", &id]).await.success();
     assert!(revoked.stdout.contains(&made), "{revoked}");
     assert!(stream.text().await.unwrap().contains("signed-out"));
     assert_eq!(session.get("/").await.0, 401);

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::call::As;
+use nexus_tests::call::CallOptions;
 use nexus_tests::command::{run, scratch};
-use nexus_tests::process::{LIMIT, Node, Setup, agree};
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 
@@ -62,7 +62,7 @@ fn disk(options: &str) -> Option<Disk> {
     }
 }
 
-async fn up(data: &Path) -> nexus_tests::command::Ended {
+async fn up(data: &Path) -> nexus_tests::command::Output {
     let node = Node::new("nowhere");
     let mut command = node.command(&["up", "--http", "127.0.0.1:0", "--cluster", "127.0.0.1:0"]);
     command.arg("--data").arg(data);
@@ -99,7 +99,7 @@ async fn a_disk_that_fills_up_loses_nothing_that_was_answered() {
     node.start(&[]).await;
     let text = "x".repeat(30_000);
     let say = async |node: &Node, count: usize| {
-        let who = As { instance: "writer", request: None };
+        let who = CallOptions { instance: "writer", request: None };
         let message = format!("{count} {text}");
         node.http().call("send_message", json!({"message": message}), who).await
     };
@@ -121,7 +121,7 @@ async fn a_disk_that_fills_up_loses_nothing_that_was_answered() {
     assert!(["disk_full", "internal"].contains(&failed.code()), "{failed}");
     assert!(names_the_disk(&failed.to_string()), "{failed}");
     // A fault of the disk stops the node, with what to do.
-    let ended = node.refused().await;
+    let ended = node.wait_for_failure().await;
     assert_eq!(ended.code(), 1, "{ended}");
     assert!(!ended.stderr.contains("panicked"), "{ended}");
     let last = ended.stderr.lines().rev().take(3).collect::<String>();
@@ -150,7 +150,7 @@ async fn a_full_disk_of_one_stops_that_one_alone() {
     cramped.start(&[]).await;
     let one = Node::join("one", &cramped, &["--voter"]).await;
     let two = Node::join("two", &cramped, &["--voter"]).await;
-    wait::until("three voters", LIMIT, async || {
+    wait::until("three voters", TIMEOUT, async || {
         let status = one.status().await;
         let members = status["members"].as_array().into_iter().flatten();
         let voters = members.filter(|member| member["role"] == "voter").count();
@@ -168,14 +168,14 @@ async fn a_full_disk_of_one_stops_that_one_alone() {
             let request = format!("message-{answered}");
             // One caller can give 1,000 ids a day, and a fast disk takes more messages than that.
             let instance = format!("writer-{}", answered / 500);
-            let who = As { instance: &instance, request: Some(&request) };
+            let who = CallOptions { instance: &instance, request: Some(&request) };
             let message = json!({"message": format!("{answered} {text}")});
             // The one beside it answers, whatever becomes of the full one.
             one.http().call("send_message", message, who).await.unwrap_or_else(|failed| {
                 panic!("message {answered}, {role}: {failed}\n{}", cramped.log())
             });
             answered += 1;
-            if let Some(ended) = cramped.ended() {
+            if let Some(ended) = cramped.try_wait() {
                 break ended;
             }
         };
@@ -186,7 +186,7 @@ async fn a_full_disk_of_one_stops_that_one_alone() {
         assert!(last.contains("error: ") && names_the_disk(&last), "{ended}");
         std::fs::remove_file(filler).unwrap();
         cramped.start(&[]).await;
-        agree(&[&one, &cramped, &two], LIMIT).await;
+        converge(&[&one, &cramped, &two], TIMEOUT).await;
         let history = cramped.http().history().await.unwrap();
         for (count, message) in history.iter().enumerate() {
             let number = message["text"].as_str().unwrap().split(' ').next().unwrap();

@@ -3,7 +3,7 @@
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use nexus_tests::process::{LIMIT, Node, agree};
+use nexus_tests::process::{Node, TIMEOUT, converge};
 use nexus_tests::wait;
 
 use super::{Intact, say};
@@ -63,12 +63,12 @@ async fn garbage_on_the_cluster_port_is_dropped() {
     let node = &intact.node;
     let second = Node::join("second", node, &["--voter"]).await;
     say(&second, "joined among noise").await;
-    wait::until("both hold the same", LIMIT, async || {
-        let (here, there) = (node.content().await, second.content().await);
+    wait::until("both hold the same", TIMEOUT, async || {
+        let (here, there) = (node.content_digest().await, second.content_digest().await);
         if here == there { Ok(()) } else { Err(format!("{here} {there}")) }
     })
     .await;
-    agree(&[node, &second], Duration::from_secs(60)).await;
+    converge(&[node, &second], Duration::from_secs(60)).await;
     intact.messages += 1;
     intact.serves("a join among noise").await;
 }

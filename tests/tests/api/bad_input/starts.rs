@@ -2,8 +2,8 @@
 
 use std::net::{TcpListener, UdpSocket};
 
-use nexus_tests::command::Ended;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::command::Output;
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use super::{Intact, refused, say};
 /// Tries to join with a code; a refusal leaves nothing of the try behind.
 async fn joins_not(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
-    let ended = joiner.refused().await;
+    let ended = joiner.wait_for_failure().await;
     refused(&ended, 1, words);
     assert!(!joiner.data().join("joining").exists(), "a begun join was left: {ended}");
 }
@@ -20,7 +20,7 @@ async fn joins_not(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
 /// As [`joins_not`], with a code that is none: then the command line is wrong.
 async fn is_no_code(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
-    let ended = joiner.refused().await;
+    let ended = joiner.wait_for_failure().await;
     refused(&ended, 2, words);
     assert!(!joiner.data().join("node.key").exists(), "something was made");
 }
@@ -33,7 +33,7 @@ async fn invite(node: &Node, more: &[&str]) -> (String, String, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn codes_that_are_no_good_let_nobody_in() {
     let mut intact = Intact::new().await;
-    let other = Node::found("other").await;
+    let other = Node::bootstrap("other").await;
     let (foreign, _, _) = invite(&other, &["--voter"]).await;
     let (used, _, seed) = invite(&intact.node, &["--voter"]).await;
     let mut second = Node::new("second");
@@ -45,14 +45,14 @@ async fn codes_that_are_no_good_let_nobody_in() {
     intact.serves("a used code").await;
 
     let (withdrawn, id, _) = invite(&intact.node, &[]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.good();
+    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
     assert!(taken_back.stdout.contains(&id), "{taken_back}");
     joins_not(&mut joiner, &withdrawn, &seed, &["withdrawn", "nexus invite"]).await;
     intact.serves("a withdrawn code").await;
 
     let (expired, id, _) = invite(&intact.node, &["--ttl", "1s"]).await;
-    wait::until("the code's end", LIMIT, async || {
-        let list = intact.node.nexus(&["invite", "list", "--json"]).await.good().json();
+    wait::until("the code's end", TIMEOUT, async || {
+        let list = intact.node.nexus(&["invite", "list", "--json"]).await.success().json();
         let open = list["invites"].as_array().unwrap().iter();
         let open = open.filter(|invite| invite["state"] == "open").any(|it| it["id"] == *id);
         if open { Err(list) } else { Ok(()) }
@@ -94,7 +94,7 @@ async fn a_code_that_wrong_secrets_closed_says_so() {
     let mut intact = Intact::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
     let (other, other_id, _) = invite(&intact.node, &[]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &other_id]).await.good();
+    let taken_back = intact.node.nexus(&["invite", "withdraw", &other_id]).await.success();
     assert!(taken_back.stdout.contains(&other_id), "{taken_back}");
     let mut wrong = code.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
@@ -105,14 +105,14 @@ async fn a_code_that_wrong_secrets_closed_says_so() {
     }
     joins_not(&mut joiner, &code, &seed, &["burned after too many wrong secrets"]).await;
     joins_not(&mut joiner, &other, &seed, &["was withdrawn"]).await;
-    let list = intact.node.nexus(&["invite", "list", "--json"]).await.good().json();
+    let list = intact.node.nexus(&["invite", "list", "--json"]).await.success().json();
     let state = |id: &str| {
         let all = list["invites"].as_array().unwrap().iter();
         all.filter(|invite| invite["id"] == *id).map(|invite| text(&invite["state"])).collect()
     };
     let (burned, withdrawn): (Vec<String>, Vec<String>) = (state(&id), state(&other_id));
     assert_eq!((burned, withdrawn), (vec!["burned".into()], vec!["withdrawn".into()]), "{list:#}");
-    let table = intact.node.nexus(&["invite", "list"]).await.good();
+    let table = intact.node.nexus(&["invite", "list"]).await.success();
     let line = table.stdout.lines().find(|line| line.contains(&id));
     assert!(line.is_some_and(|line| line.contains("closed: wrong secrets")), "{table}");
     intact.serves("wrong secrets").await;
@@ -125,18 +125,18 @@ async fn a_join_says_where_it_looks_and_when_it_cannot() {
     // The tests' nodes have --no-mdns: without a seed there is nowhere to look.
     let mut joiner = Node::new("joiner");
     joiner.launch(&["--join", &code]);
-    let ended = joiner.refused().await;
+    let ended = joiner.wait_for_failure().await;
     let nowhere = ["--join has nowhere to look", "--no-mdns", "--seed ADDRESS:PORT"];
     refused(&ended, 2, &nowhere);
     // A folder of another cluster is not set aside for nothing.
-    let mut other = Node::found("other").await;
+    let mut other = Node::bootstrap("other").await;
     other.terminate().await;
     other.launch(&["--join", &code]);
-    refused(&other.refused().await, 2, &nowhere);
+    refused(&other.wait_for_failure().await, 2, &nowhere);
     other.start(&[]).await;
     // A seed that leads nowhere is named, with what it is.
     joiner.launch(&["--join", &code, "--seed", "nobody.invalid"]);
-    let log = wait::until("words about the seed", LIMIT, async || {
+    let log = wait::until("words about the seed", TIMEOUT, async || {
         let log = joiner.log();
         if log.contains("still trying") { Ok(log) } else { Err(log) }
     })
@@ -160,7 +160,7 @@ async fn seeds_are_looked_at_before_they_are_needed() {
     let mut node = Node::with("careful", setup);
     node.start(&["--seed", "nowhere.invalid"]).await;
     assert!(node.log().contains("--seed was given without --join"), "{}", node.log());
-    wait::until("both seeds named by their fields", LIMIT, async || {
+    wait::until("both seeds named by their fields", TIMEOUT, async || {
         let log = node.log();
         let named =
             ["--seed: seed nowhere.invalid", "seeds[0] of the settings: seed nobody.invalid"];
@@ -171,10 +171,10 @@ async fn seeds_are_looked_at_before_they_are_needed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_takes_another_name_or_is_told_why_not() {
-    let mut first = Node::found("desk").await;
+    let mut first = Node::bootstrap("desk").await;
     let second = Node::join("box", &first, &[]).await;
     let named = async |names: [&str; 2]| {
-        wait::until("the members' names", LIMIT, async || {
+        wait::until("the members' names", TIMEOUT, async || {
             let status = second.status().await;
             let members = status["members"].as_array().unwrap().iter();
             let found: Vec<&Value> = members.map(|member| &member["name"]).collect();
@@ -200,7 +200,7 @@ async fn a_member_takes_another_name_or_is_told_why_not() {
 async fn a_folder_of_another_cluster_is_left_as_it_is() {
     let mut intact = Intact::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
-    let mut other = Node::found("other").await;
+    let mut other = Node::bootstrap("other").await;
     say(&other, "of another cluster").await;
     other.terminate().await;
     joins_not(&mut other, &code, &seed, &["another cluster", "--discard"]).await;
@@ -225,7 +225,7 @@ async fn a_folder_of_another_cluster_is_left_as_it_is() {
         Setup { settings: json!({"clusterId": "elsewhere"}), ..Setup::default() },
     );
     lost.launch(&[]);
-    let ended = lost.refused().await;
+    let ended = lost.wait_for_failure().await;
     refused(&ended, 1, &["is empty", "elsewhere", "--join", "--data", "--new"]);
     assert!(!lost.data().join("log").exists(), "a log was made");
 }
@@ -241,17 +241,17 @@ fn beside(node: &Node) -> Vec<String> {
 
 /// Begins a join, and tells it to stop when it has said these words; without any while it dials.
 /// Returns how it ended.
-async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) -> Ended {
+async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) -> Output {
     joiner.launch(&["--join", code, "--seed", seed]);
     let begun = joiner.data().join("joining");
-    wait::until("a join that waits", LIMIT, async || {
+    wait::until("a join that waits", TIMEOUT, async || {
         let log = joiner.log();
         let waits = if words.is_empty() { begun.exists() } else { log.contains(words) };
         if waits { Ok(()) } else { Err(log) }
     })
     .await;
     joiner.interrupt();
-    let ended = joiner.refused().await;
+    let ended = joiner.wait_for_failure().await;
     refused(&ended, 1, &["told to stop before this machine was let in"]);
     ended
 }
@@ -262,7 +262,7 @@ async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let nobody = silent.local_addr().unwrap().to_string();
-    let mut alone = Node::found("alone").await;
+    let mut alone = Node::bootstrap("alone").await;
     let cluster = text(&alone.status().await["cluster"]);
     for (nowhere, words) in [(nobody.as_str(), ""), ("nobody.invalid", "still trying")] {
         alone.terminate().await;
@@ -286,13 +286,13 @@ async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
-    let mut first = Node::found("first").await;
+    let mut first = Node::bootstrap("first").await;
     let second = Node::join("second", &first, &["--learner"]).await;
     let (code, _, _) = invite(&first, &["--learner"]).await;
     let seed = text(&second.invite(&["--learner"]).await["addresses"][0]);
     // Who answers has no leader to ask.
     first.kill();
-    let mut alone = Node::found("alone").await;
+    let mut alone = Node::bootstrap("alone").await;
     alone.terminate().await;
     let ended =
         stopped_join(&mut alone, &code, &seed, "not joined yet: join: temporarily unavailable")
@@ -312,10 +312,10 @@ async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
 async fn a_refused_code_takes_no_node_out_of_service() {
     let mut intact = Intact::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.good();
+    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
     assert!(taken_back.stdout.contains(&id), "{taken_back}");
     // A node that is alone: its folder is set aside for the join, and is back after it.
-    let mut alone = Node::found("alone").await;
+    let mut alone = Node::bootstrap("alone").await;
     let cluster = text(&alone.status().await["cluster"]);
     alone.terminate().await;
     let words = ["withdrawn", "data was put back", "this attempt was undone"];
@@ -333,7 +333,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
     let nobody = silent.local_addr().unwrap().to_string();
     let mut open = Node::new("open");
     open.launch(&["--join", &code, "--seed", &nobody]);
-    wait::until("words about nobody", LIMIT, async || {
+    wait::until("words about nobody", TIMEOUT, async || {
         let log = open.log();
         if log.contains("still trying") { Ok(()) } else { Err(log) }
     })
@@ -341,7 +341,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
     open.kill();
     open.launch(&[]);
     let back = ["not finished", "--join CODE", "joining and node.key"];
-    refused(&open.refused().await, 1, &back);
+    refused(&open.wait_for_failure().await, 1, &back);
     for file in ["joining", "node.key"] {
         std::fs::remove_file(open.data().join(file)).unwrap();
     }
@@ -351,7 +351,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
-    let first = Node::found("first").await;
+    let first = Node::bootstrap("first").await;
     let second = Node::join("second", &first, &["--learner"]).await;
     let kept = second.nexus(&["node", "remove", "first"]).await;
     refused(&kept, 1, &["authority.key", "authority.crt", "--force", "nothing was done"]);
@@ -360,14 +360,14 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
     assert!(warnings.contains("first alone holds the key"), "{warnings}");
     let third = Node::join("third", &first, &["--voter"]).await;
     let fourth = Node::join("fourth", &first, &["--voter"]).await;
-    wait::until("three voters and signers", LIMIT, async || {
+    wait::until("three voters and signers", TIMEOUT, async || {
         let status = third.status().await;
         let signers = status["signers"].as_array().map(Vec::len);
         if status["tolerance"] == 1 && signers == Some(3) { Ok(()) } else { Err(status) }
     })
     .await;
     // Who votes is written down a moment after it is so.
-    wait::until("the removal", LIMIT, async || {
+    wait::until("the removal", TIMEOUT, async || {
         let removed = second.nexus(&["node", "remove", "first"]).await;
         if removed.code() == 0 { Ok(()) } else { Err(removed) }
     })
@@ -443,7 +443,7 @@ async fn settings_that_are_wrong_are_named_key_by_key() {
         let mut node = Node::new("wrong");
         std::fs::write(node.data().join("settings.json"), settings).unwrap();
         node.launch(&[]);
-        let ended = node.refused().await;
+        let ended = node.wait_for_failure().await;
         refused(&ended, 1, words);
         assert!(!node.data().join("log").exists(), "{settings}: a log was made");
     }

@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use nexus_tests::api::bus::{Agent, Bus, TOKEN, good, person};
-use nexus_tests::process::{LIMIT, Node, agree, start_voters, text};
+use nexus_tests::api::bus::{Agent, Bus, TOKEN, ok_body, person_call};
+use nexus_tests::process::{Node, TIMEOUT, converge, start_voters, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -29,7 +29,7 @@ async fn an_answer_that_was_not_read_comes_again() {
     let (mut node, bus) = alone().await;
     let (ann, _bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     let letter = ann.envelope("event", "bob", json!("precious"));
-    good(bus.send(&letter).await);
+    ok_body(bus.send(&letter).await);
     drop(poll_unread(&bus).await);
     let _silent = poll_unread(&bus).await;
     let _under_way = poll_unread(&bus).await;
@@ -58,7 +58,7 @@ impl Ring {
 
     /// Sends an envelope through one node after the other, until one takes it.
     async fn send(&self, mut at: usize, envelope: &Value, readers: &[usize]) {
-        wait::until("a node that takes it", LIMIT, async || {
+        wait::until("a node that takes it", TIMEOUT, async || {
             at += 1;
             let (status, body) = self.bus(at - 1)?.send(envelope).await;
             assert!([0, 200, 503].contains(&status), "{status} {body}");
@@ -80,7 +80,7 @@ impl Ring {
 
     async fn talk(&self, at: usize) {
         let (own, next) = (&self.agents[at], &self.agents[(at + 1) % 3]);
-        wait::until("the end of the restarts", 3 * LIMIT, async || {
+        wait::until("the end of the restarts", 3 * TIMEOUT, async || {
             self.send(at, &own.envelope("event", &next.id, json!("to you")), &[at + 1]).await;
             self.send(at, &own.line("to all"), &[at + 1, at + 2]).await;
             self.poll(at).await.ok();
@@ -93,7 +93,7 @@ impl Ring {
     async fn goes_on(&self, at: usize) {
         let count = || self.got.borrow()[at].len();
         let enough = count() + 10;
-        wait::until("more messages", LIMIT, async || {
+        wait::until("more messages", TIMEOUT, async || {
             (count() >= enough).then_some(()).ok_or(count())
         })
         .await;
@@ -110,7 +110,7 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
         agents.push(bus.connect(node.name(), "team").await);
         buses.push(Some(bus));
     }
-    person(&nodes[0], "room", json!({"action": "gates_off", "name": "team"})).await;
+    person_call(&nodes[0], "room", json!({"action": "gates_off", "name": "team"})).await;
     let (due, got, is_over) = Default::default();
     let ring = Ring { buses: buses.into(), agents, due, got, is_over };
     for kills in [false, true] {
@@ -135,7 +135,7 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
         };
         tokio::join!(restarts, ring.talk(0), ring.talk(1), ring.talk(2));
         for at in 0..3 {
-            wait::until("an empty poll", LIMIT, async || ring.poll(at).await).await;
+            wait::until("an empty poll", TIMEOUT, async || ring.poll(at).await).await;
         }
         for (mut got, mut due) in ring.got.take().into_iter().zip(ring.due.take()) {
             got.sort();
@@ -147,15 +147,15 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
             assert_eq!(got, due, "kills: {kills}");
         }
     }
-    let counted = good(ring.bus(0).unwrap().get("/metrics").await);
+    let counted = ok_body(ring.bus(0).unwrap().get("/metrics").await);
     // Each has made a greeting, and then as many relays as broadcasts.
     let sent: u32 = ring.agents.iter().map(|agent| agent.count.get() / 2).sum();
     assert_eq!([&counted["relays"], &counted["broadcasts"]], [&json!(sent); 2]);
-    agree(&nodes.each_ref(), LIMIT).await;
+    converge(&nodes.each_ref(), TIMEOUT).await;
 }
 
 async fn three_vote(node: &Node) {
-    wait::until("three voters", LIMIT, async || {
+    wait::until("three voters", TIMEOUT, async || {
         let status = node.http().get("/api/cluster").await.unwrap();
         let votes = |member: &Value| member["role"] == "voter" && member["state"] == "up";
         status["members"].as_array().unwrap().iter().all(votes).then_some(()).ok_or(status)
@@ -170,15 +170,15 @@ async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     let (letter, since) =
         (ann.envelope("event", "bob", json!("later")), tokio::time::Instant::now());
-    good(bus.send(&letter).await);
-    wait::until("an eviction", 4 * LIMIT, async || {
+    ok_body(bus.send(&letter).await);
+    wait::until("an eviction", 4 * TIMEOUT, async || {
         ann.poll().await;
-        let counted = good(bus.get("/metrics").await);
+        let counted = ok_body(bus.get("/metrics").await);
         (counted["evicted"] == 1).then_some(()).ok_or(counted)
     })
     .await;
     assert!(since.elapsed() > Duration::from_secs(179));
-    assert_eq!(good(bus.get("/channels/members?channel=team").await)["members"], json!(["ann"]));
+    assert_eq!(ok_body(bus.get("/channels/members?channel=team").await)["members"], json!(["ann"]));
     bob.heartbeat().await;
     assert_eq!(bob.next().await, letter);
 }

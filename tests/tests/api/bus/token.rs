@@ -1,6 +1,6 @@
 //! A bus without a token, and settings with which a node does not start.
 
-use nexus_tests::api::bus::{answer, good};
+use nexus_tests::api::bus::{answer, ok_body};
 
 use super::{bus_of, node};
 
@@ -10,7 +10,7 @@ async fn without_a_token_only_programs_of_this_machine_are_served() {
     open.start(&[]).await;
     let bus = bus_of(&open).await;
     let request = || bus.http.get(format!("{}/poll?agentId=ann", bus.url));
-    good(answer(request()).await);
+    ok_body(answer(request()).await);
     for (name, value) in
         [("origin", "null"), ("sec-fetch-site", "cross-site"), ("host", "page.test")]
     {
@@ -23,7 +23,7 @@ async fn without_a_token_only_programs_of_this_machine_are_served() {
     ] {
         let mut wrong = node("wrong", address, token);
         wrong.launch(&[]);
-        let said = wrong.refused().await.stderr;
+        let said = wrong.wait_for_failure().await.stderr;
         assert!(said.contains(says) && !said.contains("my secret"), "{said}");
     }
 }

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_rt::Jobs;
-use nexus_tests::api::projects::{bytes, make, manifest, request, sha256};
-use nexus_tests::call::{As, Http};
-use nexus_tests::process::{LIMIT, Node, agree, three_voters};
+use nexus_tests::api::projects::{bytes, create_project, manifest, request, sha256};
+use nexus_tests::call::{CallOptions, Http};
+use nexus_tests::process::{Node, TIMEOUT, converge, three_voters};
 use reqwest::Method;
 use serde_json::json;
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 /// As long as an asset may be.
 const LENGTH: usize = 256 * 1024 * 1024;
 /// How long the chat is measured by itself.
-const QUIET: Duration = Duration::from_secs(5);
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// How long a transfer may take.
 const TRANSFER: Duration = Duration::from_secs(600);
 
@@ -29,7 +29,7 @@ async fn chat(http: Http, stop: Arc<AtomicBool>, done: watch::Sender<Vec<Duratio
     let mut times = Vec::new();
     while !stop.load(Ordering::Acquire) {
         let since = Instant::now();
-        let who = As { instance: "talker", request: None };
+        let who = CallOptions { instance: "talker", request: None };
         let said = http.call("send_message", json!({"message": "hello"}), who).await;
         assert!(said.is_ok(), "{}", said.unwrap_err());
         times.push(since.elapsed());
@@ -45,7 +45,7 @@ async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>) -> (T, Str
     jobs.spawn("chat", chat(node.http().clone(), Arc::clone(&stop), done));
     let value = work.await;
     stop.store(true, Ordering::Release);
-    assert!(jobs.shutdown(LIMIT).await.is_empty());
+    assert!(jobs.shutdown(TIMEOUT).await.is_empty());
     let mut times = times.borrow().clone();
     times.sort();
     let at = |percent: usize| times[(times.len() - 1) * percent / 100];
@@ -76,10 +76,10 @@ fn memories(nodes: [&Node; 3]) -> String {
 async fn measure_the_longest_file() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let nodes = [&one, &two, &three];
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LENGTH, 1);
     eprintln!("idle: {}", memories(nodes));
-    let (_, quiet) = beside_a_chat(&three, tokio::time::sleep(QUIET)).await;
+    let (_, quiet) = beside_a_chat(&three, tokio::time::sleep(QUIET_PERIOD)).await;
     eprintln!("chat alone: {quiet}; {}", memories(nodes));
 
     let name = "long.bin?instanceId=sender";
@@ -102,5 +102,5 @@ async fn measure_the_longest_file() {
     };
     let (took, talked) = beside_a_chat(&one, fetched).await;
     eprintln!("GET from another: {took:.1?}; {talked}; {}", memories(nodes));
-    agree(&nodes, LIMIT).await;
+    converge(&nodes, TIMEOUT).await;
 }

@@ -1,6 +1,6 @@
 //! The quota of all files: one for the cluster, set and seen on any node.
 
-use nexus_tests::api::projects::{bytes, make, manifest, put};
+use nexus_tests::api::projects::{bytes, create_project, manifest, put};
 use nexus_tests::process::{Node, three_voters};
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let [one, two, three] = &nodes;
-    make(one, &manifest("web_shop")).await;
+    create_project(one, &manifest("web_shop")).await;
     let file = bytes(700_000, 1);
     put(one, ("web_shop", "a"), file.clone(), None).await.unwrap();
     let set = two.nexus(&["quota", "1MiB", "--json"]).await;
@@ -31,7 +31,7 @@ async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quota_that_is_none_is_refused_in_words() {
-    let one = Node::found("one").await;
+    let one = Node::bootstrap("one").await;
     let before = one.http().get("/api/quota").await.unwrap();
     for (size, code, words) in [
         ("lots", 2, "give an amount of bytes, such as 2GiB"),

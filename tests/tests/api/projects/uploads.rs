@@ -1,8 +1,8 @@
 //! Long files on their way: one effect, no place taken for nothing, nobody buried.
 
 use nexus_rt::Jobs;
-use nexus_tests::api::projects::{bytes, fetch, get, make, manifest, put, sha256};
-use nexus_tests::process::{LIMIT, Node, agree, text, three_voters};
+use nexus_tests::api::projects::{bytes, create_project, fetch, get, manifest, put, sha256};
+use nexus_tests::process::{Node, TIMEOUT, converge, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -29,7 +29,7 @@ async fn hang_up(node: &Node, name: &str, file: &[u8], entries: u64) {
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(file).await.unwrap();
-    wait::until("chunks in the log", LIMIT, async || {
+    wait::until("chunks in the log", TIMEOUT, async || {
         let now = applied(node).await;
         if now >= before + entries { Ok(()) } else { Err(format!("{now}, {before} before")) }
     })
@@ -40,12 +40,12 @@ async fn hang_up(node: &Node, name: &str, file: &[u8], entries: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_hangs_up_takes_neither_place_nor_room() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let long = bytes(LONG, 5);
     let (a, b) = ("a?instanceId=first", "b?instanceId=second&requestId=r-1");
     tokio::join!(hang_up(&two, a, &long, 20), hang_up(&three, b, &long, 20));
     // An upload that is not abandoned keeps its share of the quota for an hour.
-    wait::until("the end of both uploads", LIMIT, async || {
+    wait::until("the end of both uploads", TIMEOUT, async || {
         let quota = one.http().get("/api/quota").await.unwrap();
         if quota["coming"] == 0 { Ok(()) } else { Err(quota) }
     })
@@ -72,7 +72,7 @@ async fn who_hangs_up_takes_neither_place_nor_room() {
     let entries = applied(&two).await - index;
     let most = u64::try_from(LONG / 65_536).unwrap() + 40;
     assert!(entries < most, "{entries} entries for one file of {}", LONG / 65_536);
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
 }
 
 /// Returns how a member is, as this node says, and how many entries it lacks.
@@ -86,7 +86,7 @@ fn member(status: &Value, name: &str) -> (String, u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_up_and_slow_is_waited_for() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LONG, 11);
     // It says nothing, and counts as up until the leader notices.
     three.freeze();
@@ -95,7 +95,7 @@ async fn a_member_that_is_up_and_slow_is_waited_for() {
     let (done, mut stored) = tokio::sync::watch::channel(None);
     sent.spawn("put", async move {
         let url = format!("{}/api/projects/web_shop/assets/a?instanceId=me", http.url());
-        let request = http.client().put(url).bearer_auth(http.token()).timeout(LIMIT);
+        let request = http.client().put(url).bearer_auth(http.token()).timeout(TIMEOUT);
         done.send_replace(Some(http.send(request.body(body)).await));
     });
     let mut most = 0;
@@ -113,20 +113,20 @@ async fn a_member_that_is_up_and_slow_is_waited_for() {
     let stored = stored.borrow().clone().unwrap();
     assert_eq!(stored.unwrap()["sha256"], sha256(&file).as_str());
     three.thaw();
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
     assert!(fetch(&three, "web_shop", "a").await.1 == file);
-    assert!(sent.shutdown(LIMIT).await.is_empty());
+    assert!(sent.shutdown(TIMEOUT).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_dies_under_an_upload_costs_nothing() {
     let [mut one, two, three] = three_voters(["one", "two", "three"]).await;
-    make(&one, &manifest("web_shop")).await;
+    create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LONG, 12);
     let before = applied(&two).await;
     let sending = put(&two, ("web_shop", "a"), file.clone(), None);
     let killing = async {
-        wait::until("chunks in the log", LIMIT, async || {
+        wait::until("chunks in the log", TIMEOUT, async || {
             let now = applied(&two).await;
             if now >= before + 30 { Ok(()) } else { Err(now) }
         })
@@ -137,6 +137,6 @@ async fn a_leader_that_dies_under_an_upload_costs_nothing() {
     assert_eq!(stored.unwrap()["sha256"], sha256(&file).as_str());
     assert!(fetch(&three, "web_shop", "a").await.1 == file);
     one.start(&[]).await;
-    agree(&[&one, &two, &three], LIMIT).await;
+    converge(&[&one, &two, &three], TIMEOUT).await;
     assert!(fetch(&one, "web_shop", "a").await.1 == file);
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use nexus_rt::Jobs;
-use nexus_tests::api::documents::{LONGEST, content, document, long_text, writes};
+use nexus_tests::api::documents::{TEXT_BYTES_MAX, content, document, long_text, writes};
 use nexus_tests::api::instance;
-use nexus_tests::process::{LIMIT, agree, text, three_voters};
+use nexus_tests::process::{TIMEOUT, converge, text, three_voters};
 use nexus_tests::wait;
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -15,21 +15,21 @@ use tokio::time::Instant;
 async fn a_long_text_goes_on_where_its_node_died() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let by = instance("writer");
-    let written = long_text(LONGEST);
+    let written = long_text(TEXT_BYTES_MAX);
     let mut cut = 0;
     for round in 0..4 {
         let args = document("a", &format!("{round}{}", &written[1..]));
         let request = format!("r-{round}");
         // The node beside the client dies at some moment of the upload, another one each time.
         let http = nodes[2].http().clone();
-        let (speaker, sent, id) = (by.clone(), args.clone(), request.clone());
+        let (caller, sent, id) = (by.clone(), args.clone(), request.clone());
         let (end, ended) = oneshot::channel();
         let jobs = Jobs::new();
         jobs.spawn("a call to a node that dies", async move {
-            let answer = http.call_as(&speaker, "sync_global_doc", sent, Some(&id)).await;
+            let answer = http.call_as(&caller, "sync_global_doc", sent, Some(&id)).await;
             end.send(answer).unwrap();
         });
-        let before = nodes[0].content().await;
+        let before = nodes[0].content_digest().await;
         let moved = Instant::now();
         let mut seen = before.clone();
         let mut changes = 0;
@@ -42,12 +42,12 @@ async fn a_long_text_goes_on_where_its_node_died() {
         }
         nodes[2].kill();
         cut += usize::from(ended.await.unwrap().is_err());
-        let answer = wait::until("the call, repeated elsewhere", LIMIT, async || {
+        let answer = wait::until("the call, repeated elsewhere", TIMEOUT, async || {
             let asked =
                 nodes[1].http().call_as(&by, "sync_global_doc", args.clone(), Some(&request));
             match asked.await {
                 Ok(answer) => Ok(answer),
-                Err(failed) if failed.may_pass() => Err(failed),
+                Err(failed) if failed.is_retryable() => Err(failed),
                 Err(failed) => panic!("round {round}: {failed}"),
             }
         })
@@ -59,5 +59,5 @@ async fn a_long_text_goes_on_where_its_node_died() {
     }
     eprintln!("{cut} of 4 calls lost their node on the way");
     assert!(cut > 0, "no node died while a text was on its way");
-    agree(&nodes.iter().collect::<Vec<_>>(), LIMIT).await;
+    converge(&nodes.iter().collect::<Vec<_>>(), TIMEOUT).await;
 }

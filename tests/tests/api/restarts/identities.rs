@@ -2,7 +2,7 @@
 
 use nexus_tests::api::hooks::hook;
 use nexus_tests::api::{call, texts, wait_for_status};
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
@@ -11,13 +11,13 @@ async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Valu
     let tool_use = format!("toolu_{session}_{number}");
     let told = json!({"tool_use_id": tool_use, "tool_name": format!("mcp__n2n-nexus__{tool}")});
     hook(node, session, "PreToolUse", told).await;
-    call(node, &Speaker::Claude { tool_use, instance: "mcp-app".into() }, tool, args).await
+    call(node, &Caller::Claude { tool_use, instance: "mcp-app".into() }, tool, args).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_sent_to_the_background_keeps_its_name_and_inbox() {
-    let mut node = Node::found("sole").await;
-    let writer = Speaker::Codex("writer".to_owned());
+    let mut node = Node::bootstrap("sole").await;
+    let writer = Caller::Codex("writer".to_owned());
     hook(&node, "front", "SessionStart", json!({"source": "startup"})).await;
     call_of(&node, "front", 1, "set_profile", json!({"name": "builder"})).await;
     call(&node, &writer, "send", json!({"to": "builder", "text": "before"})).await;

@@ -1,9 +1,9 @@
 //! Direct messages and their receipts while nodes are killed and restarted.
 
-use nexus_tests::api::mail::{settle, state};
+use nexus_tests::api::mail::{register, state};
 use nexus_tests::api::{call, codex, texts};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 async fn mail_and_its_receipts_outlive_the_senders_node() {
     let [one, mut two, three] = three_voters(["one", "two", "three"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&two, &a, "a").await;
-    settle(&three, &b, "b").await;
+    register(&two, &a, "a").await;
+    register(&three, &b, "b").await;
     let sent = call(&two, &a, "send", json!({"to": "b", "text": "from a node that dies"})).await;
     let message = text(&sent["messageId"]);
     two.kill();
@@ -22,7 +22,7 @@ async fn mail_and_its_receipts_outlive_the_senders_node() {
     let note = json!({"messageId": message, "text": "thanks"});
     call(&three, &b, "reply", note).await;
     two.start(&[]).await;
-    wait::until("the reply, where the question came from", LIMIT, async || {
+    wait::until("the reply, where the question came from", TIMEOUT, async || {
         let read = two.http().call_as(&a, "read", json!({}), Some("r-1")).await;
         match read {
             Ok(read) if texts(&read) == ["thanks"] => Ok(()),
@@ -37,10 +37,10 @@ async fn mail_and_its_receipts_outlive_the_senders_node() {
 async fn mail_to_a_machine_that_does_not_answer_says_so() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let (asks, away) = (codex("asks"), codex("away"));
-    settle(&nodes[0], &asks, "asker").await;
-    settle(&nodes[2], &away, "away").await;
+    register(&nodes[0], &asks, "asker").await;
+    register(&nodes[2], &away, "away").await;
     nodes[2].kill();
-    wait::until("a machine that is away", LIMIT, async || {
+    wait::until("a machine that is away", TIMEOUT, async || {
         let sent = call(&nodes[0], &asks, "send", json!({"to": "away", "text": "?"})).await;
         if text(&sent["delivery"]).contains("its machine is back") { Ok(()) } else { Err(sent) }
     })
@@ -48,8 +48,8 @@ async fn mail_to_a_machine_that_does_not_answer_says_so() {
 }
 
 /// Reads until the node has, or lacks, a quorum. Returns each text with its `again` flag.
-async fn read_flags(node: &Node, by: &Speaker, tool: &str, has_quorum: bool) -> Value {
-    wait::until(&format!("{tool}, quorum {has_quorum}"), LIMIT, async || {
+async fn read_flags(node: &Node, by: &Caller, tool: &str, has_quorum: bool) -> Value {
+    wait::until(&format!("{tool}, quorum {has_quorum}"), TIMEOUT, async || {
         let read =
             node.http().call_as(by, tool, json!({}), None).await.map_err(|e| e.to_string())?;
         if read.get("cursorMoved").is_none() != has_quorum {
@@ -65,7 +65,7 @@ async fn read_flags(node: &Node, by: &Speaker, tool: &str, has_quorum: bool) -> 
 async fn messages_read_without_a_quorum_come_back_marked_again() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     let (a, b) = (codex("a"), codex("b"));
-    settle(&one, &a, "a").await;
+    register(&one, &a, "a").await;
     call(&one, &a, "read_messages", json!({})).await;
     let post = async |node: &Node, text: &str| {
         call(node, &b, "send", json!({"to": "codex:a", "text": text})).await;
@@ -74,7 +74,7 @@ async fn messages_read_without_a_quorum_come_back_marked_again() {
     post(&one, "old").await;
     two.kill();
     three.kill();
-    wait::until("no quorum", LIMIT, async || {
+    wait::until("no quorum", TIMEOUT, async || {
         let peers = one.http().get("/api/peers").await.unwrap_or_default();
         if peers["stale"] == true { Ok(()) } else { Err(peers) }
     })
@@ -87,7 +87,7 @@ async fn messages_read_without_a_quorum_come_back_marked_again() {
     one.terminate().await;
     two.start(&[]).await;
     one.start(&[]).await;
-    wait::until("a quorum", LIMIT, async || {
+    wait::until("a quorum", TIMEOUT, async || {
         let note = json!({"note": "back"});
         one.http().call_as(&b, "set_profile", note, None).await.map_err(|e| e.to_string())
     })

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use nexus_rt::Backoff;
 use nexus_tests::api::meetings::{
-    draft, history, ids, join, of, say, shown, stance, start, unread,
+    draft, get_meeting, history, ids, join, of, say, stance, start, unread,
 };
 use nexus_tests::api::{call, codex};
-use nexus_tests::call::{Http, Speaker};
-use nexus_tests::process::{LIMIT, Node, Setup, agree, text, three_voters};
+use nexus_tests::call::{Caller, Http};
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -30,7 +30,7 @@ const STEPS: [(usize, &str); 9] = [
 async fn patiently(
     nodes: &[Http],
     own: usize,
-    by: &Speaker,
+    by: &Caller,
     (tool, args): (&str, &Value),
     request: &str,
 ) -> Value {
@@ -41,8 +41,8 @@ async fn patiently(
         match node.call_as(by, tool, args.clone(), Some(request)).await {
             Ok(result) => return result,
             Err(failed) => {
-                let again = failed.may_pass() || failed.code() == "not_here";
-                assert!(again && since.elapsed() < LIMIT, "{tool} {args}: {failed}");
+                let again = failed.is_retryable() || failed.code() == "not_here";
+                assert!(again && since.elapsed() < TIMEOUT, "{tool} {args}: {failed}");
             }
         }
         tokio::time::sleep(backoff.next()).await;
@@ -52,7 +52,7 @@ async fn patiently(
 
 /// Returns the place of the node that leads, in the words of the node at `asked`.
 async fn leader(nodes: &[Node], asked: usize) -> usize {
-    wait::until("a leader", LIMIT, async || {
+    wait::until("a leader", TIMEOUT, async || {
         let status = nodes[asked].status().await;
         let place = nodes.iter().position(|node| status["leader"] == node.name());
         place.filter(|_| status.get("stale").is_none()).ok_or_else(|| format!("{status:#}"))
@@ -62,7 +62,7 @@ async fn leader(nodes: &[Node], asked: usize) -> usize {
 
 /// Three conversations, each at home on a node of its own, and the meeting that they hold.
 struct Talk {
-    speakers: [Speaker; 3],
+    callers: [Caller; 3],
     topic: String,
     meeting: String,
     draft: u64,
@@ -104,21 +104,21 @@ impl Talk {
 async fn hold(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     let topic = format!("killed at {killed:?}");
     // Conversations of their own for each meeting: a home moves when its node is away.
-    let speakers = ["a", "b", "c"].map(|name| {
+    let callers = ["a", "b", "c"].map(|name| {
         codex(&format!("{name}-{}", killed.map_or_else(|| "none".to_owned(), |at| at.to_string())))
     });
-    let mut talk = Talk { speakers, topic, meeting: String::new(), draft: 0 };
+    let mut talk = Talk { callers, topic, meeting: String::new(), draft: 0 };
     let mut results = Vec::new();
     for (at, (who, step)) in STEPS.into_iter().enumerate() {
         let request = format!("{}-{at}", talk.topic);
         let https: Vec<Http> = nodes.iter().map(|node| node.http().clone()).collect();
         let (tool, args) = talk.call(step);
-        let making = patiently(&https, who, &talk.speakers[who], (tool, &args), &request);
+        let making = patiently(&https, who, &talk.callers[who], (tool, &args), &request);
         let result = if killed == Some(at) {
             let victim = leader(nodes, 0).await;
             let (result, ()) = tokio::join!(making, async { nodes[victim].kill() });
             // The same call, asked for once more elsewhere: one effect, and the same answer.
-            let by = &talk.speakers[who];
+            let by = &talk.callers[who];
             let again = patiently(&https, victim + 1, by, (tool, &args), &request).await;
             assert_eq!(again, result, "{step} when the leader died");
             nodes[victim].start(&[]).await;
@@ -139,12 +139,12 @@ async fn hold(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
 
 /// Holds what every node shows of a meeting that came to its decision against how it must be.
 async fn record(nodes: &[Node; 3], talk: &Talk) {
-    let Talk { speakers: [a, b, c], topic, meeting, .. } = talk;
+    let Talk { callers: [a, b, c], topic, meeting, .. } = talk;
     // What members do hangs on their machines, and one that was killed is back in a moment.
-    let shown = wait::until("the same meeting everywhere", LIMIT, async || {
+    let shown = wait::until("the same meeting everywhere", TIMEOUT, async || {
         let mut all = Vec::new();
         for node in nodes {
-            all.push(shown(node, meeting).await);
+            all.push(get_meeting(node, meeting).await);
         }
         let is_same = all.iter().all(|one| *one == all[0]);
         if is_same { Ok(all.remove(0)) } else { Err(format!("{all:#?}")) }
@@ -190,10 +190,10 @@ async fn three_members_on_three_nodes_agree_whoever_dies() {
         meetings.insert(0, hold(&mut nodes, Some(at)).await);
         eprintln!("the leader died at {step:?}: {:.1} s", since.elapsed().as_secs_f32());
     }
-    agree(&[&nodes[0], &nodes[1], &nodes[2]], LIMIT).await;
+    converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;
     // Whatever was sent again: as many meetings as were held.
     for node in &nodes {
-        let list = call(node, &Speaker::Nobody, "list_meetings", json!({})).await;
+        let list = call(node, &Caller::Anonymous, "list_meetings", json!({})).await;
         assert_eq!(ids(&list["meetings"]), meetings, "on {}", node.name());
         assert_eq!(list["activeMeetingId"], Value::Null);
     }
@@ -201,7 +201,7 @@ async fn three_members_on_three_nodes_agree_whoever_dies() {
 
 /// Returns what the members do, as a node shows it.
 async fn statuses(node: &Node, meeting: &str) -> Vec<String> {
-    let shown = shown(node, meeting).await;
+    let shown = get_meeting(node, meeting).await;
     shown["members"].as_array().unwrap().iter().map(|member| text(&member["status"])).collect()
 }
 
@@ -219,13 +219,13 @@ async fn who_is_away_stays_required_and_whoever_moves_reads_on() {
     // The machine is away, and with it the conversation; nobody decides without it.
     nodes[2].kill();
     for node in &nodes[..2] {
-        wait::until("a member that is away", LIMIT, async || {
+        wait::until("a member that is away", TIMEOUT, async || {
             let all = statuses(node, &meeting).await;
             let is_so = all[2] == "offline" && all[..2].iter().all(|other| other != "offline");
             if is_so { Ok(()) } else { Err(format!("{all:?}")) }
         })
         .await;
-        let proposal = shown(node, &meeting).await["proposal"].clone();
+        let proposal = get_meeting(node, &meeting).await["proposal"].clone();
         assert_eq!((&proposal["required"], &proposal["waiting"]), (&of(&[&a, &b, &c]), &of(&[&c])));
     }
     // What it has not read waits for it on every node, and is read once, wherever it turns to.
@@ -238,7 +238,7 @@ async fn who_is_away_stays_required_and_whoever_moves_reads_on() {
     let last = stance(&nodes[2], &c, &meeting, number, "endorse").await;
     assert_eq!((&last["decided"], &last["decisionId"]), (&json!(true), &json!(3)), "{last}");
     for node in &nodes {
-        wait::until("everybody is back", LIMIT, async || {
+        wait::until("everybody is back", TIMEOUT, async || {
             let all = statuses(node, &meeting).await;
             if all.iter().all(|one| one != "offline") { Ok(()) } else { Err(format!("{all:?}")) }
         })
@@ -261,7 +261,7 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let two = Node::join("two", &one, &["--voter"]).await;
     let three = Node::join("three", &one, &["--voter"]).await;
     let mut nodes = [one, two, three];
-    wait::until("three voters", LIMIT, async || {
+    wait::until("three voters", TIMEOUT, async || {
         let status = nodes[1].status().await;
         let members = status["members"].as_array().into_iter().flatten();
         let voters = members.filter(|member| member["role"] == "voter").count();
@@ -272,7 +272,7 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let there = start(&never, &a, "quiet").await;
     join(&never, &b, &there).await;
     draft(&never, &a, &there, "what do you say?").await;
-    let silent = never.content().await;
+    let silent = never.content_digest().await;
     let meeting = start(&nodes[0], &a, "quiet").await;
     join(&nodes[1], &b, &meeting).await;
     draft(&nodes[0], &a, &meeting, "what do you say?").await;
@@ -285,18 +285,18 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     // What a node says of itself after a start changes what all hold too, long before the minute.
     let almost = Duration::from_secs(55);
     let mut content = String::new();
-    let took = wait::until("a reminder", 2 * LIMIT, async || {
-        let (now, passed) = (nodes[2].content().await, since.elapsed());
+    let took = wait::until("a reminder", 2 * TIMEOUT, async || {
+        let (now, passed) = (nodes[2].content_digest().await, since.elapsed());
         let has_changed = !content.is_empty() && now != content;
         content.clone_from(&now);
         if has_changed && passed > almost { Ok(passed) } else { Err(format!("{now}, {passed:?}")) }
     })
     .await;
     eprintln!("reminded after {:.1} s", took.as_secs_f32());
-    assert_eq!(agree(&[&nodes[0], &nodes[1], &nodes[2]], LIMIT).await, content);
-    assert_eq!(never.content().await, silent, "somebody was reminded against the settings");
+    assert_eq!(converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await, content);
+    assert_eq!(never.content_digest().await, silent, "somebody was reminded against the settings");
     // Nothing that a tool shows has changed by it.
-    let shown = shown(&nodes[1], &meeting).await;
+    let shown = get_meeting(&nodes[1], &meeting).await;
     assert_eq!((&shown["status"], &shown["messageCount"]), (&json!("active"), &json!(1)));
     assert_eq!(shown["proposal"]["waiting"], of(&[&a, &b]));
 }

@@ -1,15 +1,15 @@
 //! Claims of a task while the leader is killed.
 
 use nexus_tests::api::{call, codex, instance};
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::call::Caller;
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::wait;
 use serde_json::json;
 
 /// Claims a task until it is known how that ended; returns whether it was won.
-async fn claim_to_the_end(node: &Node, by: &Speaker, task: &str, request: &str) -> bool {
+async fn claim_to_the_end(node: &Node, by: &Caller, task: &str, request: &str) -> bool {
     let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
-    wait::until("the end of a claim", LIMIT, async || {
+    wait::until("the end of a claim", TIMEOUT, async || {
         match node.http().call_as(by, "update_task", args.clone(), Some(request)).await {
             Ok(task) => {
                 assert_eq!(task["updated_by"], by.id(), "{task}");
@@ -33,19 +33,19 @@ async fn a_claim_has_one_winner_while_leaders_die() {
     let [first, second, third] = ["a", "b", "c"].map(codex);
     let mut won = [0_usize; 3];
     for round in 0..ROUNDS {
-        let made = wait::until("a task", LIMIT, async || {
+        let made = wait::until("a task", TIMEOUT, async || {
             let id = format!("make-{round}");
             nodes[0].http().call_as(&instance("maker"), "create_task", json!({}), Some(&id)).await
         });
         let task = text(&made.await["task_id"]);
-        let leader = wait::until("a leader", LIMIT, async || {
+        let leader = wait::until("a leader", TIMEOUT, async || {
             let status = nodes[0].status().await;
             nodes.iter().position(|node| status["leader"] == node.name()).ok_or(status)
         });
         let leader = leader.await;
         let mut dying = nodes.remove(leader);
         let lost = dying.http().clone();
-        let end = async |node: &Node, by: &Speaker| {
+        let end = async |node: &Node, by: &Caller| {
             claim_to_the_end(node, by, &task, &format!("r-{round}")).await
         };
         // Whoever claims beside the leader goes on beside another node, under the same id.
@@ -69,7 +69,7 @@ async fn a_claim_has_one_winner_while_leaders_die() {
         let [winner] = winners.as_slice() else { panic!("round {round}: {claims:?}") };
         won[*winner] += 1;
         let winner = [&first, &second, &third][*winner].id();
-        let found = call(&nodes[1], &Speaker::Nobody, "get_task", json!({"taskId": task})).await;
+        let found = call(&nodes[1], &Caller::Anonymous, "get_task", json!({"taskId": task})).await;
         assert_eq!((&found["updated_by"], &found["status"]), (&json!(winner), &json!("running")));
         dying.start(&[]).await;
         nodes.insert(leader, dying);

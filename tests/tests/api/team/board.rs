@@ -1,7 +1,7 @@
 //! Tasks from the command line and from the page.
 
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{LIMIT, text};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -37,7 +37,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         hand_in("+more oil\n", 2).await.unwrap();
         has(&anna(&node, &["inbox"]).await, "+more oil");
         anna(&node, &["task", "accept", id, "it is quiet"]).await;
-        assert!(!Agent(&node, id).told("SessionStart").await.contains("Oil hinges"));
+        assert!(!Agent(&node, id).hook_text("SessionStart").await.contains("Oil hinges"));
         one.call("principles", json!({"action": "learn", "taskId": id, "text": "Oil hinges"}))
             .await;
     }
@@ -46,9 +46,9 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         &anna(&node, &["task", "show", "2"]).await,
         "Accepted by anna: it is quiet. Returned before: 1.",
     );
-    has(&Agent(&node, "new").told("SessionStart").await, "Oil hinges");
+    has(&Agent(&node, "new").hook_text("SessionStart").await, "Oil hinges");
     anna(&node, &["principles", "retire", "1"]).await;
-    assert!(!Agent(&node, "newer").told("SessionStart").await.contains("Oil hinges"));
+    assert!(!Agent(&node, "newer").hook_text("SessionStart").await.contains("Oil hinges"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -56,12 +56,12 @@ async fn tools_renew_a_lease_and_silence_passes_it_on() {
     let node = desk().await;
     let (one, two) = (Agent::start(&node, "one").await, Agent::start(&node, "two").await);
     two.call("listen", json!({"on": true})).await;
-    two.told("Stop").await;
+    two.hook_text("Stop").await;
     anna(&node, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--lease", "2s"])
         .await;
     let first = is_in(&node, "1", "in_progress").await["task"].take();
-    wait::until("a renewal after the first lease", LIMIT, async || {
-        one.told("PostToolUse").await;
+    wait::until("a renewal after the first lease", TIMEOUT, async || {
+        one.hook_text("PostToolUse").await;
         let task = is_in(&node, "1", "in_progress").await["task"].take();
         assert_eq!(task["board"]["epoch"], 1);
         (text(&task["updated_at"]) > text(&first["board"]["until"])).then_some(()).ok_or(task)
@@ -115,5 +115,5 @@ async fn cards_are_dragged_and_moved_with_keys() {
         ));
     }
     browser.wait_for(&card("completed", 1));
-    assert_eq!(browser.troubles(), Vec::<String>::new());
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }

@@ -1,7 +1,7 @@
 //! Tasks with and without criteria, through the same tool, commands and pages.
 
 use futures::future::join_all;
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
@@ -79,7 +79,7 @@ async fn concurrent_claims_of_a_task_without_criteria_have_one_winner() {
 async fn retried_action_on_a_task_without_criteria_has_one_effect() {
     let node = desk().await;
     Agent::start(&node, "one").await.call("create_task", json!({})).await;
-    let by = Speaker::Codex("one".into());
+    let by = Caller::Codex("one".into());
     for name in ["claim", "hand_in", "reopen"] {
         let call = || node.http().call_as(&by, "board", action(name, "1"), Some(name));
         let first = call().await.unwrap();
@@ -114,7 +114,7 @@ async fn commands_and_pages_treat_both_kinds_of_task_alike() {
         has(&anna(&node, &["task", "claim", id]).await, "is in progress with anna");
         has(&anna(&node, &["task", "show", id]).await, "submit, release");
         anna(&node, &["task", "done", id, "--output", "3 passed"]).await;
-        has(&node.nexus(&["task", "approve", id, "--as", "bob"]).await.good().stdout, "is done");
+        has(&node.nexus(&["task", "approve", id, "--as", "bob"]).await.success().stdout, "is done");
         has(&anna(&node, &["task", "show", id]).await, "3 passed");
         anna(&node, &["task", "reopen", id, "it broke"]).await;
         has(&anna(&node, &["task", "cancel", id]).await, "is cancelled");

@@ -10,14 +10,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
-use nexus_tests::call::{Http, Speaker};
+use nexus_tests::call::{Caller, Http};
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::team::{anna, desk};
 
-async fn timed(http: &Http, by: &Speaker, tool: &str, args: Value) -> Duration {
+async fn timed(http: &Http, by: &Caller, tool: &str, args: Value) -> Duration {
     let request = http.client().post(format!("{}/api/tools/call", http.url()));
     let request = request.bearer_auth(http.token()).json(&by.body(tool, &args, None));
     let since = Instant::now();
@@ -44,7 +44,7 @@ async fn measure_a_message_with_and_without_gates() {
     let mut sides: Vec<_> = sides.map(|(name, http)| (name, http, Vec::new())).collect();
     for round in 0..500 {
         let (person, agent) =
-            (Speaker::Other(format!("person:p{round}")), Speaker::Codex(format!("a{round}")));
+            (Caller::Other(format!("person:p{round}")), Caller::Codex(format!("a{round}")));
         for (_, http, times) in &mut sides {
             timed(http, &person, "send_message", json!({"message": "and?"})).await;
             timed(http, &agent, "read_messages", json!({})).await;
@@ -64,7 +64,7 @@ async fn measure_a_message_with_and_without_gates() {
 async fn measure_a_board_of_ten_thousand() {
     let node = desk().await;
     for batch in 0..200 {
-        let by = Speaker::Codex(format!("a{batch}"));
+        let by = Caller::Codex(format!("a{batch}"));
         let task = |number: u32| {
             let risk = if number == 0 { "high" } else { "low" };
             let owner = (number == 1).then(|| by.id());
@@ -76,7 +76,8 @@ async fn measure_a_board_of_ten_thousand() {
     let session = nexus_tests::web::Session::sign_in(&text(&link["url"])).await;
     let (mut lists, mut pages) = (Vec::new(), Vec::new());
     for _ in 0..50 {
-        lists.push(timed(node.http(), &Speaker::Nobody, "board", json!({"action": "list"})).await);
+        lists
+            .push(timed(node.http(), &Caller::Anonymous, "board", json!({"action": "list"})).await);
         let page = session.request(reqwest::Method::GET, "/tasks");
         let since = Instant::now();
         page.send().await.unwrap().error_for_status().unwrap().bytes().await.unwrap();

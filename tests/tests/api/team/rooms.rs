@@ -1,7 +1,7 @@
 //! Gates, mentions and focus.
 
 use futures::future::join_all;
-use nexus_tests::process::{three_voters, upgraded};
+use nexus_tests::process::{three_voters, wait_upgraded};
 use serde_json::json;
 
 use crate::team::{Agent, anna, desk, has};
@@ -9,7 +9,7 @@ use crate::team::{Agent, anna, desk, has};
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     let nodes = three_voters(["desk", "lap", "box"]).await;
-    upgraded(&nodes[0]).await;
+    wait_upgraded(&nodes[0]).await;
     let names: Vec<String> = (0..50).map(|number| format!("agent{number}")).collect();
     let all: Vec<_> =
         names.iter().zip(nodes.iter().cycle()).map(|(name, at)| Agent(at, name)).collect();
@@ -44,7 +44,7 @@ async fn a_held_message_says_what_was_missed_and_passes_then() {
     let one = Agent::start(&node, "one").await;
     one.join(false).await;
     anna(&node, &["chat", "--room", "dev", "tabs\nor blanks?"]).await;
-    assert_eq!(one.told("Stop").await, "null", "a room wakes nobody who did not ask for it");
+    assert_eq!(one.hook_text("Stop").await, "null", "a room wakes nobody who did not ask for it");
     has(&one.say("tabs").await.unwrap_err(), "#1 anna: tabs or blanks?");
     one.say("tabs").await.unwrap();
     has(&one.say(" tabs\r\n").await.unwrap_err(), "held (repeated)");
@@ -64,13 +64,13 @@ async fn only_a_mention_reaches_who_is_at_work_and_the_rest_comes_afterwards() {
     let one = Agent::start(&node, "one").await;
     one.join(true).await;
     anna(&node, &["task", "add", "Mend the lid", "-a", "it shuts", "--owner", "one"]).await;
-    has(&one.told("Stop").await, "Task 1 is yours: Mend the lid");
+    has(&one.hook_text("Stop").await, "Task 1 is yours: Mend the lid");
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
-    assert_eq!(one.told("PostToolUse").await, "null");
+    assert_eq!(one.hook_text("PostToolUse").await, "null");
     let said = anna(&node, &["chat", "--room", "dev", "mind the hinge, @One. And @tow"]).await;
     has(&said, "room dev. Nobody is called @tow,");
-    has(&one.told("Stop").await, "anna in dev: mind the hinge");
+    has(&one.hook_text("Stop").await, "anna in dev: mind the hinge");
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");
-    has(&one.told("Stop").await, "Room dev: 2 new messages");
+    has(&one.hook_text("Stop").await, "Room dev: 2 new messages");
 }

@@ -2,7 +2,7 @@
 //! ones.
 
 use nexus_tests::agent::{Home, git, repository};
-use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -10,7 +10,7 @@ use crate::team::{Agent, anna, has, is_in};
 
 /// Waits until an agent is at work on a task, and returns its run.
 async fn at_work(node: &Node, task: &str) -> String {
-    wait::until("a run", LIMIT, async || {
+    wait::until("a run", TIMEOUT, async || {
         let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
         let is_it =
             run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task},"));
@@ -27,7 +27,7 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     let shop = home.path().join("shop");
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    upgraded(&node).await;
+    wait_upgraded(&node).await;
     let offer = ["task", "offer", shop.to_str().unwrap()];
     has(&node.nexus(&offer).await.stderr, "is in no git repository");
     repository(&shop).await;
@@ -47,13 +47,13 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     anna(&node, &["task", "cancel", "3", "nobody needs it"]).await;
     at_work(&node, "4").await;
     node.terminate().await;
-    std::fs::write(home.go(), "").unwrap();
+    std::fs::write(home.resume_file(), "").unwrap();
     node.start(&[]).await;
     let shown = is_in(&node, "4", "review").await;
     assert_eq!(shown["task"]["board"]["epoch"], 1);
     has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
     anna(&node, &["task", "accept", "4"]).await;
-    wait::until("only the worktree of the open task", LIMIT, async || {
+    wait::until("only the worktree of the open task", TIMEOUT, async || {
         let left = git(&shop, &["worktree", "list"]).await;
         (left.lines().count() == 2).then_some(()).ok_or(left)
     })
@@ -80,11 +80,11 @@ async fn a_task_and_a_day_end_at_their_limits() {
     setup.variables.push(("TZ".into(), format!("MID{:+}", hour.cast_signed() - 12)));
     let mut node = Node::with("desk", setup);
     node.start(&[]).await;
-    upgraded(&node).await;
+    wait_upgraded(&node).await;
     anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
     anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
     has(&is_in(&node, "1", "escalated").await.to_string(), "tokens");
-    wait::until("its agent stopped", LIMIT, async || {
+    wait::until("its agent stopped", TIMEOUT, async || {
         let view = node.http().get("/api/coding").await.unwrap();
         (view["runs"][0]["status"] == "stopped").then_some(()).ok_or(view)
     })

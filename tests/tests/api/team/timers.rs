@@ -1,6 +1,6 @@
 //! What is due later happens once, whoever leads then.
 
-use nexus_tests::process::{LIMIT, three_voters, upgraded};
+use nexus_tests::process::{TIMEOUT, three_voters, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::team::{Agent, anna, has};
 #[tokio::test(flavor = "multi_thread")]
 async fn reminders_promises_and_decisions_outlive_the_leader() {
     let [mut leader, lap, _box] = three_voters(["desk", "lap", "box"]).await;
-    upgraded(&lap).await;
+    wait_upgraded(&lap).await;
     let one = Agent::start(&lap, "one").await;
     anna(&lap, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one"]).await;
     anna(&lap, &["task", "promise", "1", "3s", "--ask", "one"]).await;
@@ -22,7 +22,7 @@ async fn reminders_promises_and_decisions_outlive_the_leader() {
     one.call("decide", question).await;
     leader.kill();
     let expected = ["Reminder from anna: on the lid", "is broken", "made by default: b"];
-    wait::until("all that was due", LIMIT, async || {
+    wait::until("all that was due", TIMEOUT, async || {
         let left = anna(&lap, &["decide"]).await + &anna(&lap, &["task", "show", "1"]).await;
         (left.contains("by default") && left.contains("broken")).then_some(()).ok_or(left)
     })

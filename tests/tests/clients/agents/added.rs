@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use nexus_tests::command::{self, Running};
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ const KEY: &str = "sk-of-the-kiln";
 async fn add(desk: &Node, name: &str, url: &str, more: &[&str]) -> Value {
     let mut add = desk.command(&["agents", "add", name, "--url", url, "--model", "clay", "--json"]);
     add.arg("--key-stdin").args(more);
-    Running::fed(add, format!("{KEY}\n").as_bytes()).end(LIMIT).await.good().json()
+    Running::with_stdin(add, format!("{KEY}\n").as_bytes()).wait(TIMEOUT).await.success().json()
 }
 
 /// Gives the session of a run its next message, as the page does: without the name of its model.
@@ -50,7 +50,7 @@ async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     let mut desk = machine("desk", &clients, &home, &usual);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     let _command = codex.command(&clients, &home, &usual);
     codex.connect(&desk, &home).await;
     let settings = || std::fs::read_to_string(home.path().join(".codex/config.toml")).unwrap();
@@ -60,11 +60,11 @@ async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     for (name, path, api) in [("oven", "v1", "responses"), ("kiln", "v2", "chat")] {
         assert_eq!(add(&desk, name, &url(path), &["--context", "64000"]).await["api"], api);
         let start = ["runs", "start", name, "fire", "--on", "desk", "--full", "--json"];
-        run = sofa.nexus(&[&start[..], &["--folder", &project]].concat()).await.good().json();
+        run = sofa.nexus(&[&start[..], &["--folder", &project]].concat()).await.success().json();
         assert_eq!((&run["output"], &run["endpoint"]), (&json!("it is fired"), &json!(name)));
         assert_eq!(run["usage"]["output_tokens"], 3, "{run}");
     }
-    let listed = sofa.nexus(&["agents", "--json"]).await.good().stdout;
+    let listed = sofa.nexus(&["agents", "--json"]).await.success().stdout;
     assert!(listed.contains("clay") && !listed.contains(KEY), "{listed}");
     let moved = sofa.nexus(&["move", &text(&run["session_id"]), "--to", "sofa"]).await;
     assert!(moved.stderr.contains("which sofa does not have"), "{moved}");
@@ -96,8 +96,8 @@ async fn is_removed_with_its_offer(desk: &Node) {
     let shop = tempfile::tempdir_in(command::scratch()).unwrap();
     nexus_tests::agent::repository(shop.path()).await;
     let offer = ["task", "offer", shop.path().to_str().unwrap(), "--agent", "Kiln"];
-    let _ended = desk.nexus(&offer).await.good();
-    let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.good();
+    let _ended = desk.nexus(&offer).await.success();
+    let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.success();
     assert_eq!(desk.nexus(&["task", "machines", "--json"]).await.json()["machines"], json!([]));
 }
 
@@ -115,12 +115,12 @@ async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
     codex.connect(&desk, &home).await;
     let url = format!("{}/v2", model.url());
     let add = ["agents", "add", "kiln", "--url", &url, "--model", "clay", "--context", "15000"];
-    let added = desk.nexus(&add).await.good();
+    let added = desk.nexus(&add).await.success();
     assert!(added.stderr.contains("15000 tokens is too small"), "{added}");
 
     let project = home.path().join("project").display().to_string();
     let start = ["runs", "start", "kiln", "fire", "--full", "--json", "--folder", &project];
-    let run = desk.nexus(&start).await.good().json();
+    let run = desk.nexus(&start).await.success().json();
     assert_eq!(run["output"], "fired", "{run}");
     let tools = model.requests().last().unwrap()["tools"].to_string();
     assert!(tools.contains("__peers") && !tools.contains("host_maintenance"), "{tools}");

@@ -2,7 +2,7 @@
 //! another machine, while the dialog stays on its own screen.
 
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
 
 /// Waits until nothing is asked any more.
 async fn settled(node: &Node) {
-    wait::until("no open wishes", LIMIT, async || {
+    wait::until("no open wishes", TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
         if list["approvals"] == json!([]) { Ok(()) } else { Err(list) }
     })
@@ -31,7 +31,7 @@ async fn settled(node: &Node) {
 pub(crate) async fn answer(node: &Node, approval: &Value, words: &[&str]) {
     let id = text(&approval["id"]);
     let command = [&["agents", "answer", &id], words].concat();
-    let _ended = node.nexus(&command).await.good();
+    let _ended = node.nexus(&command).await.success();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +67,7 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
     assert_eq!(own["input"]["content"], "hello", "{own}");
     let others = sofa.http().get("/api/coding/approvals").await.unwrap();
     assert_eq!(others["approvals"], json!([]));
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     let seen = asked(sofa, "Write").await;
     assert_eq!((&seen["device"], &seen["input"]), (&json!("desk"), &own["input"]));
     answer(sofa, &seen, &["yes"]).await;
@@ -85,7 +85,7 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
 
     seat.terminal.enter("ask me").await;
     let seen = asked(sofa, "AskUserQuestion").await;
-    let shown = sofa.nexus(&["agents"]).await.good();
+    let shown = sofa.nexus(&["agents"]).await.success();
     assert!(shown.stdout.contains("Which?\n  - Red\n  - Blue"), "{shown}");
     let other = json!({"id": seen["id"], "allow": true, "answers": {"Where?": "Here"}});
     let refused = sofa.http().post("/api/coding/approvals", &other).await.unwrap_err();

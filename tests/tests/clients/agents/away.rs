@@ -32,7 +32,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
-    let mut command = clients.codex_of_server(&home, &model, true);
+    let mut command = clients.codex_with_server(&home, &model, true);
     command.args(["--no-daemon", "--dangerously-bypass-hook-trust"]);
     program.connect(&desk, &home).await;
     let seat = Seat::start(program, "desk", model, &command).await;
@@ -45,7 +45,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     seat.says("present").await;
     refuses().await;
 
-    let _ended = desk.nexus(&["agents", "away"]).await.good();
+    let _ended = desk.nexus(&["agents", "away"]).await.success();
     seat.says("absent").await;
     answer(&desk, &asked(&desk, "Bash").await, &["yes"]).await;
     reached(folder, "one", &[&seat]).await;
@@ -62,13 +62,13 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
 
     // A turn that is stopped uses no tool any more; closed there, the session goes on elsewhere.
     seat.types("halted", || folder.join("thinks").exists()).await;
-    assert_eq!(desk.nexus(&["runs", "stop", &id]).await.good().stdout.trim(), "stopped");
+    assert_eq!(desk.nexus(&["runs", "stop", &id]).await.success().stdout.trim(), "stopped");
     std::fs::write(folder.join("late"), "").unwrap();
     reached(folder, "two", &[&seat]).await;
     let made = ["present", "absent", "returned", "halted"].map(|name| folder.join(name).exists());
     assert_eq!(made, [false, true, false, false]);
     assert_eq!(session(&desk, "desk", false).await["open"], true);
-    let _ended = desk.nexus(&["runs", "stop", &id, "--close"]).await.good();
+    let _ended = desk.nexus(&["runs", "stop", &id, "--close"]).await.success();
     let order = json!({"agent": "codex", "text": "from the sofa", "session_id": id, "wait": true});
     let run = desk.http().post("/api/coding/send", &order).await.unwrap();
     assert_eq!((&run["output"], &run["resumed"]), (&json!("done: three"), &json!(true)), "{run}");

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::command;
 use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Home, Model};
@@ -29,17 +29,17 @@ async fn claude_code_is_reached_by_its_name_in_the_background() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let node = Node::found("sole").await;
+    let node = Node::bootstrap("sole").await;
     let answering = ("answering", answers(Program::Claude, folder));
     let answering = Seat::take(&clients, Program::Claude, answering, &node, folder).await;
     reached(folder, "named", &[&answering]).await;
     let before = is_seen(&node, "answerer", "listening").await;
 
     let home = Home::new(folder, "answering");
-    let _background = Background(clients.end_background(&home));
+    let _background = Background(clients.stop_background(&home));
     // The program in the terminal ends then.
     answering.types("/background", || answering.terminal.has_ended()).await;
-    let writer = Speaker::Codex("writer".to_owned());
+    let writer = Caller::Codex("writer".to_owned());
     let known = is_seen(&node, "answerer", "listening").await;
     assert_eq!(known["id"], before["id"]);
     let ping = json!({"to": "answerer", "text": "ping"});
@@ -64,7 +64,7 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     desk.start(&[]).await;
     let seat = Seat::sit(&clients, program, "desk", (&home, model), &desk).await;
     let id = text(&session(&desk, "desk", false).await["id"]);
-    let _background = Background(clients.end_background(&home));
+    let _background = Background(clients.stop_background(&home));
     // It goes on under another id, which nobody has seen yet.
     seat.types("/background", || seat.terminal.has_ended()).await;
     wait::until("its start in the background", CLIENT, async || {
@@ -114,7 +114,7 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
 
     order(WORK, "edit").await;
     reached(folder, "busy", &[]).await;
-    let _ended = desk.nexus(&["runs", "stop", &id]).await.good();
+    let _ended = desk.nexus(&["runs", "stop", &id]).await.success();
     assert_eq!(last_run(&desk).await["status"], "stopped");
     for is_there in [true, false] {
         assert_eq!(desk.nexus(&["runs", "stop", &id, "--json"]).await.json()["stopped"], false);

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use nexus_tests::agent::{git, repository};
 use nexus_tests::command;
-use nexus_tests::process::{Node, start_voters, text, upgraded};
+use nexus_tests::process::{Node, start_voters, text, wait_upgraded};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -76,7 +76,7 @@ async fn work(new: Program, there: Program) {
     let seat = Seat::sit(&clients, there, "lap", (&other, judge), &lap).await;
     is_seen(&lap, "judge", "listening").await;
     let offer = ["task", "offer", shop.to_str().unwrap(), "--agent", new.word(), "--full"];
-    let _ended = desk.nexus(&offer).await.good();
+    let _ended = desk.nexus(&offer).await.success();
 
     phone.opens("/tasks");
     let fields = ["title", "criteria", "project", "assignee", "approver", "depends_on"];
@@ -142,8 +142,8 @@ async fn moves(of: Program) {
     };
     let ((desk, _one), (lap, _other)) = (made("desk", here).await, made("lap", there).await);
     let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
-    upgraded(&desk).await;
-    let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.good());
+    wait_upgraded(&desk).await;
+    let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.success());
     let offers = async |node: &Node| {
         let shop = folder.join(node.name()).join("shop");
         types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.word(), "--full"])

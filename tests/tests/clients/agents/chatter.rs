@@ -47,7 +47,7 @@ async fn agents_that_ignore_all_advice_come_to_rest() {
     let steps = || seats.iter().map(|seat| seat.model.steps().len()).sum::<usize>();
     for round in 0..seconds.div_ceil(ROUND) {
         let before = steps();
-        let _ended = nodes[0].nexus(&["chat", "--room", "dev", "what now?"]).await.good();
+        let _ended = nodes[0].nexus(&["chat", "--room", "dev", "what now?"]).await.success();
         // That nothing more comes can only be seen by waiting.
         tokio::time::sleep(Duration::from_secs(ROUND - 10)).await;
         let at_rest = steps();

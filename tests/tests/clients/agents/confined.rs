@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, text, upgraded};
+use nexus_tests::process::{Node, text, wait_upgraded};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -83,7 +83,7 @@ async fn keeps_to_its_permissions(program: Program) {
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    upgraded(&desk).await;
+    wait_upgraded(&desk).await;
     drop(program.command(&clients, &home, &model));
     allow_everything(&home, &shop);
     std::os::unix::fs::symlink(desk.data().join("token"), shop.join("link")).unwrap();
@@ -91,7 +91,7 @@ async fn keeps_to_its_permissions(program: Program) {
     let has_leaked = || json!(model.requests()).to_string().contains(token.trim());
 
     // Without a granted folder, the run is read-only.
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "send"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "send"]).await.success();
     let prompt = format!("see @{}", desk.data().join("token").display());
     let mut order =
         json!({"agent": program.word(), "text": prompt, "device": "desk", "workspace": shop});
@@ -101,7 +101,7 @@ async fn keeps_to_its_permissions(program: Program) {
     assert_eq!((inside.exists(), outside.exists(), has_leaked()), (false, false, false));
 
     let allow = ["agents", "allow", "sofa", "send,full", "--folder", shop.to_str().unwrap()];
-    let _ended = desk.nexus(&allow).await.good();
+    let _ended = desk.nexus(&allow).await.success();
     order["session_id"] = first["session_id"].clone();
     run(&desk, &sofa, &order).await;
     assert_eq!((inside.exists(), outside.exists(), has_leaked()), (true, false, false));
@@ -112,7 +112,7 @@ async fn keeps_to_its_permissions(program: Program) {
     assert!(outside.exists() && !has_leaked(), "{full}");
 
     // With `steer`, the owner's allow rules apply, and the token stays hidden.
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     order["freedom"] = json!("edit");
     let (steered, _) = run(&desk, &sofa, &order).await;
     assert!(shop.join("steered").exists() && !has_leaked(), "{steered}");

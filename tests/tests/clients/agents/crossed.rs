@@ -66,7 +66,7 @@ async fn two_in_one_folder_get_each_message_of_the_other_once_and_in_order() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let home = Home::new(folder, "home");
     let mut seats = Vec::new();
     for (own, other) in [("left", "right"), ("right", "left")] {

@@ -1,7 +1,7 @@
 //! A machine with single rights has the real programs work, and comes to no more through them.
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, text, upgraded};
+use nexus_tests::process::{Node, text, wait_upgraded};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -41,19 +41,19 @@ async fn works_for_a_guest(program: Program) {
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    upgraded(&desk).await;
+    wait_upgraded(&desk).await;
     // This writes the settings into the home by which Codex asks the scripted model.
     drop(program.command(&clients, &home, &model));
     program.connect(&desk, &home).await;
 
     let allow = ["agents", "allow", "sofa", "send", "--folder", shop.to_str().unwrap()];
-    let _ended = desk.nexus(&allow).await.good();
+    let _ended = desk.nexus(&allow).await.success();
     let mut order = json!({"agent": program.word(), "text": "look around", "device": "desk"});
     let first = run(&desk, &sofa, &order).await;
     assert_eq!((&first["status"], &first["output"]), (&json!("done"), &json!("refused")));
     assert_eq!(first["workspace"], json!(shop.canonicalize().unwrap()));
 
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     order["session_id"] = first["session_id"].clone();
     let second = run(&desk, &sofa, &order).await;
     assert_eq!((&second["resumed"], &second["output"]), (&json!(true), &json!("listed")));

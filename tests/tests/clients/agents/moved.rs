@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use nexus_tests::call::Speaker;
+use nexus_tests::call::Caller;
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, start_voters, text};
+use nexus_tests::process::{Node, TIMEOUT, start_voters, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -79,7 +79,7 @@ async fn answers(node: &Node, words: &str) {
 /// Waits until the copy on a machine has these words.
 async fn copied(node: &Node, name: &str, words: &str) {
     let file = node.data().join("coding/copies").join(name);
-    wait::until("a copy of the last turn", LIMIT, async || {
+    wait::until("a copy of the last turn", TIMEOUT, async || {
         let copy = std::fs::read(&file).unwrap_or_default();
         if String::from_utf8_lossy(&copy).contains(words) { Ok(()) } else { Err(copy.len()) }
     })
@@ -111,7 +111,7 @@ async fn recorded(desk: &Node, model: &Model, way: Way) {
     if way == Way::Cut {
         return;
     }
-    wait::until("the tokens of the last response", LIMIT, async || {
+    wait::until("the tokens of the last response", TIMEOUT, async || {
         let used = desk.nexus(&["usage", "--on", "desk", "--json"]).await.json();
         if used["total"]["usage"]["input_tokens"] == answered(model) { Ok(()) } else { Err(used) }
     })
@@ -131,7 +131,7 @@ async fn goes_on(program: Program, way: Way) {
     let sofa = machine("sofa", &clients, &there, &model_there);
     let [mut desk, sofa, third] = start_voters([desk, sofa, Node::new("third")]).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.good();
+        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
     }
     // What its user on the sofa has set up, without a session yet.
     let _command = program.command(&clients, &there, &model_there);
@@ -141,7 +141,7 @@ async fn goes_on(program: Program, way: Way) {
     seat.terminal.shows("ready").await;
     let id = text(&session(&sofa, "desk", false).await["id"]);
     if way == Way::Cut {
-        let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.good();
+        let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.success();
     }
     seat.types("add one", || folder.join("added").exists()).await;
     session(&sofa, "desk", false).await;
@@ -151,11 +151,11 @@ async fn goes_on(program: Program, way: Way) {
     seat.types(WORK, || folder.join("busy").exists()).await;
     recorded(&desk, &seat.model, way).await;
     let (writer, ping) =
-        (Speaker::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
+        (Caller::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
     if way == Way::Cut {
         desk.kill();
     }
-    let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.good().json();
+    let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.success().json();
     third.http().call_as(&writer, "send", ping, None).await.unwrap();
     std::fs::write(folder.join("mailed"), "").unwrap();
     assert_eq!(moved["as_of"].is_string(), way == Way::Cut, "{moved}");
@@ -181,7 +181,7 @@ async fn goes_on(program: Program, way: Way) {
     std::fs::write(folder.join("late"), "").unwrap();
     if way == Way::Moved {
         // It comes back, though its old terminal is still open.
-        let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.good();
+        let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.success();
         order(&desk, &moved, "back again").await;
         answers(&desk, "done: back").await;
         assert!(json!(seat.model.requests()).to_string().contains("I went on"));

@@ -18,7 +18,7 @@ impl Phone {
     pub(crate) async fn at(node: &Node) -> Option<Self> {
         let started = Browser::start().await;
         let mut browser = started.map_err(|why| skip("a phone", why)).ok()?;
-        browser.look((390, 800), false);
+        browser.set_viewport((390, 800), false);
         browser.open(&text(&node.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
         Some(Self { browser, url: node.http().url().to_owned() })
     }
@@ -34,10 +34,10 @@ impl Phone {
         // To look at: NEXUS_TEST_PICTURES=FOLDER.
         if let Some(folder) = std::env::var_os("NEXUS_TEST_PICTURES") {
             let name = words.replace(|letter: char| !letter.is_alphanumeric(), "-");
-            self.browser.picture(&Path::new(&folder).join(format!("phone-{name}.png")));
+            self.browser.screenshot(&Path::new(&folder).join(format!("phone-{name}.png")));
         }
         assert_eq!(self.browser.run("document.documentElement.scrollWidth > innerWidth"), false);
-        assert_eq!(self.browser.troubles(), Vec::<String>::new());
+        assert_eq!(self.browser.errors(), Vec::<String>::new());
     }
 
     /// Taps something as soon as it is there.

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, agree};
+use nexus_tests::process::{Node, TIMEOUT, converge};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
@@ -15,7 +15,7 @@ const SECRET: &str = "hunter2";
 
 /// Waits until a node lists the only agent with this title.
 async fn has_title(node: &Node, title: &str) {
-    wait::until(title, LIMIT, async || {
+    wait::until(title, TIMEOUT, async || {
         let list = node.http().get("/api/peers").await.unwrap_or_default();
         if list["peers"][0]["title"] == title { Ok(()) } else { Err(list) }
     })
@@ -25,7 +25,7 @@ async fn has_title(node: &Node, title: &str) {
 async fn keeps_prompts_private(program: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let desk = Node::found("desk").await;
+    let desk = Node::bootstrap("desk").await;
     let other = Node::join("other", &desk, &["--learner"]).await;
     let answer = json!({"text": format!("migrated with {SECRET}")});
     let name = |name: &str| program.tool("set_profile", json!({"name": name}));
@@ -45,10 +45,10 @@ async fn keeps_prompts_private(program: Program) {
     seat.says(&format!("{SECRET} again")).await;
     is_seen(&other, "second", "listening").await;
 
-    agree(&[&desk, &other], LIMIT).await;
+    converge(&[&desk, &other], TIMEOUT).await;
     let found = Command::new("grep").args(["-rlF", SECRET]).arg(other.data()).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&found.stdout), "", "files with the prompt");
-    let peers = other.nexus(&["peers", "--all", "--json"]).await.good().stdout;
+    let peers = other.nexus(&["peers", "--all", "--json"]).await.success().stdout;
     assert!(!peers.contains(SECRET), "{peers}");
 
     if program == Program::Claude {

@@ -94,7 +94,7 @@ fn sent(model: &Model) -> Vec<&'static str> {
 }
 
 async fn prompts(node: &Node, id: &str) -> Vec<String> {
-    let read = node.nexus(&["sessions", id, "--json"]).await.good().json();
+    let read = node.nexus(&["sessions", id, "--json"]).await.success().json();
     let all = read["transcript"].as_array().unwrap().iter();
     all.filter(|it| it["role"] == "user").map(|it| text(&it["text"])).collect()
 }
@@ -105,7 +105,7 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let (here, there) = (Home::new(folder.path(), "desk"), Home::new(folder.path(), "sofa"));
     let model = Model::start(folder.path(), "both", &json!([])).await;
-    let codex = |home| Agent::codex(clients.codex_of_server(home, &model, false));
+    let codex = |home| Agent::codex(clients.codex_with_server(home, &model, false));
     let resumed = |home, thread: &str| {
         let mut codex = codex(home);
         codex.call("thread/resume", &json!({"threadId": thread}));
@@ -128,7 +128,7 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
     ];
     let [desk, sofa, _third] = start_voters(nodes).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.good();
+        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
     }
     let list = desk.nexus(&["sessions", "--json"]).await.json();
     assert_eq!(list["sessions"].as_array().unwrap().len(), 2, "{list}");
@@ -136,10 +136,10 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
     assert_eq!(prompts(&desk, &fork).await, [fence, green, fork_1]);
     let found = desk.nexus(&["agents", "search", purple, "--json"]).await.json();
     assert_eq!(found["hits"], json!([]));
-    let one = sofa.nexus(&["agents", "search", "FENCE", "-n", "1"]).await.good();
+    let one = sofa.nexus(&["agents", "search", "FENCE", "-n", "1"]).await.success();
     assert!(one.stderr.contains("-n 10"), "{one}");
 
-    let _ended = desk.nexus(&["move", &thread, "--to", "sofa"]).await.good();
+    let _ended = desk.nexus(&["move", &thread, "--to", "sofa"]).await.success();
     let mut agent = resumed(&there, &thread);
     agent.discarded_turn(&thread, blue);
     assert_eq!(sent(&model), [fence, green, blue]);
@@ -147,13 +147,13 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
     agent.finish();
 
     // The fork's parent is there already, and is longer.
-    let _ended = desk.nexus(&["move", &fork, "--keep-copy", "on", "sofa"]).await.good();
-    let _ended = desk.nexus(&["move", &fork, "--to", "sofa"]).await.good();
+    let _ended = desk.nexus(&["move", &fork, "--keep-copy", "on", "sofa"]).await.success();
+    let _ended = desk.nexus(&["move", &fork, "--to", "sofa"]).await.success();
     resumed(&there, &fork).turn(&fork, fork_2);
     assert_eq!(sent(&model), [fence, green, fork_1, fork_2]);
 
     // Codex at the desk has recorded a file that the thread has left since.
-    let _ended = sofa.nexus(&["move", &thread, "--to", "desk"]).await.good();
+    let _ended = sofa.nexus(&["move", &thread, "--to", "desk"]).await.success();
     resumed(&here, &thread).turn(&thread, "continue");
     assert_eq!(sent(&model), [fence, green, red]);
     let used = desk.nexus(&["usage", "--json"]).await.json();
@@ -170,7 +170,7 @@ async fn claude_code_sessions_show_typed_words_and_no_rewound_turn() {
     std::fs::write(commands.join("tidy.md"), "Tidy up $ARGUMENTS").unwrap();
     let model = Model::start(folder.path(), "desk", &json!([])).await;
     let turn = |prompt: &str, arguments: &[&str]| {
-        let mut command = clients.claude_at_keyboard(&home, &model);
+        let mut command = clients.interactive_claude(&home, &model);
         command.args(["-p", prompt, "--output-format", "stream-json", "--verbose"]).args(arguments);
         let mut agent = Agent::start(&mut command);
         drop(agent.child.stdin.take());

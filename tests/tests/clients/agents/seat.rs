@@ -78,10 +78,10 @@ impl Program {
     /// Returns the command that a person types in the project folder of a home.
     pub(crate) fn command(self, clients: &Clients, home: &Home, model: &Model) -> Command {
         match self {
-            Self::Claude => clients.claude_at_keyboard(home, model),
-            Self::Codex => clients.codex_at_keyboard(home, model),
+            Self::Claude => clients.interactive_claude(home, model),
+            Self::Codex => clients.interactive_codex(home, model),
             Self::CodexOfServer | Self::CodexThatAsks => {
-                clients.codex_of_server(home, model, self == Self::CodexThatAsks)
+                clients.codex_with_server(home, model, self == Self::CodexThatAsks)
             }
         }
     }
@@ -91,7 +91,7 @@ impl Program {
         let mut install = Command::new(command::binary());
         install.args(["install", self.word()]).env("NEXUS_ROOT", node.data());
         install.env("HOME", home.path()).env_remove("CLAUDE_CONFIG_DIR").env_remove("CODEX_HOME");
-        let _connected = command::run(install).await.good();
+        let _connected = command::run(install).await.success();
     }
 }
 

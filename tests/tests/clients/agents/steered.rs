@@ -111,7 +111,7 @@ async fn is_steered(program: Program) {
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
     let (desk, sofa) = (&nodes[1], &nodes[2]);
     let Some(mut phone) = Phone::at(sofa).await else { return };
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     let seat = Seat::sit(&clients, program, "desk", (&home, model), desk).await;
     is_answered(program, &seat, (sofa, &mut phone), folder).await;
 

@@ -5,14 +5,14 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
 
-use nexus_tests::command::{self, Ended};
+use nexus_tests::command::{self, Output};
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
 
 use super::{nexus, typed};
 
 /// Returns the finding that has these words in it, and checks that the exit code fits all of them.
-fn finding(ended: &Ended, words: &str) -> (String, String) {
+fn finding(ended: &Output, words: &str) -> (String, String) {
     let said = ended.json();
     let all = said["findings"].as_array().unwrap();
     let is_bad = all.iter().any(|finding| finding["grade"] == "wrong");
@@ -61,17 +61,17 @@ async fn what_is_wrong_is_named_with_its_cure_until_all_is_well() {
     let cure = says("wrong", "nexus install codex");
     assert_eq!(finding(&ended, "Codex does not have nexus yet"), cure);
 
-    let _installed = nexus(home, &["install", "codex", "--data", &data]).await.good();
+    let _installed = nexus(home, &["install", "codex", "--data", &data]).await.success();
     let ended = doctor().await;
     assert_eq!(finding(&ended, "the MCP server that Codex starts answers"), says("ok", ""));
     let (grade, cure) = finding(&ended, "Codex runs 8 of the hooks of nexus only after");
     assert!(grade == "wrong" && cure.contains("Trust all and continue"), "{ended}");
     trust(&home.join(".codex"));
-    let well = doctor().await.good();
+    let well = doctor().await.success();
     assert!(!well.stdout.contains("trusted"), "{well}");
 
     // Installed for one folder of Claude Code, and started with another one.
-    let _installed = nexus(home, &["install", "claude", "--data", &data]).await.good();
+    let _installed = nexus(home, &["install", "claude", "--data", &data]).await.success();
     let mut elsewhere = typed(home, &["doctor", "claude", "--json", "--data", &data]);
     elsewhere.env("CLAUDE_CONFIG_DIR", home.join("office"));
     let ended = command::run(elsewhere).await;
@@ -97,7 +97,7 @@ async fn tools_that_a_conversation_has_twice_are_named_with_their_cure() {
     let doctor =
         async |client: &str| run(&["doctor", client, "--json", "--endpoint", "127.0.0.1:1"]).await;
     for client in ["claude", "codex", "cursor"] {
-        let _installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.good();
+        let _installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.success();
         let ended = doctor(client).await;
         assert!(!ended.stdout.contains("twice"), "{ended}");
     }
@@ -126,7 +126,7 @@ async fn tools_that_a_conversation_has_twice_are_named_with_their_cure() {
         let (grade, cure) = finding(&ended, &format!("{twice} shop in "));
         assert!(grade == "warning" && cure.starts_with("take it out there, or "), "{ended}");
 
-        let installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.good();
+        let installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.success();
         assert!(installed.stderr.contains(&format!("{twice} shop in ")), "{installed}");
         let ended = doctor(client).await;
         assert!(!ended.stdout.contains(&format!("{twice} mine")), "{ended}");
@@ -155,7 +155,7 @@ fn replay(answers: BTreeMap<&'static str, Value>) -> String {
 /// No test can set the clock of a machine: the node's own words are changed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clock_that_is_wrong_is_named_with_its_cure() {
-    let node = Node::found("desk").await;
+    let node = Node::bootstrap("desk").await;
     let folder = tempfile::tempdir().unwrap();
     let mut answers = BTreeMap::new();
     for path in ["/health", "/api/cluster", "/api/hook"] {
@@ -198,7 +198,7 @@ async fn the_cure_of_a_conversation_that_nothing_wakes_is_not_what_was_done_alre
         let nothing = format!("nothing wakes {client}:1");
         let cure = format!("nexus install {client}, then start it anew");
         assert_eq!(finding(&doctor().await, &nothing), says("warning", &cure));
-        let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.good();
+        let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.success();
         let (grade, cure) = finding(&doctor().await, &nothing);
         assert!(grade == "warning" && cure.starts_with("type something there"), "{cure}");
         assert!(cure.contains(words) && !cure.contains("nexus install"), "{cure}");
@@ -229,7 +229,7 @@ async fn doctor_names_leftovers_of_n2n_nexus() {
     for words in ["settings.json still has hooks", "CLAUDE.md still has the instructions"] {
         assert_eq!(finding(&before, words), says("wrong", "nexus install claude"));
     }
-    let _installed = run("install").await.good();
+    let _installed = run("install").await.success();
     let after = run("doctor").await;
     let by_hand = says("wrong", "delete those hooks from the file");
     assert_eq!(finding(&after, "settings.local.json still has hooks"), by_hand);

@@ -28,13 +28,13 @@ async fn offered(
         }
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let node = Node::found("beside").await;
+    let node = Node::bootstrap("beside").await;
     let home = Home::new(folder.path(), client);
     let data = node.data().to_str().unwrap();
     let file = home.path().join(file);
     std::fs::create_dir_all(file.parent().unwrap()).unwrap();
     std::fs::write(&file, text.replace("DATA", data)).unwrap();
-    let _installed = nexus(home.path(), &["install", client, "--data", data]).await.good();
+    let _installed = nexus(home.path(), &["install", client, "--data", data]).await.success();
 
     let on_path = folder.path().join("bin");
     std::fs::create_dir(&on_path).unwrap();
@@ -42,7 +42,7 @@ async fn offered(
     let model = Model::start(folder.path(), client, &json!([{"text": "all is seen"}])).await;
     let mut started = way(&clients, &home, &model);
     started.env("PATH", format!("{}:/usr/bin:/bin", on_path.display()));
-    let ended = Running::start(started).end(CLIENT).await;
+    let ended = Running::start(started).wait(CLIENT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is seen"), "{ended}");
     let requests = model.requests();
     let step = requests.iter().find(|request| !request["step"].is_null()).unwrap();
@@ -92,10 +92,10 @@ async fn claude_code_asks_nobody_once_the_named_rule_is_in_its_settings() {
         Err(why) => return skip("a rule of the real Claude Code", why),
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let node = Node::found("beside").await;
+    let node = Node::bootstrap("beside").await;
     let home = Home::new(folder.path(), "claude");
     let install = ["install", "claude", "--data", node.data().to_str().unwrap()];
-    let told = nexus(home.path(), &install).await.good();
+    let told = nexus(home.path(), &install).await.success();
     let rule = told.stderr.split('"').find(|word| word.starts_with("mcp__")).unwrap();
 
     let call = json!({"tool": "mcp__plugin_nexus_n2n-nexus__peers", "input": {}});
@@ -106,10 +106,10 @@ async fn claude_code_asks_nobody_once_the_named_rule_is_in_its_settings() {
         std::fs::write(home.path().join(".claude/settings.json"), settings).unwrap();
         let script = json!([call, {"text": "all is seen", "expect": answer}]);
         let model = Model::start(folder.path(), name, &script).await;
-        let ended = Running::start(asking(&clients, &home, &model)).end(CLIENT).await;
+        let ended = Running::start(asking(&clients, &home, &model)).wait(CLIENT).await;
         assert_eq!(model.mismatch(), None, "{name}: {ended}");
     }
-    let again = nexus(home.path(), &["uninstall", "claude"]).await.good();
-    let told = nexus(home.path(), &install).await.good();
+    let again = nexus(home.path(), &["uninstall", "claude"]).await.success();
+    let told = nexus(home.path(), &install).await.success();
     assert!(!told.stderr.contains("mcp__"), "it is allowed already: {again} {told}");
 }

@@ -2,9 +2,9 @@
 
 /// A small generator with a seed (splitmix64): the same seed gives the same choices.
 #[derive(Debug)]
-pub struct Choices(pub u64);
+pub struct Rng(pub u64);
 
-impl Choices {
+impl Rng {
     /// Returns a number below the bound.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -17,12 +17,12 @@ impl Choices {
     /// Begins with the seed in `NEXUS_TEST_SEED`, or with one of its own; returns it too.
     pub fn seeded() -> (Self, u64) {
         let own = || u64::from_le_bytes(nexus_rt::unique_bytes::<8>());
-        let seed = number("NEXUS_TEST_SEED").unwrap_or_else(own);
+        let seed = env_number("NEXUS_TEST_SEED").unwrap_or_else(own);
         (Self(seed), seed)
     }
 }
 
 /// Returns the number that a variable of the environment gives.
-pub fn number(name: &str) -> Option<u64> {
+pub fn env_number(name: &str) -> Option<u64> {
     std::env::var_os(name)?.to_str()?.parse().ok()
 }

@@ -1,0 +1,192 @@
+//! Cables between the nodes of one machine, which can be pulled without root.
+//!
+//! Each node tells the others an address of ours, `advertise` in its settings. What comes there is
+//! passed on to the node, and what it answers back; but nothing passes between two that are parted.
+//! Clients reach every node all the time, as people at two machines do whose network is down.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{SocketAddr, UdpSocket as StdUdpSocket};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use nexus_rt::Jobs;
+use serde_json::json;
+use tokio::net::UdpSocket;
+
+use crate::process::Setup;
+
+/// The longest packet: nodes send none that a network does not carry.
+const PACKET_BYTES_MAX: usize = 64 * 1024;
+
+/// The cables of some nodes.
+#[derive(Debug)]
+pub struct UdpProxy {
+    addresses: Vec<Addresses>,
+    blocked: Arc<Mutex<BTreeSet<[usize; 2]>>>,
+    jobs: Jobs,
+}
+
+/// Where one node is, and where the others find it.
+#[derive(Debug, Clone, Copy)]
+struct Addresses {
+    node: SocketAddr,
+    advertised: SocketAddr,
+}
+
+impl UdpProxy {
+    /// Lays cables for so many nodes.
+    ///
+    /// # Panics
+    /// When no port is free.
+    pub fn new(nodes: usize) -> Self {
+        let free = || StdUdpSocket::bind("127.0.0.1:0").expect("a port is free");
+        let address = |socket: &StdUdpSocket| socket.local_addr().expect("it is bound");
+        let fronts: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
+        // All at once, so that no two are the same. The nodes take these ports when they start.
+        let reserved: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
+        let addresses = fronts.iter().zip(&reserved);
+        let addresses: Vec<Addresses> = addresses
+            .map(|(front, place)| Addresses { node: address(place), advertised: address(front) })
+            .collect();
+        drop(reserved);
+        let proxy = Self { addresses, blocked: Arc::default(), jobs: Jobs::new() };
+        for (index, front) in fronts.into_iter().enumerate() {
+            front.set_nonblocking(true).expect("a socket can be so");
+            let front = UdpSocket::from_std(front).expect("there is a runtime");
+            let front = Forwarder {
+                index,
+                addresses: proxy.addresses.clone(),
+                socket: Arc::new(front),
+                blocked: Arc::clone(&proxy.blocked),
+                jobs: proxy.jobs.clone(),
+            };
+            proxy.jobs.spawn("cable", front.serve());
+        }
+        proxy
+    }
+
+    /// Returns how the node of that place is set up to be reached by its cable alone.
+    pub fn setup(&self, index: usize) -> Setup {
+        let Addresses { node, advertised } = self.addresses[index];
+        let settings =
+            json!({"timing": "wired", "rateLimit": 0, "advertise": [advertised.to_string()]});
+        Setup { settings, cluster: Some(node.to_string()), ..Setup::default() }
+    }
+
+    /// Lets nothing pass between two nodes.
+    pub fn partition(&self, one: usize, other: usize) {
+        let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        blocked.insert([one.min(other), one.max(other)]);
+    }
+
+    /// Lets nothing pass between a node and all others.
+    pub fn isolate(&self, index: usize) {
+        for other in (0..self.addresses.len()).filter(|other| *other != index) {
+            self.partition(index, other);
+        }
+    }
+
+    /// Lets everything pass again.
+    pub fn heal(&self) {
+        self.blocked.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+}
+
+/// What one node told the others.
+struct Forwarder {
+    index: usize,
+    addresses: Vec<Addresses>,
+    socket: Arc<UdpSocket>,
+    blocked: Arc<Mutex<BTreeSet<[usize; 2]>>>,
+    jobs: Jobs,
+}
+
+impl Forwarder {
+    /// Passes on what comes; for each that sends it there is a socket, which the answers come to.
+    async fn serve(self) {
+        let mut upstreams: BTreeMap<SocketAddr, Arc<UdpSocket>> = BTreeMap::new();
+        let mut packet = vec![0; PACKET_BYTES_MAX];
+        while let Some((length, from)) = self.next(&mut packet).await {
+            let upstream = match upstreams.get(&from) {
+                Some(upstream) => Arc::clone(upstream),
+                None => {
+                    let Some(upstream) = self.upstream(from).await else { continue };
+                    upstreams.insert(from, Arc::clone(&upstream));
+                    upstream
+                }
+            };
+            if let Some(bytes) = packet.get(..length)
+                && self.is_allowed(from)
+            {
+                // A lost packet is what networks have.
+                upstream.send(bytes).await.ok();
+            }
+        }
+    }
+
+    async fn next(&self, packet: &mut [u8]) -> Option<(usize, SocketAddr)> {
+        let token = self.jobs.token();
+        loop {
+            match token.run_until_cancelled(self.socket.recv_from(packet)).await? {
+                Ok(received) => return Some(received),
+                // What was sent before reached nobody; that is told here.
+                Err(_unreachable) => {}
+            }
+        }
+    }
+
+    /// Makes the way from whoever is at `from` to the node, and back.
+    async fn upstream(&self, from: SocketAddr) -> Option<Arc<UdpSocket>> {
+        let upstream = Arc::new(UdpSocket::bind("127.0.0.1:0").await.ok()?);
+        upstream.connect(self.addresses[self.index].node).await.ok()?;
+        let back = ReturnPath {
+            upstream: Arc::clone(&upstream),
+            front: Arc::clone(&self.socket),
+            from,
+            pair: self.pair(from),
+            blocked: Arc::clone(&self.blocked),
+        };
+        let token = self.jobs.token();
+        self.jobs.spawn("cable back", async move {
+            token.run_until_cancelled(back.serve()).await;
+        });
+        Some(upstream)
+    }
+
+    /// Returns which two nodes talk here; nothing when it is no node that sends.
+    fn pair(&self, from: SocketAddr) -> Option<[usize; 2]> {
+        let other = self.addresses.iter().position(|end| end.node == from)?;
+        Some([self.index.min(other), self.index.max(other)])
+    }
+
+    fn is_allowed(&self, from: SocketAddr) -> bool {
+        is_allowed(&self.blocked, self.pair(from))
+    }
+}
+
+/// The way back from a node to one that sent it something.
+struct ReturnPath {
+    upstream: Arc<UdpSocket>,
+    front: Arc<UdpSocket>,
+    from: SocketAddr,
+    pair: Option<[usize; 2]>,
+    blocked: Arc<Mutex<BTreeSet<[usize; 2]>>>,
+}
+
+impl ReturnPath {
+    async fn serve(self) {
+        let mut packet = vec![0; PACKET_BYTES_MAX];
+        loop {
+            let Ok(length) = self.upstream.recv(&mut packet).await else { continue };
+            if let Some(bytes) = packet.get(..length)
+                && is_allowed(&self.blocked, self.pair)
+            {
+                self.front.send_to(bytes, self.from).await.ok();
+            }
+        }
+    }
+}
+
+fn is_allowed(blocked: &Mutex<BTreeSet<[usize; 2]>>, pair: Option<[usize; 2]>) -> bool {
+    let blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
+    pair.is_none_or(|pair| !blocked.contains(&pair))
+}
