@@ -48,13 +48,13 @@ fn every_served_tool_has_a_table() {
 }
 
 /// A node, with what it held after its last valid call.
-struct Intact {
+struct CheckedNode {
     node: Node,
     content: String,
     messages: usize,
 }
 
-impl Intact {
+impl CheckedNode {
     async fn new() -> Self {
         let node = Node::bootstrap("intact").await;
         let mut intact = Self { node, content: String::new(), messages: 0 };

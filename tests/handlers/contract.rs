@@ -16,20 +16,20 @@ use crate::node::{Node, converge, every_role};
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_gives_the_same_from_every_role() {
     let nodes = every_role(["node-one", "node-two", "node-three", "node-four"]).await;
-    let mut lives: Vec<Life<'_>> = Vec::new();
+    let mut scenarios: Vec<Scenario<'_>> = Vec::new();
     for (node, tag) in nodes.iter().zip(["qa1", "qa2", "qa3", "qa4"]) {
-        let life = live(Life::new(node, &nodes, tag)).await;
+        let scenario = run_scenario(Scenario::new(node, &nodes, tag)).await;
         // A tool that is new in the catalogue gets its step in `live`, or this fails.
         let served: BTreeSet<&str> = catalog::all().iter().map(|tool| tool.name).collect();
-        let called: BTreeSet<&str> = life.seen.iter().map(|(tool, _)| *tool).collect();
+        let called: BTreeSet<&str> = scenario.seen.iter().map(|(tool, _)| *tool).collect();
         assert_eq!(called, served, "the tools that were called, and those that are served");
-        lives.push(life);
+        scenarios.push(scenario);
     }
-    let first = &lives[0];
-    for life in &lives[1..] {
-        assert_eq!(life.seen.len(), first.seen.len());
-        for (at, (own, of_first)) in life.seen.iter().zip(&first.seen).enumerate() {
-            let on = life.node.name();
+    let first = &scenarios[0];
+    for scenario in &scenarios[1..] {
+        assert_eq!(scenario.seen.len(), first.seen.len());
+        for (at, (own, of_first)) in scenario.seen.iter().zip(&first.seen).enumerate() {
+            let on = scenario.node.name();
             assert_eq!(own, of_first, "step {at} on {on} gives something else than on the leader");
         }
     }
@@ -49,7 +49,7 @@ async fn a_node_says_which_contract_it_serves() {
 }
 
 /// What callers of one node do with every tool, and what they see.
-struct Life<'a> {
+struct Scenario<'a> {
     node: &'a Node,
     all: &'a [Node],
     /// Stands in every name of this life, and in no other's.
@@ -62,7 +62,7 @@ struct Life<'a> {
     seen: Vec<(&'static str, Value)>,
 }
 
-impl<'a> Life<'a> {
+impl<'a> Scenario<'a> {
     fn new(node: &'a Node, all: &'a [Node], tag: &'static str) -> Self {
         let own = [(tag, "TAG"), (node.name(), "NODE")];
         let own = own.map(|(from, to)| (from.to_owned(), to.to_owned())).into();
@@ -95,7 +95,7 @@ impl<'a> Life<'a> {
                 assert_eq!(there, result, "{tool} {args} on {}", other.name());
             }
         }
-        let plain = self.plain(tool, &result);
+        let plain = self.normalize(tool, &result);
         self.seen.push((spec.name, plain));
         result
     }
@@ -113,13 +113,13 @@ impl<'a> Life<'a> {
         self.own.insert(0, (made.clone(), word.to_owned()));
         // It was seen before it was known.
         let (name, _) = self.seen.pop().unwrap();
-        let plain = self.plain(tool, &result);
+        let plain = self.normalize(tool, &result);
         self.seen.push((name, plain));
         made
     }
 
     /// Returns a result without what differs from life to life.
-    fn plain(&mut self, tool: &str, result: &Value) -> Value {
+    fn normalize(&mut self, tool: &str, result: &Value) -> Value {
         let mut result = result.clone();
         // Whether this node has applied it already is a matter of its haste.
         result.as_object_mut().unwrap().remove("appliedHere");
@@ -141,10 +141,10 @@ impl<'a> Life<'a> {
         if result["sentTo"] == "global" || result["source"] == "global" {
             self.count_from_one(&mut result);
         }
-        unnumber(&mut result);
+        mask_numbers(&mut result);
         let is_of_tasks =
             tool.ends_with("_task") || ["list_tasks", "board", "principles"].contains(&tool);
-        self.words(&result, is_of_tasks)
+        self.replace_names(&result, is_of_tasks)
     }
 
     /// Numbers of the global chat go on from life to life.
@@ -163,7 +163,7 @@ impl<'a> Life<'a> {
         }
     }
 
-    fn words(&self, value: &Value, is_of_tasks: bool) -> Value {
+    fn replace_names(&self, value: &Value, is_of_tasks: bool) -> Value {
         match value {
             Value::String(text) if text.ends_with('Z') && text.starts_with("20") => json!("TIME"),
             Value::String(text) => {
@@ -180,11 +180,15 @@ impl<'a> Life<'a> {
                 }
                 json!(text)
             }
-            Value::Array(items) => items.iter().map(|item| self.words(item, is_of_tasks)).collect(),
+            Value::Array(items) => {
+                items.iter().map(|item| self.replace_names(item, is_of_tasks)).collect()
+            }
             Value::Object(fields) => {
-                let key = |key: &String| text(&self.words(&json!(key), false));
+                let key = |key: &String| text(&self.replace_names(&json!(key), false));
                 let fields = fields.iter();
-                fields.map(|(name, value)| (key(name), self.words(value, is_of_tasks))).collect()
+                fields
+                    .map(|(name, value)| (key(name), self.replace_names(value, is_of_tasks)))
+                    .collect()
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
         }
@@ -193,7 +197,7 @@ impl<'a> Life<'a> {
 
 /// Decisions, reminders and lessons are numbered on from life to life, and their sentences have
 /// times. Tasks say how long they took.
-fn unnumber(result: &mut Value) {
+fn mask_numbers(result: &mut Value) {
     if let Some(seconds) = result.pointer_mut("/task/board/seconds") {
         *seconds = "TIME".into();
     }
@@ -208,160 +212,165 @@ fn unnumber(result: &mut Value) {
     }
 }
 
-async fn live(mut life: Life<'_>) -> Life<'_> {
-    people_and_mail(&mut life).await;
-    chat(&mut life).await;
-    meeting(&mut life).await;
-    tasks(&mut life).await;
-    project(&mut life).await;
-    documents(&mut life).await;
-    team(&mut life).await;
-    life
+async fn run_scenario(mut scenario: Scenario<'_>) -> Scenario<'_> {
+    people_and_mail(&mut scenario).await;
+    chat(&mut scenario).await;
+    meeting(&mut scenario).await;
+    tasks(&mut scenario).await;
+    project(&mut scenario).await;
+    documents(&mut scenario).await;
+    team(&mut scenario).await;
+    scenario
 }
 
-async fn people_and_mail(life: &mut Life<'_>) {
-    let (a, b, tag) = (life.caller("a"), life.caller("b"), life.tag);
+async fn people_and_mail(scenario: &mut Scenario<'_>) {
+    let (a, b, tag) = (scenario.caller("a"), scenario.caller("b"), scenario.tag);
     for (by, name) in [(&a, "anna"), (&b, "bert")] {
         let args = json!({"name": format!("{name}-{tag}"), "note": "the ü", "title": "T"});
-        life.call(by, "set_profile", args).await;
+        scenario.call(by, "set_profile", args).await;
     }
-    let peers = life.call(&a, "peers", json!({"includeOffline": true})).await;
+    let peers = scenario.call(&a, "peers", json!({"includeOffline": true})).await;
     assert_eq!(peers["self"]["name"], format!("anna-{tag}"));
-    life.call(&b, "listen", json!({"on": true})).await;
-    life.call(&b, "listen", json!({"on": false})).await;
+    scenario.call(&b, "listen", json!({"on": true})).await;
+    scenario.call(&b, "listen", json!({"on": false})).await;
     let send = json!({"to": format!("bert-{tag}"), "text": "how\nis it?", "wake": false});
-    let sent = life.make(&a, ("send", send), "messageId", "FIRST").await;
-    let read = life.call(&b, "read", json!({"count": 5})).await;
+    let sent = scenario.make(&a, ("send", send), "messageId", "FIRST").await;
+    let read = scenario.call(&b, "read", json!({"count": 5})).await;
     assert_eq!(read["messages"][0]["text"], "how\nis it?");
     let reply = json!({"messageId": sent, "text": "well", "expectsReply": false});
-    life.make(&b, ("reply", reply), "messageId", "SECOND").await;
+    scenario.make(&b, ("reply", reply), "messageId", "SECOND").await;
     // What agents there are depends on the machine.
     let stop = json!({"action": "stop", "run_id": "run_none"});
-    assert_eq!(life.call(&a, "coding_agents", stop).await["stopped"], false);
-    let receipts = life.call(&a, "receipts", json!({"limit": 1})).await;
+    assert_eq!(scenario.call(&a, "coding_agents", stop).await["stopped"], false);
+    let receipts = scenario.call(&a, "receipts", json!({"limit": 1})).await;
     assert_eq!(receipts["receipts"][0]["state"], "answered", "{receipts}");
-    let read = life.call(&a, "read", json!({})).await;
+    let read = scenario.call(&a, "read", json!({})).await;
     assert_eq!((&read["messages"][0]["replyTo"], &read["remaining"]), (&json!(sent), &json!(0)));
 }
 
-async fn chat(life: &mut Life<'_>) {
-    let (a, b) = (life.caller("a"), life.caller("b"));
-    let tool = Caller::Instance(format!("tool-{}", life.tag));
-    life.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
+async fn chat(scenario: &mut Scenario<'_>) {
+    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let tool = Caller::Instance(format!("tool-{}", scenario.tag));
+    scenario.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
     // Who comes new begins at the newest.
-    life.call(&b, "read_messages", json!({})).await;
-    life.call(&a, "send_message", json!({"message": "two, ü"})).await;
-    let unread = life.call(&b, "read_messages", json!({})).await;
+    scenario.call(&b, "read_messages", json!({})).await;
+    scenario.call(&a, "send_message", json!({"message": "two, ü"})).await;
+    let unread = scenario.call(&b, "read_messages", json!({})).await;
     assert_eq!(
         (&unread["messages"][0]["text"], &unread["count"]),
         (&json!("two, ü"), &json!(1)),
         "{unread}"
     );
-    let history = life.call(&tool, "read_messages", json!({"latest": true})).await;
+    let history = scenario.call(&tool, "read_messages", json!({"latest": true})).await;
     assert_eq!(history["count"], 2, "{history}");
-    let pruned = life.call(&tool, "host_maintenance", json!({"action": "prune", "count": 1})).await;
+    let pruned =
+        scenario.call(&tool, "host_maintenance", json!({"action": "prune", "count": 1})).await;
     assert_eq!((&pruned["removed"], &pruned["remaining"]), (&json!(1), &json!(1)));
-    life.call(&tool, "list_events", json!({"action": "maintenance", "limit": 1})).await;
-    let cleared = life.call(&tool, "host_maintenance", json!({"action": "clear"})).await;
+    scenario.call(&tool, "list_events", json!({"action": "maintenance", "limit": 1})).await;
+    let cleared = scenario.call(&tool, "host_maintenance", json!({"action": "clear"})).await;
     assert_eq!((&cleared["removed"], &cleared["remaining"]), (&json!(1), &json!(0)));
 }
 
-async fn meeting(life: &mut Life<'_>) {
-    let (a, b) = (life.caller("a"), life.caller("b"));
-    let topic = format!("plan {}", life.tag);
-    let id = life.make(&a, ("start_meeting", json!({"topic": topic})), "meetingId", "MEETING");
+async fn meeting(scenario: &mut Scenario<'_>) {
+    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let topic = format!("plan {}", scenario.tag);
+    let id = scenario.make(&a, ("start_meeting", json!({"topic": topic})), "meetingId", "MEETING");
     let id = id.await;
     let with = |mut fields: Value| {
         fields["meetingId"] = json!(id);
         fields
     };
-    life.call(&b, "join_meeting", with(json!({"since": "beginning"}))).await;
-    life.call(&a, "send_message", json!({"message": "so?", "draft": true})).await;
-    life.call(&b, "read_messages", with(json!({}))).await;
+    scenario.call(&b, "join_meeting", with(json!({"since": "beginning"}))).await;
+    scenario.call(&a, "send_message", json!({"message": "so?", "draft": true})).await;
+    scenario.call(&b, "read_messages", with(json!({}))).await;
     let object = with(json!({"messageId": 1, "stance": "object", "note": "why?"}));
-    life.call(&b, "stance", object).await;
+    scenario.call(&b, "stance", object).await;
     for by in [&b, &a] {
-        life.call(by, "stance", with(json!({"messageId": 1, "stance": "endorse"}))).await;
+        scenario.call(by, "stance", with(json!({"messageId": 1, "stance": "endorse"}))).await;
     }
-    life.call(&a, "read_messages", with(json!({"afterId": 0, "count": 500}))).await;
-    let list = life.call(&a, "list_meetings", json!({"limit": 1})).await;
+    scenario.call(&a, "read_messages", with(json!({"afterId": 0, "count": 500}))).await;
+    let list = scenario.call(&a, "list_meetings", json!({"limit": 1})).await;
     assert_eq!(list["meetings"][0]["endReason"], "consensus", "{list}");
-    life.call(&a, "archive_meeting", with(json!({}))).await;
-    life.call(&b, "reopen_meeting", with(json!({}))).await;
-    life.call(&b, "leave_meeting", with(json!({}))).await;
-    life.call(&a, "end_meeting", json!({"summary": "enough"})).await;
-    life.call(&a, "list_meetings", json!({"limit": 1, "status": "closed"})).await;
-    life.call(&a, "list_events", json!({"action": "meeting", "limit": 6})).await;
+    scenario.call(&a, "archive_meeting", with(json!({}))).await;
+    scenario.call(&b, "reopen_meeting", with(json!({}))).await;
+    scenario.call(&b, "leave_meeting", with(json!({}))).await;
+    scenario.call(&a, "end_meeting", json!({"summary": "enough"})).await;
+    scenario.call(&a, "list_meetings", json!({"limit": 1, "status": "closed"})).await;
+    scenario.call(&a, "list_events", json!({"action": "meeting", "limit": 6})).await;
 }
 
-async fn tasks(life: &mut Life<'_>) {
-    let (a, b) = (life.caller("a"), life.caller("b"));
-    let args = json!({"metadata": {"goal": "ü", "target": life.tag}, "ttl": 86_400_000});
-    let id = life.make(&a, ("create_task", args), "task_id", "TASK").await;
+async fn tasks(scenario: &mut Scenario<'_>) {
+    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let args = json!({"metadata": {"goal": "ü", "target": scenario.tag}, "ttl": 86_400_000});
+    let id = scenario.make(&a, ("create_task", args), "task_id", "TASK").await;
     let claim = json!({"taskId": id, "status": "running", "expected_status": "pending"});
-    life.call(&b, "update_task", claim).await;
-    life.call(&a, "get_task", json!({"taskId": id})).await;
-    life.call(&a, "list_tasks", json!({"limit": 1, "status": "running"})).await;
-    life.call(&b, "update_task", json!({"taskId": id, "progress": 0.5})).await;
-    life.call(&a, "cancel_task", json!({"taskId": id, "expected_status": "running"})).await;
-    let found = life.call(&a, "get_task", json!({"taskId": id})).await;
+    scenario.call(&b, "update_task", claim).await;
+    scenario.call(&a, "get_task", json!({"taskId": id})).await;
+    scenario.call(&a, "list_tasks", json!({"limit": 1, "status": "running"})).await;
+    scenario.call(&b, "update_task", json!({"taskId": id, "progress": 0.5})).await;
+    scenario.call(&a, "cancel_task", json!({"taskId": id, "expected_status": "running"})).await;
+    let found = scenario.call(&a, "get_task", json!({"taskId": id})).await;
     assert_eq!((&found["status"], &found["progress"]), (&json!("cancelled"), &json!(0.5)));
 }
 
-async fn project(life: &mut Life<'_>) {
-    let by = Caller::Instance(format!("tool-{}", life.tag));
-    let (id, new) = (format!("web_{}", life.tag), format!("lib_{}", life.tag));
+async fn project(scenario: &mut Scenario<'_>) {
+    let by = Caller::Instance(format!("tool-{}", scenario.tag));
+    let (id, new) = (format!("web_{}", scenario.tag), format!("lib_{}", scenario.tag));
     let mut whole = manifest();
     whole["id"] = json!(id);
     whole["relations"] = json!([{"targetId": id, "type": "related"}]);
     let sync = json!({"manifest": whole, "internalDocs": "# Notes\n"});
-    life.call(&by, "sync_project_assets", sync).await;
+    scenario.call(&by, "sync_project_assets", sync).await;
     let patch = json!({"projectId": id, "patch": {"name": "The other shop"}});
-    life.call(&by, "update_project", patch).await;
+    scenario.call(&by, "update_project", patch).await;
     let file = json!({"projectId": id, "fileName": "a b.png", "base64Content": "TWE="});
-    life.call(&by, "upload_project_asset", file).await;
-    life.call(&by, "search_projects", json!({"query": life.tag})).await;
-    life.call(&by, "rename_project", json!({"oldId": id, "newId": new})).await;
-    let found = life.call(&by, "get_project", json!({"projectId": new})).await;
+    scenario.call(&by, "upload_project_asset", file).await;
+    scenario.call(&by, "search_projects", json!({"query": scenario.tag})).await;
+    scenario.call(&by, "rename_project", json!({"oldId": id, "newId": new})).await;
+    let found = scenario.call(&by, "get_project", json!({"projectId": new})).await;
     assert_eq!(found["manifest"]["name"], "The other shop", "{found}");
-    life.call(&by, "get_global_topology", json!({"projectId": new})).await;
-    life.call(&by, "list_events", json!({"action": "project", "limit": 4})).await;
-    life.call(&by, "host_delete_project", json!({"projectId": new})).await;
-    life.call(&by, "get_global_topology", json!({})).await;
+    scenario.call(&by, "get_global_topology", json!({"projectId": new})).await;
+    scenario.call(&by, "list_events", json!({"action": "project", "limit": 4})).await;
+    scenario.call(&by, "host_delete_project", json!({"projectId": new})).await;
+    scenario.call(&by, "get_global_topology", json!({})).await;
 }
 
-async fn documents(life: &mut Life<'_>) {
-    let by = Caller::Instance(format!("tool-{}", life.tag));
-    let plan = format!("# {}\n", life.tag);
+async fn documents(scenario: &mut Scenario<'_>) {
+    let by = Caller::Instance(format!("tool-{}", scenario.tag));
+    let plan = format!("# {}\n", scenario.tag);
     // The other lives have written one, and whoever replaces it without a word is told so.
-    let before = life.node.http().call_as(&by, "get_global_strategy", json!({}), None).await;
+    let before = scenario.node.http().call_as(&by, "get_global_strategy", json!({}), None).await;
     let read_at = before.unwrap()["lastUpdated"].clone();
     let write = json!({"content": plan, "expectedUpdatedAt": read_at});
-    life.call(&by, "update_global_strategy", write).await;
-    let found = life.call(&by, "get_global_strategy", json!({})).await;
+    scenario.call(&by, "update_global_strategy", write).await;
+    let found = scenario.call(&by, "get_global_strategy", json!({})).await;
     assert_eq!(found["content"], plan);
-    let id = format!("rules-{}", life.tag);
+    let id = format!("rules-{}", scenario.tag);
     let write = json!({"docId": id, "title": "Rules", "content": "ü\n"});
-    life.call(&by, "sync_global_doc", write).await;
-    life.call(&by, "get_global_doc", json!({"docId": id})).await;
-    life.call(&by, "list_global_docs", json!({})).await;
+    scenario.call(&by, "sync_global_doc", write).await;
+    scenario.call(&by, "get_global_doc", json!({"docId": id})).await;
+    scenario.call(&by, "list_global_docs", json!({})).await;
 }
 
-async fn team(life: &mut Life<'_>) {
-    let (a, b, tag) = (life.caller("a"), life.caller("b"), life.tag);
+async fn team(scenario: &mut Scenario<'_>) {
+    let (a, b, tag) = (scenario.caller("a"), scenario.caller("b"), scenario.tag);
     for by in [&a, &b] {
-        life.call(by, "room", json!({"action": "join", "name": tag})).await;
+        scenario.call(by, "room", json!({"action": "join", "name": tag})).await;
     }
     let open = json!({"action": "open", "question": "Which?", "options": ["x", "y"], "room": tag});
-    let id = life.call(&a, "decide", open).await["decisions"][0]["id"].take();
-    life.call(&b, "decide", json!({"action": "vote", "id": id, "option": "y"})).await;
-    life.call(&a, "remind", json!({"at": "2h", "text": "the lid"})).await;
+    let id = scenario.call(&a, "decide", open).await["decisions"][0]["id"].take();
+    scenario.call(&b, "decide", json!({"action": "vote", "id": id, "option": "y"})).await;
+    scenario.call(&a, "remind", json!({"at": "2h", "text": "the lid"})).await;
 
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "project": tag});
-    let id = life.make(&a, ("create_task", plan), "task_id", "WORK").await;
-    life.call(&b, "board", json!({"action": "claim", "taskId": id})).await;
-    life.call(&b, "board", json!({"action": "hand_in", "taskId": id, "output": "3 passed"})).await;
+    let id = scenario.make(&a, ("create_task", plan), "task_id", "WORK").await;
+    scenario.call(&b, "board", json!({"action": "claim", "taskId": id})).await;
+    scenario
+        .call(&b, "board", json!({"action": "hand_in", "taskId": id, "output": "3 passed"}))
+        .await;
     let accept = json!({"action": "accept", "taskId": id, "text": "it does"});
-    assert_eq!(life.call(&a, "board", accept).await["task"]["status"], "completed");
-    life.call(&b, "principles", json!({"action": "learn", "taskId": id, "text": "Oil it"})).await;
+    assert_eq!(scenario.call(&a, "board", accept).await["task"]["status"], "completed");
+    scenario
+        .call(&b, "principles", json!({"action": "learn", "taskId": id, "text": "Oil it"}))
+        .await;
 }

@@ -74,7 +74,7 @@ async fn codex_names_itself_and_its_hooks_say_what_it_does() {
     {
         told(event).await;
         for node in &nodes {
-            wait::wait_for_field(&format!("codex:x {status}"), TIMEOUT, async || {
+            wait::until(&format!("codex:x {status}"), TIMEOUT, async || {
                 let list = node.http().get("/api/peers").await.map_err(|e| e.to_string())?;
                 let shown = list["peers"][0].clone();
                 let is = shown["id"] == "codex:x" && shown["status"] == status;

@@ -46,10 +46,10 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
     call(here, &asks, "send", note).await;
     let mut read = call(there, &answers, "read", json!({"count": 1})).await;
     assert_eq!((texts(&read).join(" "), &read["remaining"]), ("ü?\ntwo".into(), &json!(1)));
-    let letter = &read["messages"][0];
+    let mail = &read["messages"][0];
     let from = json!({"id": asks.id(), "name": asker});
-    assert_eq!((&letter["messageId"], &letter["from"]), (&json!(question), &from));
-    assert_eq!((&letter["replyTo"], &letter["expectsReply"]), (&Value::Null, &json!(true)));
+    assert_eq!((&mail["messageId"], &mail["from"]), (&json!(question), &from));
+    assert_eq!((&mail["replyTo"], &mail["expectsReply"]), (&Value::Null, &json!(true)));
     let mut rest = call(there, &answers, "read", json!({})).await;
     assert_eq!((texts(&rest).join(" "), &rest["remaining"]), ("and more".into(), &json!(0)));
     assert_eq!(rest["messages"][0]["expectsReply"], false, "{rest}");
@@ -77,10 +77,10 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
         assert_eq!(older, json!({"receipts": [one]}), "on {}", node.name());
     }
     for list in [&mut read, &mut rest, &mut answer] {
-        for letter in list["messages"].as_array_mut().unwrap() {
-            assert!(text(&letter["createdAt"]).ends_with('Z'), "{letter}");
+        for mail in list["messages"].as_array_mut().unwrap() {
+            assert!(text(&mail["createdAt"]).ends_with('Z'), "{mail}");
             for field in ["messageId", "from", "replyTo", "createdAt"] {
-                letter.as_object_mut().unwrap().remove(field);
+                mail.as_object_mut().unwrap().remove(field);
             }
         }
     }
@@ -149,8 +149,8 @@ async fn what_a_process_lost_comes_again_and_what_was_meant_for_it_is_history() 
     let read = call(&node, &new, "read", json!({})).await;
     assert_eq!(texts(&read), ["lost", "not fetched"]);
     let marks = |read: &Value| -> Vec<(bool, bool)> {
-        let letters = read["messages"].as_array().unwrap().iter();
-        letters.map(|one| (one.get("again").is_some(), one.get("earlier").is_some())).collect()
+        let mails = read["messages"].as_array().unwrap().iter();
+        mails.map(|one| (one.get("again").is_some(), one.get("earlier").is_some())).collect()
     };
     assert_eq!(marks(&read), [(true, true), (false, true)], "{read}");
     send("for the new one").await;
@@ -248,13 +248,13 @@ async fn receipts_are_asked_for_in_words_that_are_known() {
 }
 
 /// How many things each lane asks in a row of its node.
-const HAMMERED: usize = 12;
+const CALLS_PER_WRITER: usize = 12;
 
 /// Says and sends so many texts through a node, as one instance and as one conversation.
-async fn hammer(node: &Node, lane: &str, said: &std::sync::Mutex<Vec<String>>) {
+async fn send_many(node: &Node, writer_id: &str, said: &std::sync::Mutex<Vec<String>>) {
     let (script, writer) = (Caller::Instance("script".to_owned()), codex("writer"));
-    for at in 0..HAMMERED {
-        let note = format!("{}-{lane}-{at}", node.name());
+    for at in 0..CALLS_PER_WRITER {
+        let note = format!("{}-{writer_id}-{at}", node.name());
         let args = json!({"message": note});
         let told = node.http().call_as(&script, "send_message", args, Some(&note)).await;
         assert!(told.is_ok(), "{note}: {}", told.unwrap_err());
@@ -284,12 +284,12 @@ async fn who_calls_several_nodes_at_once_is_refused_by_none() {
     let said = std::sync::Mutex::default();
     // Two calls at a time on each node, all of the same two callers.
     tokio::join!(
-        hammer(&one, "a", &said),
-        hammer(&one, "b", &said),
-        hammer(&two, "a", &said),
-        hammer(&two, "b", &said),
-        hammer(&three, "a", &said),
-        hammer(&three, "b", &said),
+        send_many(&one, "a", &said),
+        send_many(&one, "b", &said),
+        send_many(&two, "a", &said),
+        send_many(&two, "b", &said),
+        send_many(&three, "a", &said),
+        send_many(&three, "b", &said),
     );
     let mut said = said.into_inner().unwrap();
     said.sort();
@@ -300,9 +300,9 @@ async fn who_calls_several_nodes_at_once_is_refused_by_none() {
     // One reader asks all nodes at once: each letter comes through one of them.
     let (first, second, third) =
         tokio::join!(drain(&one, &reader), drain(&two, &reader), drain(&three, &reader));
-    let mut letters = [first, second, third].concat();
-    letters.sort();
-    assert_eq!(letters, said, "each letter comes once");
+    let mut mails = [first, second, third].concat();
+    mails.sort();
+    assert_eq!(mails, said, "each letter comes once");
 }
 
 #[tokio::test(flavor = "multi_thread")]

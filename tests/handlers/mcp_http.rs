@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, three_voters};
 
 /// Replaces a header of a request.
-fn instead(
+fn with_header(
     request: reqwest::RequestBuilder,
     name: &'static str,
     value: &'static str,
@@ -201,9 +201,13 @@ async fn what_standard_input_has_no_words_for_has_some() {
         (client.post("[".repeat(10_000)), 400, "recursion limit"),
         (stateless.request("initialize", json!({})), 404, "method not found: initialize;"),
         (stateless.post(unknown), 404, "method not found: tools/nothing; this server has"),
-        (instead(client.request("ping", json!({})), "accept", "text/html"), 406, "Not Acceptable"),
         (
-            instead(client.request("ping", json!({})), "mcp-protocol-version", "1999-01-01"),
+            with_header(client.request("ping", json!({})), "accept", "text/html"),
+            406,
+            "Not Acceptable",
+        ),
+        (
+            with_header(client.request("ping", json!({})), "mcp-protocol-version", "1999-01-01"),
             400,
             "Unsupported MCP-Protocol-Version",
         ),

@@ -38,7 +38,7 @@ impl Node {
     /// Starts a cluster of one with this `settings.json`.
     pub(crate) async fn with_settings(name: &str, settings: &Value) -> Self {
         let node = Self::start(name, settings, None).await;
-        settle(&[&node], 1).await;
+        wait_until_settled(&[&node], 1).await;
         node
     }
 
@@ -90,7 +90,7 @@ pub(crate) async fn three_voters([first, second, third]: [&str; 3]) -> [Node; 3]
     let first = Node::bootstrap(first).await;
     let second = Node::join(second, &first, Role::Voter).await;
     let third = Node::join(third, &first, Role::Voter).await;
-    settle(&[&first, &second, &third], 3).await;
+    wait_until_settled(&[&first, &second, &third], 3).await;
     [first, second, third]
 }
 
@@ -98,7 +98,7 @@ pub(crate) async fn three_voters([first, second, third]: [&str; 3]) -> [Node; 3]
 pub(crate) async fn every_role([first, second, third, learner]: [&str; 4]) -> [Node; 4] {
     let [first, second, third] = three_voters([first, second, third]).await;
     let learner = Node::join(learner, &first, Role::Learner).await;
-    settle(&[&first, &second, &third, &learner], 3).await;
+    wait_until_settled(&[&first, &second, &third, &learner], 3).await;
     [first, second, third, learner]
 }
 
@@ -110,7 +110,7 @@ pub(crate) async fn converge(nodes: &[&Node], limit: Duration) -> String {
 
 /// Waits until each node's state has the newest version, all members with their addresses, and this
 /// many voters and signers.
-async fn settle(nodes: &[&Node], voter_count: usize) {
+async fn wait_until_settled(nodes: &[&Node], voter_count: usize) {
     for node in nodes {
         wait::until(&format!("a settled cluster on {}", node.name()), TIMEOUT, async || {
             let seen = node.running.cluster().read_local(|view| {

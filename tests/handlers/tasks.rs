@@ -15,7 +15,7 @@ fn ids(list: &Value) -> Vec<String> {
 }
 
 /// Without times, which differ from task to task.
-fn timeless(task: &Value) -> Value {
+fn strip_times(task: &Value) -> Value {
     let mut task = task.clone();
     for field in ["id", "created_at", "updated_at", "created_by", "updated_by"] {
         task.as_object_mut().unwrap().remove(field);
@@ -26,12 +26,12 @@ fn timeless(task: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_tasks_works_from_every_role() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    let mut lives = Vec::new();
+    let mut scenarios = Vec::new();
     for node in &nodes {
-        lives.push(life(node, &nodes).await);
+        scenarios.push(scenario(node, &nodes).await);
     }
-    let first = &lives[0];
-    assert!(lives.iter().all(|life| life == first), "{lives:#?}");
+    let first = &scenarios[0];
+    assert!(scenarios.iter().all(|scenario| scenario == first), "{scenarios:#?}");
     let lists: Vec<Value> = {
         let mut lists = Vec::new();
         for node in &nodes {
@@ -44,7 +44,7 @@ async fn every_tool_of_tasks_works_from_every_role() {
 }
 
 /// Takes two tasks through all that may happen to them, on one node; returns what was seen.
-async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
+async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let by = instance(&format!("worker-{}", node.name()));
     let metadata = json!({"goal": "ü", "deep": [1, {"a": null}]});
     let args = json!({"metadata": metadata, "ttl": 86_400_000});
@@ -57,7 +57,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     assert_eq!((&task["created_by"], &task["updated_by"]), (&json!(by.id()), &json!(by.id())));
     assert_eq!((&task["updated_by_name"], &task["ttl"]), (&Value::Null, &json!(86_400_000)));
     assert_eq!((&task["metadata"], &task["created_at"]), (&metadata, &task["updated_at"]));
-    let mut seen = vec![timeless(task)];
+    let mut seen = vec![strip_times(task)];
 
     let claim = json!({
         "taskId": id, "status": "running", "expected_status": "pending",
@@ -77,7 +77,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     });
     let done = call(node, &by, "update_task", done).await;
     assert_eq!((&done["progress"], &done["metadata"]), (&json!(1.0), &json!({"only": "this"})));
-    seen.extend([timeless(&claimed), timeless(&done)]);
+    seen.extend([strip_times(&claimed), strip_times(&done)]);
     for other in all {
         let there = call(other, &Caller::Anonymous, "get_task", json!({"taskId": id})).await;
         assert_eq!(there, done, "on {}", other.name());
@@ -86,11 +86,11 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
     assert!(code == "conflict" && said.contains("is completed"), "{said}");
     // Any status is taken: a finished task can be taken up again.
     let again = json!({"taskId": id, "status": "pending"});
-    seen.push(timeless(&call(node, &by, "update_task", again).await));
+    seen.push(strip_times(&call(node, &by, "update_task", again).await));
 
     let other = text(&call(node, &by, "create_task", json!({})).await["task_id"]);
     let cancel = json!({"taskId": other, "expected_status": "pending"});
-    seen.push(timeless(&call(node, &by, "cancel_task", cancel).await));
+    seen.push(strip_times(&call(node, &by, "cancel_task", cancel).await));
     assert_eq!(seen.last().unwrap()["status"], "cancelled");
     seen
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::command;
 use crate::process::Setup;
 
-/// The session that [`Home::say`] begins.
+/// The session that [`Home::write_session`] begins.
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.

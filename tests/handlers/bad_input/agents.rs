@@ -3,14 +3,14 @@
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use serde_json::json;
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &["coding_agents"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn coding_agents_are_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     let known = json!({"action": "session", "agent": "claude", "session_id": "../../x"});
     let elsewhere = json!({"action": "stop", "run_id": "run_1", "device": "nowhere"});
     let own = [Table::of("coding_agents")
@@ -19,5 +19,5 @@ async fn coding_agents_are_refused_in_words() {
         .row("no run", json!({"action": "stop"}), InvalidArguments, &["run_id"])
         .row("no session", known, NotFound, &["has no session"])
         .row("no machine", elsewhere, NotFound, &["there is no machine"])];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }

@@ -3,7 +3,7 @@
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use serde_json::json;
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &[
@@ -21,10 +21,10 @@ fn long() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn documents_are_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     let rules = json!({"docId": "rules", "title": "Rules", "content": "# Rules\n"});
-    stage.call("sync_global_doc", rules).await;
-    stage.call("update_global_strategy", json!({"content": "all"})).await;
+    fixture.call("sync_global_doc", rules).await;
+    fixture.call("update_global_strategy", json!({"content": "all"})).await;
     let unknown = ["none", "Rules", "..", ".", "rules."];
     let missing =
         &["docId: document ", " does not exist; list_global_docs shows the existing documents"];
@@ -65,5 +65,5 @@ async fn documents_are_refused_in_words() {
                 too_long,
             ),
     ];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }

@@ -3,7 +3,7 @@
 use nexus_tests::call::{CallError, Http};
 use serde_json::{Value, json};
 
-use super::Intact;
+use super::CheckedNode;
 use super::http::Case;
 
 fn hook(http: &Http) -> reqwest::RequestBuilder {
@@ -120,7 +120,7 @@ fn inputs() -> Vec<(String, Value, String)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hooks_are_refused_by_the_field_that_is_wrong() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     for (name, input, says) in inputs() {
         let answer = intact.node.http().hook("claude", &input).await;
         let Err(CallError::Refused { status: 400, body }) = &answer else {
@@ -140,7 +140,7 @@ async fn hooks_are_refused_by_the_field_that_is_wrong() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_that_this_version_does_not_know_do_nothing() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     for event in ["SubagentStop", "Notification", "stop", "", "\u{7}", &"x".repeat(9_000)] {
         let input = json!({
             "hook_event_name": event, "session_id": "a", "tool_use_id": "toolu_1",

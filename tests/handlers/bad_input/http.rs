@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_tests::call::{CallError, Http};
 use serde_json::{Value, json};
 
-use super::Intact;
+use super::CheckedNode;
 use super::hook::HOOKS;
 
 /// One bad request: what is sent, and how it must be answered.
@@ -422,7 +422,7 @@ const CALLERS: &[Case] = &[
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_requests_are_refused_in_words_and_change_nothing() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     for case in BODIES.iter().chain(ARGUMENTS).chain(CALLERS).chain(HOOKS) {
         let http = intact.node.http();
         let answer = http.send((case.request)(http)).await;
@@ -449,7 +449,7 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bytes_that_are_no_http_leave_the_node_alone() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let address = intact.node.http().url().strip_prefix("http://").unwrap().to_owned();
     for (name, bytes) in [
         ("noise", vec![0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03]),

@@ -8,9 +8,9 @@ use serde_json::Value;
 use super::table::{Row, Table};
 
 /// What must stand in a row for each id.
-const IN_IDS: [&str; 6] = ["/", "\\", "&", "?", "#", "%"];
+const FORBIDDEN_IN_IDS: [&str; 6] = ["/", "\\", "&", "?", "#", "%"];
 /// Ids of what a call makes, or of what need not be there: none of these is unknown.
-const NEW: [(&str, &str); 5] = [
+const NEW_IDS: [(&str, &str); 5] = [
     ("sync_project_assets", "manifest.id"),
     ("sync_project_assets", "manifest.relations[0].targetId"),
     ("update_project", "patch.relations[0].targetId"),
@@ -18,7 +18,7 @@ const NEW: [(&str, &str); 5] = [
     ("sync_global_doc", "docId"),
 ];
 /// Ids of what has states, in some of which a call that changes something is refused.
-const WITH_STATES: [&str; 2] = ["meetingId", "taskId"];
+const STATEFUL_IDS: [&str; 2] = ["meetingId", "taskId"];
 /// Calls that change something of theirs in any state.
 const IN_ANY_STATE: [&str; 1] = ["read_messages"];
 
@@ -66,13 +66,15 @@ fn missing_at(table: &Table, place: &Place) -> Vec<String> {
         kinds.push(("above", has(&|value, _| value.as_f64().is_some_and(|is| is > most))));
     }
     if place.is_id() {
-        kinds.extend(IN_IDS.map(|letters| (letters, has_text(&|text| text.contains(letters)))));
+        kinds.extend(
+            FORBIDDEN_IN_IDS.map(|letters| (letters, has_text(&|text| text.contains(letters)))),
+        );
         kinds.push(("the folder above", has_text(&|text| text == "..")));
-        if !NEW.contains(&(tool, path.as_str())) {
+        if !NEW_IDS.contains(&(tool, path.as_str())) {
             kinds.push(("unknown", has(&|_, row| row.code == ErrorCode::NotFound)));
         }
         let changes = !table.spec.hints.read_only && !IN_ANY_STATE.contains(&tool);
-        if changes && WITH_STATES.contains(&path.as_str()) {
+        if changes && STATEFUL_IDS.contains(&path.as_str()) {
             kinds.push(("in a wrong state", has(&|_, row| row.code == ErrorCode::Conflict)));
         }
     }

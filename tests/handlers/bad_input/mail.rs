@@ -5,7 +5,7 @@ use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
-use super::table::{Stage, Table, keeper};
+use super::table::{Fixture, Table, node_caller};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &["send", "read", "reply", "listen", "receipts"];
@@ -16,27 +16,33 @@ const UNKNOWN: [&str; 7] =
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_is_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     // One message between two that are not the table's own, and one to each of those.
     let writer = Caller::Codex("writer".to_owned());
     let reader = Caller::Codex("reader".to_owned());
-    stage.call_at(0, &reader, "set_profile", json!({"name": "reader"})).await;
+    fixture.call_at(0, &reader, "set_profile", json!({"name": "reader"})).await;
     let note = json!({"to": "reader", "text": "for one alone"});
-    let sent = stage.call_at(0, &writer, "send", note).await;
+    let sent = fixture.call_at(0, &writer, "send", note).await;
     let others = text(&sent["messageId"]);
     for place in 0..4 {
-        let to = keeper(place, true).id();
-        stage.call_at(0, &writer, "send", json!({"to": to, "text": "here"})).await;
+        let to = node_caller(place, true).id();
+        fixture.call_at(0, &writer, "send", json!({"to": to, "text": "here"})).await;
     }
     let words = &["message: message ", " does not exist; send and reply return the ids of sent"];
-    let receipts =
-        Table::of("receipts").spoken().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
+    let receipts = Table::of("receipts").by_conversation().rows(
+        "messageId",
+        UNKNOWN,
+        &json!({}),
+        NotFound,
+        words,
+    );
     let others = reply(&others);
     let words =
         &["messageId: message ", " does not exist; a text is kept for a day after it was read"];
-    let read = Table::of("read").spoken().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
-    let own = [send(), read, others, Table::of("listen").spoken(), receipts];
-    stage.hold(TOOLS, own).await;
+    let read =
+        Table::of("read").by_conversation().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
+    let own = [send(), read, others, Table::of("listen").by_conversation(), receipts];
+    fixture.check(TOOLS, own).await;
 }
 
 fn send() -> Table {
@@ -45,7 +51,7 @@ fn send() -> Table {
     let nobody =
         &["to: no conversation that is online or asleep is called ", "; peers shows who is there"];
     Table::of("send")
-        .spoken()
+        .by_conversation()
         .rows("to", ["codex:nobody", "claude:0", ":", "codex:.."], &body, NotFound, gone)
         .rows("to", ["nobody", "..", "a#b", "reader2"], &body, NotFound, nobody)
         .row(
@@ -63,7 +69,7 @@ fn reply(others: &str) -> Table {
         " to this conversation does not exist; read returns the ids of messages sent to you",
     ];
     let others: Value = json!({"messageId": others, "text": "x"});
-    Table::of("reply").spoken().rows("messageId", UNKNOWN, &body, NotFound, words).row(
+    Table::of("reply").by_conversation().rows("messageId", UNKNOWN, &body, NotFound, words).row(
         "another's message",
         others,
         NotFound,

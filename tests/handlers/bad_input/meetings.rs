@@ -4,7 +4,7 @@ use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &[
@@ -32,19 +32,19 @@ pub(crate) const IS_ARCHIVED: &[&str] =
 
 /// Meetings in every state, by their ids: active with one message and one proposal, closed,
 /// archived.
-pub(crate) async fn in_every_state(stage: &Stage) -> [String; 3] {
+pub(crate) async fn in_every_state(fixture: &Fixture) -> [String; 3] {
     let mut ids = Vec::new();
     for topic in ["active", "closed", "archived"] {
-        let id = text(&stage.call("start_meeting", json!({"topic": topic})).await["meetingId"]);
+        let id = text(&fixture.call("start_meeting", json!({"topic": topic})).await["meetingId"]);
         let say = json!({"message": "talk", "meetingId": id});
-        stage.call("send_message", say).await;
+        fixture.call("send_message", say).await;
         let propose = json!({"message": "so", "meetingId": id, "draft": true});
-        stage.call("send_message", propose).await;
+        fixture.call("send_message", propose).await;
         if topic != "active" {
-            stage.call("end_meeting", json!({"meetingId": id})).await;
+            fixture.call("end_meeting", json!({"meetingId": id})).await;
         }
         if topic == "archived" {
-            stage.call("archive_meeting", json!({"meetingId": id})).await;
+            fixture.call("archive_meeting", json!({"meetingId": id})).await;
         }
         ids.push(id);
     }
@@ -53,8 +53,8 @@ pub(crate) async fn in_every_state(stage: &Stage) -> [String; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn meetings_are_refused_in_words() {
-    let mut stage = Stage::new().await;
-    let [active, closed, archived] = in_every_state(&stage).await;
+    let mut fixture = Fixture::new().await;
+    let [active, closed, archived] = in_every_state(&fixture).await;
     let (active, closed, archived) = (
         json!({"meetingId": active}),
         json!({"meetingId": closed}),
@@ -101,7 +101,7 @@ async fn meetings_are_refused_in_words() {
         ),
         stance(&active, &closed, &archived),
     ];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }
 
 fn unknown(tool: &str) -> Table {

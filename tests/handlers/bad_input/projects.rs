@@ -4,7 +4,7 @@ use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_contract::testing::manifest;
 use serde_json::{Value, json};
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &[
@@ -21,16 +21,16 @@ pub(crate) const TOOLS: &[&str] = &[
 /// Ids that are well formed and name no project.
 const UNKNOWN: [&str; 5] = ["web_none", "WEB_SHOP", "..", "...", "web_shop."];
 /// Ids that a schema lets pass, or that people write.
-const NO_ID: [&str; 4] = [".", "..", "a#b", "web/shop"];
+const INVALID_IDS: [&str; 4] = [".", "..", "a#b", "web/shop"];
 const MISSING: &[&str] =
     &["projectId: project ", " does not exist; search_projects finds the existing projects"];
 const FOLDER: &[&str] = &["A-Z a-z 0-9 . _ -"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn projects_are_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     for id in ["web_shop", "lib_money"] {
-        stage.call("sync_project_assets", json!({"manifest": of(id), "internalDocs": ""})).await;
+        fixture.call("sync_project_assets", json!({"manifest": of(id), "internalDocs": ""})).await;
     }
     let own = [
         sync(),
@@ -42,7 +42,7 @@ async fn projects_are_refused_in_words() {
         Table::of("get_project").rows("projectId", UNKNOWN, &json!({}), NotFound, MISSING),
         Table::of("host_delete_project").rows("projectId", UNKNOWN, &json!({}), NotFound, MISSING),
     ];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }
 
 fn of(id: &str) -> Value {
@@ -93,7 +93,7 @@ fn manifests(mut table: Table, of: &str, with: impl Fn(&str, Value) -> Value) ->
 fn sync() -> Table {
     let docs = "ü".repeat(512 * 1024 + 1);
     let mut table = manifests(Table::of("sync_project_assets"), "manifest", with);
-    for id in NO_ID {
+    for id in INVALID_IDS {
         let what = format!("the id {id}");
         let words = &["manifest.id: ", FOLDER[0]];
         table = table.row(&what, with("id", id.into()), InvalidArguments, words);
@@ -181,7 +181,7 @@ fn rename() -> Table {
     let taken = json!({"oldId": "web_shop", "newId": "lib_money"});
     Table::of("rename_project")
         .rows("oldId", UNKNOWN, &json!({"newId": "web_other"}), NotFound, missing)
-        .rows("newId", NO_ID, &json!({"oldId": "web_shop"}), InvalidArguments, FOLDER)
+        .rows("newId", INVALID_IDS, &json!({"oldId": "web_shop"}), InvalidArguments, FOLDER)
         .row(
             "the same id",
             json!({"oldId": "web_shop", "newId": "web_shop"}),

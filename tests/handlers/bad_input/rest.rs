@@ -8,7 +8,7 @@ use std::time::Duration;
 use nexus_tests::call::Http;
 use serde_json::Value;
 
-use super::Intact;
+use super::CheckedNode;
 
 /// More than the buffers of two sockets hold, so that a node that does not read stops the writer.
 const LONG: usize = 20 << 20;
@@ -82,7 +82,7 @@ fn answer(stream: &TcpStream) -> (u16, Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_still_writes_hears_the_refusal() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let http = intact.node.http();
     for (name, line, has_token, status, code) in CASES {
         let mut stream = connect(http);
@@ -99,7 +99,7 @@ async fn who_still_writes_hears_the_refusal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_never_ends_is_left_alone() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let http = intact.node.http();
     let mut stream = connect(http);
     stream.write_all(head(http, CASES[0].1, true, ENDLESS).as_bytes()).unwrap();

@@ -6,8 +6,8 @@
 //!
 //! 1. `TOOLS`: the names of its tools. `bad_input.rs` has a test that every served tool is in the
 //!    list of some family; add the new list there;
-//! 2. one test, which starts a [`Stage`], makes the things that its rows need (a finished task, an
-//!    ended meeting) by [`Stage::call`], and gives [`Stage::hold`] a [`Table`] for each tool.
+//! 2. one test, which starts a [`Fixture`], makes the things that its rows need (a finished task, an
+//!    ended meeting) by [`Fixture::call`], and gives [`Fixture::check`] a [`Table`] for each tool.
 //!
 //! ```ignore
 //! let mut stage = Stage::new().await;
@@ -50,14 +50,14 @@ use crate::log;
 use crate::node::{Node, converge, every_role};
 
 /// Words that a text for people and models never has: they are of our language, or our machine's.
-const FOREIGN: [&str; 9] =
+const FORBIDDEN_WORDS: [&str; 9] =
     ["struct ", "enum ", "variant", "u64", "expected a ", "Some(", "/root", "/home", "/tmp"];
 
 /// What one tool must refuse.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(super) spec: &'static ToolSpec,
-    is_spoken: bool,
+    is_conversation: bool,
     needs_caller: bool,
     pub(super) rows: Vec<Row>,
 }
@@ -68,7 +68,7 @@ pub(super) struct Row {
     what: String,
     pub(super) args: Value,
     /// By nobody, and not by the node's own caller.
-    by_nobody: bool,
+    is_anonymous: bool,
     pub(super) code: ErrorCode,
     pub(super) words: Vec<String>,
 }
@@ -78,16 +78,16 @@ impl Table {
     pub(crate) fn of(tool: &str) -> Self {
         let spec = catalog::find(tool).unwrap_or_else(|| panic!("{tool} is not served"));
         let needs_caller = catalog::depends_on_caller(tool) && !spec.hints.read_only;
-        Self { spec, is_spoken: false, needs_caller, rows: Vec::new() }
+        Self { spec, is_conversation: false, needs_caller, rows: Vec::new() }
     }
 
     /// Calls the tool as a conversation: it is not for instances.
-    pub(crate) fn spoken(self) -> Self {
-        Self { is_spoken: true, needs_caller: true, ..self }
+    pub(crate) fn by_conversation(self) -> Self {
+        Self { is_conversation: true, needs_caller: true, ..self }
     }
 
     /// Lets the tool be called by nobody, though it writes: its right calls need no caller.
-    pub(crate) fn open(self) -> Self {
+    pub(crate) fn allow_anonymous(self) -> Self {
         Self { needs_caller: false, ..self }
     }
 
@@ -118,7 +118,7 @@ impl Table {
     }
 
     /// As [`Self::row`], by nobody.
-    pub(crate) fn nobody(self, what: &str, args: Value, words: &[&str]) -> Self {
+    pub(crate) fn anonymous_row(self, what: &str, args: Value, words: &[&str]) -> Self {
         self.add(what, args, true, ErrorCode::Unidentified, words)
     }
 
@@ -126,25 +126,26 @@ impl Table {
         mut self,
         what: &str,
         args: Value,
-        by_nobody: bool,
+        is_anonymous: bool,
         code: ErrorCode,
         words: &[&str],
     ) -> Self {
         let words = words.iter().map(|word| (*word).to_owned()).collect();
-        self.rows.push(Row { what: what.to_owned(), args, by_nobody, code, words });
+        self.rows.push(Row { what: what.to_owned(), args, is_anonymous, code, words });
         self
     }
 
     /// Puts what the schema says before what the family says.
-    pub(super) fn whole(mut self) -> Self {
+    pub(super) fn with_schema_rows(mut self) -> Self {
         let own = std::mem::take(&mut self.rows);
-        let rights = testing::valid_calls().into_iter().filter(|(tool, _)| *tool == self.spec.name);
-        let rights: Vec<Value> = rights.map(|(_, arguments)| arguments).collect();
-        assert!(!rights.is_empty(), "{} has no right call", self.spec.name);
+        let valid_args =
+            testing::valid_calls().into_iter().filter(|(tool, _)| *tool == self.spec.name);
+        let valid_args: Vec<Value> = valid_args.map(|(_, arguments)| arguments).collect();
+        assert!(!valid_args.is_empty(), "{} has no right call", self.spec.name);
         let begin = format!("Invalid arguments for {}: ", self.spec.name);
-        for right in &rights {
+        for valid in &valid_args {
             for InvalidCall { path, arguments, error_start: begins } in
-                testing::invalid_calls(self.spec, right)
+                testing::invalid_calls(self.spec, valid)
             {
                 let what = format!("{path}, so that it {begins}");
                 let words = [format!("{begin}{begins}"), "; give ".to_owned()];
@@ -153,9 +154,9 @@ impl Table {
             }
         }
         if self.needs_caller {
-            let words: &[&str] = if self.is_spoken { &["session"] } else { &["instanceId"] };
+            let words: &[&str] = if self.is_conversation { &["session"] } else { &["instanceId"] };
             let code = ErrorCode::Unidentified;
-            self = self.add("nobody", rights[0].clone(), true, code, words);
+            self = self.add("nobody", valid_args[0].clone(), true, code, words);
         }
         self.rows.extend(own);
         self
@@ -164,22 +165,22 @@ impl Table {
 
 /// Nodes of every role, and what they hold.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct Fixture {
     nodes: [Node; 4],
     content: String,
 }
 
-impl Stage {
+impl Fixture {
     /// Starts the nodes, and makes the callers known, one instance and one conversation a node.
     pub(crate) async fn new() -> Self {
         let nodes = every_role(["leader", "follower", "other", "learner"]).await;
-        let stage = Self { nodes, content: String::new() };
-        for place in 0..stage.nodes.len() {
+        let fixture = Self { nodes, content: String::new() };
+        for place in 0..fixture.nodes.len() {
             let (message, note) = (json!({"message": "here"}), json!({"note": "here"}));
-            stage.call_at(place, &keeper(place, false), "send_message", message).await;
-            stage.call_at(place, &keeper(place, true), "set_profile", note).await;
+            fixture.call_at(place, &node_caller(place, false), "send_message", message).await;
+            fixture.call_at(place, &node_caller(place, true), "set_profile", note).await;
         }
-        stage
+        fixture
     }
 
     /// Calls a tool on the leader, as the instance `maker`, to make what rows need.
@@ -200,8 +201,8 @@ impl Stage {
     }
 
     /// Holds a family's tools to their tables; there must be one for each.
-    pub(crate) async fn hold(&mut self, tools: &[&str], tables: impl IntoIterator<Item = Table>) {
-        let tables: Vec<Table> = tables.into_iter().map(Table::whole).collect();
+    pub(crate) async fn check(&mut self, tools: &[&str], tables: impl IntoIterator<Item = Table>) {
+        let tables: Vec<Table> = tables.into_iter().map(Table::with_schema_rows).collect();
         let held: BTreeSet<&str> = tables.iter().map(|table| table.spec.name).collect();
         assert_eq!(held, tools.iter().copied().collect(), "tables and tools are not the same");
         let missing: Vec<String> = tables.iter().flat_map(kinds::missing).collect();
@@ -210,32 +211,32 @@ impl Stage {
         self.content = converge(&all, TIMEOUT).await;
         for table in &tables {
             for row in &table.rows {
-                self.refuses(table, row).await;
+                self.assert_refused(table, row).await;
             }
-            self.is_intact(table.spec.name, "all rows").await;
+            self.assert_unchanged(table.spec.name, "all rows").await;
             eprintln!("{}: {} calls refused, on each node", table.spec.name, table.rows.len());
         }
     }
 
     /// Makes one call everywhere, and compares the refusals.
-    async fn refuses(&self, table: &Table, row: &Row) {
+    async fn assert_refused(&self, table: &Table, row: &Row) {
         let tool = table.spec.name;
         let mut first: Option<String> = None;
         for (place, node) in self.nodes.iter().enumerate() {
-            let own = keeper(place, table.is_spoken);
-            let by = if row.by_nobody { &Caller::Anonymous } else { &own };
-            let told = format!("{tool} with {} on {}", row.what, node.name());
-            let text = refusal(node, by, tool, row, &told).await.replace(&own.id(), "CALLER");
+            let own = node_caller(place, table.is_conversation);
+            let by = if row.is_anonymous { &Caller::Anonymous } else { &own };
+            let context = format!("{tool} with {} on {}", row.what, node.name());
+            let text = refusal(node, by, tool, row, &context).await.replace(&own.id(), "CALLER");
             let same = first.get_or_insert_with(|| text.clone());
-            assert_eq!(*same, text, "{told} is refused in other words than before");
+            assert_eq!(*same, text, "{context} is refused in other words than before");
         }
         // What the log was asked for is looked at after each row, so that the row is named.
         if row.code != ErrorCode::InvalidArguments {
-            self.is_intact(tool, &row.what).await;
+            self.assert_unchanged(tool, &row.what).await;
         }
     }
 
-    async fn is_intact(&self, tool: &str, what: &str) {
+    async fn assert_unchanged(&self, tool: &str, what: &str) {
         for node in &self.nodes {
             let digest = node.http().get("/api/digest").await;
             let digest = digest.unwrap_or_else(|failed| panic!("{tool}, {what}: {failed}"));
@@ -252,8 +253,8 @@ impl Stage {
 }
 
 /// Returns the caller of a node's own: an actor has one home, and would move with each call.
-pub(crate) fn keeper(place: usize, is_spoken: bool) -> Caller {
-    if is_spoken {
+pub(crate) fn node_caller(place: usize, is_conversation: bool) -> Caller {
+    if is_conversation {
         Caller::Codex(format!("keeper-{place}"))
     } else {
         Caller::Instance(format!("keeper-{place}"))
@@ -261,7 +262,7 @@ pub(crate) fn keeper(place: usize, is_spoken: bool) -> Caller {
 }
 
 /// Makes one call and returns the text of its refusal, held to the row.
-async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, told: &str) -> String {
+async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, context: &str) -> String {
     let body = by.body(tool, &row.args, None).to_string();
     // A text that is too long for a body ends there.
     let is_too_large = body.len() > limits::CALL_BYTES_MAX;
@@ -271,18 +272,18 @@ async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, told: &str) ->
     let request = request.bearer_auth(http.token()).header("content-type", "application/json");
     let answer = http.send(request.body(body)).await;
     let Err(CallError::Refused { status, body }) = &answer else {
-        panic!("{told} is not refused: {:.2000}", format!("{answer:?}"));
+        panic!("{context} is not refused: {:.2000}", format!("{answer:?}"));
     };
     let expected = (code.status(), Some(code.as_str()), &json!(false));
-    assert_eq!((*status, body["code"].as_str(), &body["ok"]), expected, "{told}: {body}");
+    assert_eq!((*status, body["code"].as_str(), &body["ok"]), expected, "{context}: {body}");
     let text = body["error"].as_str().unwrap_or_default();
     for word in row.words.iter().filter(|_| !is_too_large) {
-        assert!(text.contains(word), "{told}: {word:?} is not in {text:?}");
+        assert!(text.contains(word), "{context}: {word:?} is not in {text:?}");
     }
     let data = node.data().display().to_string();
-    for word in FOREIGN.into_iter().chain([data.as_str(), http.token().as_str()]) {
-        assert!(!text.contains(word), "{told}: {word:?} is in {text:?}");
+    for word in FORBIDDEN_WORDS.into_iter().chain([data.as_str(), http.token().as_str()]) {
+        assert!(!text.contains(word), "{context}: {word:?} is in {text:?}");
     }
-    assert!(text.len() < 1_000, "{told}: {text:?}");
+    assert!(text.len() < 1_000, "{context}: {text:?}");
     text.to_owned()
 }

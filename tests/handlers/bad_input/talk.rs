@@ -4,7 +4,7 @@ use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use serde_json::{Value, json};
 
 use super::meetings::{HAS_ENDED, IS_ARCHIVED, MISSING, UNKNOWN, in_every_state};
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] =
@@ -12,11 +12,11 @@ pub(crate) const TOOLS: &[&str] =
 
 #[tokio::test(flavor = "multi_thread")]
 async fn talk_is_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     let nowhere = &["meetingId: no meeting is active; start one (start_meeting) or name one"];
-    let [active, closed, archived] = in_every_state(&stage).await;
+    let [active, closed, archived] = in_every_state(&fixture).await;
     // Without an active meeting nothing goes anywhere by itself.
-    stage.call("end_meeting", json!({"meetingId": active})).await;
+    fixture.call("end_meeting", json!({"meetingId": active})).await;
     let say = json!({"message": "x"});
     let publish = json!({"message": "x", "draft": true});
     let put = |meeting: &str, args: &Value| {
@@ -27,7 +27,7 @@ async fn talk_is_refused_in_words() {
     let own = [
         Table::of("peers"),
         Table::of("set_profile")
-            .spoken()
+            .by_conversation()
             .row("nothing", json!({}), InvalidArguments, &["name", "note", "title", "give"])
             .row("a name of two lines", json!({"title": "a\nb"}), InvalidArguments, &["title: "]),
         Table::of("send_message")
@@ -45,8 +45,12 @@ async fn talk_is_refused_in_words() {
                 &["category: is not PROPOSAL"],
             ),
         Table::of("read_messages")
-            .open()
-            .nobody("nobody, of what is unread", json!({}), &["read_messages needs", "instanceId"])
+            .allow_anonymous()
+            .anonymous_row(
+                "nobody, of what is unread",
+                json!({}),
+                &["read_messages needs", "instanceId"],
+            )
             .rows("meetingId", UNKNOWN, &json!({}), NotFound, MISSING)
             .rows("meetingId", UNKNOWN, &json!({"latest": true}), NotFound, MISSING)
             .rows("meetingId", UNKNOWN, &json!({"afterId": 0}), NotFound, MISSING)
@@ -58,5 +62,5 @@ async fn talk_is_refused_in_words() {
             ),
         Table::of("list_events"),
     ];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }

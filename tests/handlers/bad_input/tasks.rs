@@ -4,7 +4,7 @@ use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] =
@@ -18,18 +18,19 @@ const IS_RUNNING: &[&str] =
     &["expected_status: task 1: is running, set by maker, updated_at 20", "look at it again"];
 const IS_LATER: &[&str] =
     &["expected_updated_at: task 1: is running, set by maker, updated_at 20", "look at it again"];
-const NO_TIME: &[&str] = &["expected_updated_at: is not the time of a task; give its updated_at"];
+const INVALID_TIME: &[&str] =
+    &["expected_updated_at: is not the time of a task; give its updated_at"];
 /// A time at which nothing was changed here.
-const THEN: &str = "2026-01-02T03:04:05.678Z";
+const OLD_TIME: &str = "2026-01-02T03:04:05.678Z";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_are_refused_in_words() {
-    let mut stage = Stage::new().await;
-    let running = text(&stage.call("create_task", json!({})).await["task_id"]);
+    let mut fixture = Fixture::new().await;
+    let running = text(&fixture.call("create_task", json!({})).await["task_id"]);
     let claim = json!({"taskId": running, "status": "running", "expected_status": "pending"});
-    stage.call("update_task", claim.clone()).await;
-    let finished = text(&stage.call("create_task", json!({})).await["task_id"]);
-    stage.call("update_task", json!({"taskId": finished, "status": "completed"})).await;
+    fixture.call("update_task", claim.clone()).await;
+    let finished = text(&fixture.call("create_task", json!({})).await["task_id"]);
+    fixture.call("update_task", json!({"taskId": finished, "status": "completed"})).await;
 
     let before = &["before: task ", " does not exist; list_tasks"];
     let own = [
@@ -40,7 +41,7 @@ async fn tasks_are_refused_in_words() {
         update(&running, claim),
         cancel(&running, &finished),
     ];
-    stage.hold(TOOLS, own).await;
+    fixture.check(TOOLS, own).await;
 }
 
 fn create() -> Table {
@@ -52,8 +53,8 @@ fn create() -> Table {
         .rows("depends_on[0]", UNKNOWN, &plan, NotFound, &["depends_on: ", "does not exist"])
         .rows("source_meeting_id", ["m-1", "..", "a#b"], &json!({}), NotFound, none)
         .row("long metadata", long_metadata(), InvalidArguments, TOO_LONG)
-        .row("a long target", long_target(), InvalidArguments, TOO_WIDE)
-        .row("a target that rings", ringing_target(), InvalidArguments, RINGS)
+        .row("a long target", long_target(), InvalidArguments, TARGET_TOO_LONG)
+        .row("a target that rings", control_target(), InvalidArguments, HAS_CONTROL)
 }
 
 fn update(running: &str, claim: Value) -> Table {
@@ -66,11 +67,11 @@ fn update(running: &str, claim: Value) -> Table {
         .row("a task that another has claimed", claim, Conflict, IS_RUNNING)
         .row(
             "a task that was changed since",
-            with(&json!({"progress": 1, "expected_updated_at": THEN})),
+            with(&json!({"progress": 1, "expected_updated_at": OLD_TIME})),
             Conflict,
             IS_LATER,
         )
-        .row("a month that is none", with(&never), InvalidArguments, NO_TIME)
+        .row("a month that is none", with(&never), InvalidArguments, INVALID_TIME)
         .row(
             "a long address",
             with(&json!({"result_uri": "ü".repeat(1_025)})),
@@ -84,8 +85,8 @@ fn update(running: &str, claim: Value) -> Table {
             &["error_message: has 8194 bytes; give at most 8192 bytes"],
         )
         .row("long metadata", with(&long_metadata()), InvalidArguments, TOO_LONG)
-        .row("a long target", with(&long_target()), InvalidArguments, TOO_WIDE)
-        .row("a target that rings", with(&ringing_target()), InvalidArguments, RINGS)
+        .row("a long target", with(&long_target()), InvalidArguments, TARGET_TOO_LONG)
+        .row("a target that rings", with(&control_target()), InvalidArguments, HAS_CONTROL)
 }
 
 fn cancel(running: &str, finished: &str) -> Table {
@@ -97,8 +98,8 @@ fn cancel(running: &str, finished: &str) -> Table {
         .rows("taskId", UNKNOWN, &json!({}), NotFound, MISSING)
         .row("a finished task", json!({"taskId": finished}), Conflict, is_finished)
         .row("another state", with(&json!({"expected_status": "pending"})), Conflict, IS_RUNNING)
-        .row("another time", with(&json!({"expected_updated_at": THEN})), Conflict, IS_LATER)
-        .row("a day that is none", with(&never), InvalidArguments, NO_TIME)
+        .row("another time", with(&json!({"expected_updated_at": OLD_TIME})), Conflict, IS_LATER)
+        .row("a day that is none", with(&never), InvalidArguments, INVALID_TIME)
 }
 
 const TOO_LONG: &[&str] = &["metadata: has ", "give at most 16384 bytes; put more into a document"];
@@ -107,15 +108,16 @@ fn long_metadata() -> Value {
     json!({"metadata": {"text": "ü".repeat(8 * 1024 + 1)}})
 }
 
-const TOO_WIDE: &[&str] = &["metadata.target: has 514 bytes; give at most 512 bytes"];
+const TARGET_TOO_LONG: &[&str] = &["metadata.target: has 514 bytes; give at most 512 bytes"];
 
 fn long_target() -> Value {
     json!({"metadata": {"target": "ü".repeat(257)}})
 }
 
-const RINGS: &[&str] = &["metadata.target: has a text with the control character U+0007 in it;"];
+const HAS_CONTROL: &[&str] =
+    &["metadata.target: has a text with the control character U+0007 in it;"];
 
-fn ringing_target() -> Value {
+fn control_target() -> Value {
     json!({"metadata": {"target": "issue\u{7}"}})
 }
 

@@ -3,7 +3,7 @@
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments as Invalid, NotFound};
 use serde_json::json;
 
-use super::table::{Stage, Table};
+use super::table::{Fixture, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &["board", "room", "decide", "remind", "principles"];
@@ -12,11 +12,11 @@ const UNKNOWN: [&str; 3] = ["99", "..", "a#b"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_tools_of_a_team_are_refused_in_words() {
-    let mut stage = Stage::new().await;
+    let mut fixture = Fixture::new().await;
     // Its risk keeps it from being handed out.
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "risk": "high"});
-    assert_eq!(stage.call("create_task", plan).await["task_id"], "1");
-    stage.hold(TOOLS, [board(), room(), decide(), remind(), principles()]).await;
+    assert_eq!(fixture.call("create_task", plan).await["task_id"], "1");
+    fixture.check(TOOLS, [board(), room(), decide(), remind(), principles()]).await;
 }
 
 fn board() -> Table {

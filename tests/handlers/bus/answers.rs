@@ -4,11 +4,11 @@ use nexus_tests::api::bus::{ok_body, person_call};
 use nexus_tests::process::text;
 use serde_json::json;
 
-use super::alone;
+use super::single_node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let peers = person_call(&node, "peers", json!({})).await;
     let question = json!({"to": peers["peers"][0]["id"], "text": "well?"});
@@ -31,7 +31,7 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_response_to_another_agent_is_cut() {
-    let (_node, bus) = alone().await;
+    let (_node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     ok_body(bus.send(&ann.envelope("request", "bob", json!({"text": "well?"}))).await);
     let long = json!({"text": "a line\n".repeat(6_000)});

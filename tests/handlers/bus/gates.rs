@@ -3,7 +3,7 @@
 use nexus_tests::api::bus::{Agent, Answer, ok_body, post_as_person};
 use serde_json::json;
 
-use super::alone;
+use super::single_node;
 
 fn held(status: u16, reason: &str) -> Answer {
     (status, json!({"held": true, "reason": reason}))
@@ -21,7 +21,7 @@ async fn round(agents: &[Agent], passing: usize, reason: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_have_a_message_each_and_six_after_a_person() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     for (count, room) in [(1, "one"), (2, "two"), (3, "three")] {
         let mut agents = Vec::new();
         for number in 0..count {
@@ -36,7 +36,7 @@ async fn agents_have_a_message_each_and_six_after_a_person() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeating_hurrying_and_not_reading_are_held() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     ok_body(ann.say("first").await);
     assert_eq!(ann.say(" first ").await, held(409, "verbatim"));

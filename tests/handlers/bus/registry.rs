@@ -3,12 +3,12 @@
 use nexus_tests::api::bus::{Bus, TOKEN, answer, error, ok_body, person_call};
 use serde_json::json;
 
-use super::alone;
+use super::single_node;
 use crate::log;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let agents = ok_body(bus.get("/agents").await);
     let (url, seen) = ("http://127.0.0.1:0", agents["agents"][0]["lastSeen"].as_u64().unwrap());
@@ -39,7 +39,7 @@ async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn channels_of_any_name_are_rooms() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let (ok, default) = (json!({"ok": true}), json!({"name": "default", "members": 0}));
     for name in ["team", "Team", "global", "7", "研发 小组"] {
         let act = async |verb: &str, agent: Option<&str>| {
@@ -72,7 +72,7 @@ async fn channels_of_any_name_are_rooms() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
-    let (_node, bus) = alone().await;
+    let (_node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     let eve = bus.connect("eve", "other").await;
     let request = ann.envelope("request", "bob", json!({"sum": [1, 2.5]}));
@@ -105,7 +105,7 @@ async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_input_is_refused() {
-    let (_node, bus) = alone().await;
+    let (_node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let stranger = Bus { token: "open-sesami", ..bus.clone() };
     for path in ["/poll?agentId=ann", "/metrics", "/nowhere"] {

@@ -3,7 +3,7 @@
 use nexus_tests::api::bus::{ok_body, person_call, post_as_person};
 use serde_json::{Value, json};
 
-use super::alone;
+use super::single_node;
 use crate::node::Node;
 
 async fn last_line(node: &Node) -> Value {
@@ -13,7 +13,7 @@ async fn last_line(node: &Node) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_mentions_and_direct_messages_go_both_ways() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     person_call(&node, "room", json!({"action": "join", "name": "team"})).await;
     post_as_person(&node, "team", "hello").await;
@@ -47,7 +47,7 @@ async fn lines_mentions_and_direct_messages_go_both_ways() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_is_handed_out_promised_reworked_and_accepted() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let made =
         person_call(&node, "create_task", json!({"title": "Count", "criteria": ["a sum"]})).await;
@@ -91,7 +91,7 @@ async fn a_task_is_handed_out_promised_reworked_and_accepted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_vote_in_their_round_and_are_reminded() {
-    let (node, bus) = alone().await;
+    let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let motion =
         json!({"action": "open", "room": "team", "question": "Which?", "options": ["a", "b"]});

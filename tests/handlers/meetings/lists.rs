@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, three_voters};
 
 /// Bytes of one answer, and room for what stands around its texts.
-const ANSWER: usize = 1024 * 1024 + 128 * 1024;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024 + 128 * 1024;
 
 async fn list(node: &Node, args: Value) -> Value {
     call(node, &Caller::Anonymous, "list_meetings", args).await
@@ -70,7 +70,7 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
             args["before"] = before;
         }
         let page = list(&node, args).await;
-        assert!(page.to_string().len() < ANSWER, "{}", page.to_string().len());
+        assert!(page.to_string().len() < RESPONSE_BYTES_MAX, "{}", page.to_string().len());
         seen += ids(&page["meetings"]).len();
         answers += 1;
         before = ids(&page["meetings"]).last().map(|id| json!(id));
@@ -95,7 +95,7 @@ async fn what_is_read_of_a_room_is_bounded_in_bytes() {
         args["meetingId"] = json!(id);
         args["count"] = json!(500);
         let page = call(&node, by, "read_messages", args).await;
-        assert!(page.to_string().len() < ANSWER, "{}", page.to_string().len());
+        assert!(page.to_string().len() < RESPONSE_BYTES_MAX, "{}", page.to_string().len());
         let all = page["messages"].as_array().unwrap().iter();
         let numbers: Vec<u64> = all.map(|it| it["id"].as_u64().unwrap()).collect();
         (numbers, page["note"].as_str().unwrap_or_default().to_owned())

@@ -74,13 +74,13 @@ async fn joining_says_how_news_reach_whom() {
             "identity": identity, "delivery": delivery,
         });
         // Why drafts do not wait for it, and what to do about that.
-        let cure = match (identity, approver) {
+        let fix = match (identity, approver) {
             ("instance", _) => Some("nexus install"),
             (_, "optional") => Some("join again with approver required"),
             _ => None,
         };
-        if let Some(cure) = cure {
-            assert!(text(&joined["uncounted"]).contains(cure), "{joined}");
+        if let Some(fix) = fix {
+            assert!(text(&joined["uncounted"]).contains(fix), "{joined}");
             expected["uncounted"] = joined["uncounted"].clone();
         }
         assert_eq!(joined, expected, "{args}");

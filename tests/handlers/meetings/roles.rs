@@ -11,14 +11,14 @@ use crate::node::{Node, converge, every_role};
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_meetings_works_from_every_role() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    let mut lives = Vec::new();
+    let mut scenarios = Vec::new();
     for node in &nodes {
-        lives.push(life(node, &nodes).await);
+        scenarios.push(scenario(node, &nodes).await);
     }
-    let first = lives[0].clone();
-    for (node, life) in nodes.iter().zip(&lives) {
-        assert_eq!(life.len(), first.len());
-        for (own, of_first) in life.iter().zip(&first) {
+    let first = scenarios[0].clone();
+    for (node, scenario) in nodes.iter().zip(&scenarios) {
+        assert_eq!(scenario.len(), first.len());
+        for (own, of_first) in scenario.iter().zip(&first) {
             assert_eq!(own, of_first, "on {} otherwise than on one", node.name());
         }
     }
@@ -34,7 +34,7 @@ async fn every_tool_of_meetings_works_from_every_role() {
 
 /// Takes a meeting through all that may happen to it, on one node; returns what was seen, without
 /// what differs from meeting to meeting.
-async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
+async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let own = |name: &str| format!("{name}-{}", node.name());
     let (a, b, tool) = (codex(&own("a")), codex(&own("b")), instance(&own("tool")));
     for (by, name) in [(&a, "anna"), (&b, "bert")] {
@@ -85,19 +85,19 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
         seen.push(result);
     }
     seen.push(get_meeting(node, &id).await);
-    seen.iter().map(|result| plain(result, &id, node.name())).collect()
+    seen.iter().map(|result| normalize(result, &id, node.name())).collect()
 }
 
 /// Takes out of a result what differs from node to node: the meeting's id, names, times.
-fn plain(value: &Value, id: &str, node: &str) -> Value {
+fn normalize(value: &Value, id: &str, node: &str) -> Value {
     match value {
         Value::String(text) if text.ends_with('Z') && text.starts_with("20") => json!("TIME"),
         Value::String(text) => {
             json!(text.replace(id, "MEETING").replace(&format!("-{node}"), "-NODE"))
         }
-        Value::Array(items) => items.iter().map(|item| plain(item, id, node)).collect(),
+        Value::Array(items) => items.iter().map(|item| normalize(item, id, node)).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(key, value)| (key.clone(), plain(value, id, node))).collect()
+            fields.iter().map(|(key, value)| (key.clone(), normalize(value, id, node))).collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
     }

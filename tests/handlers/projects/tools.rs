@@ -11,12 +11,12 @@ use crate::node::{Node, converge, every_role, three_voters};
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_projects_works_from_every_role() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    let mut lives = Vec::new();
+    let mut scenarios = Vec::new();
     for node in &nodes {
-        lives.push(life(node, &nodes).await);
+        scenarios.push(scenario(node, &nodes).await);
     }
-    let first = &lives[0];
-    assert!(lives.iter().all(|life| life == first), "{lives:#?}");
+    let first = &scenarios[0];
+    assert!(scenarios.iter().all(|scenario| scenario == first), "{scenarios:#?}");
     let mut lists = Vec::new();
     for node in &nodes {
         lists.push(call(node, "get_global_topology", json!({})).await);
@@ -27,7 +27,7 @@ async fn every_tool_of_projects_works_from_every_role() {
 
 /// Takes a project through all that may happen to it, on one node; returns what was seen, with the
 /// node's own names taken out.
-async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
+async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let mut seen = Vec::new();
     let (id, renamed) = (format!("web_{}", node.name()), format!("api_{}", node.name()));
     let made = create_project(node, &manifest(&id)).await;
@@ -126,19 +126,19 @@ fn without_names(value: &Value, node: &Node) -> Value {
         .iter()
         .fold(text, |text, prefix| text.replace(&format!("{prefix}{}", node.name()), prefix));
     let mut value: Value = serde_json::from_str(&text).unwrap();
-    timeless(&mut value);
+    strip_times(&mut value);
     value
 }
 
-fn timeless(value: &mut Value) {
+fn strip_times(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for time in ["lastUpdated", "lastActive"] {
                 fields.remove(time);
             }
-            fields.values_mut().for_each(timeless);
+            fields.values_mut().for_each(strip_times);
         }
-        Value::Array(items) => items.iter_mut().for_each(timeless),
+        Value::Array(items) => items.iter_mut().for_each(strip_times),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -47,7 +47,7 @@ pub async fn get_peer(node: &Endpoint, session: &str) -> Value {
 /// Waits until a conversation is as wanted, on all of these nodes.
 pub async fn wait_for_field(nodes: &[&Endpoint], session: &str, field: &str, wanted: &str) {
     for node in nodes {
-        wait::wait_for_field(&format!("{session} with {field} {wanted}"), TIMEOUT, async || {
+        wait::until(&format!("{session} with {field} {wanted}"), TIMEOUT, async || {
             let shown = get_peer(node, session).await;
             if shown[field] == wanted { Ok(()) } else { Err(shown) }
         })

@@ -29,7 +29,7 @@ struct Desk {
 }
 
 impl Desk {
-    async fn found() -> Self {
+    async fn start() -> Self {
         Self::with(json!({})).await
     }
 
@@ -76,7 +76,7 @@ async fn outcome(node: &Node, path: &str, body: Value) -> String {
 }
 
 /// Waits until a run is so, and returns it.
-async fn run_is(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
+async fn wait_for_run(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
     wait::until(path, TIMEOUT, async || {
         let found = get(node, path).await["run"].take();
         if is(&found) { Ok(found) } else { Err(found) }
@@ -86,7 +86,7 @@ async fn run_is(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_machines_may_do_what_somebody_there_allows() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     let list = sofa.nexus(&["sessions", "--json"]).await.json();
     let machine = list["machines"].as_array().unwrap().iter().find(|it| it["name"] == "desk");
@@ -112,12 +112,12 @@ async fn other_machines_may_do_what_somebody_there_allows() {
     assert_eq!(seen["title"], "why does the kiln test flake");
     let said = sofa.nexus(&["sessions", "5f0c"]).await.success();
     assert!(said.stdout.contains("It reads the clock **twice**."), "{said:?}");
-    let order = ["runs", "start", "claude", "mend it", "--on", "desk"];
-    assert!(sofa.nexus(&order).await.stderr.contains("has not let you steer"));
+    let prompt = ["runs", "start", "claude", "mend it", "--on", "desk"];
+    assert!(sofa.nexus(&prompt).await.stderr.contains("has not let you steer"));
 
     let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.success();
     let said = wait::until("an answer", TIMEOUT, async || {
-        let ended = sofa.nexus(&order).await;
+        let ended = sofa.nexus(&prompt).await;
         if ended.status.success() { Ok(ended.stdout) } else { Err(format!("{ended:?}")) }
     });
     assert_eq!(said.await.trim(), "Looking at: mend it");
@@ -137,8 +137,8 @@ async fn other_machines_may_do_what_somebody_there_allows() {
 
     // An agent cannot have another one do more than read, nor stop what a person has begun.
     let other = Caller::Codex("other".to_owned());
-    let order = json!({"action": "send", "agent": "claude", "text": "wait", "device": "desk"});
-    let sent = sofa.http().call_as(&other, "coding_agents", order, None).await.unwrap();
+    let prompt = json!({"action": "send", "agent": "claude", "text": "wait", "device": "desk"});
+    let sent = sofa.http().call_as(&other, "coding_agents", prompt, None).await.unwrap();
     assert_eq!(sent["runs"][0]["status"], "running", "{sent}");
     let run = desk.home.path().join("arguments");
     wait::until("a run that only reads", TIMEOUT, async || {
@@ -161,20 +161,20 @@ async fn other_machines_may_do_what_somebody_there_allows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
-    let mut desk = Desk::found().await;
-    let order = |text: &str| json!({"agent": "claude", "text": text, "session_id": KNOWN});
+    let mut desk = Desk::start().await;
+    let prompt = |text: &str| json!({"agent": "claude", "text": text, "session_id": KNOWN});
     let post = async |node: &Node, path: &str, body: Value| node.http().post(path, &body).await;
-    let first = post(&desk.node, "/api/coding/send", order("wait one")).await.unwrap();
-    let second = post(&desk.node, "/api/coding/send", order("two")).await.unwrap();
+    let first = post(&desk.node, "/api/coding/send", prompt("wait one")).await.unwrap();
+    let second = post(&desk.node, "/api/coding/send", prompt("two")).await.unwrap();
     let path = |run: &Value| format!("/api/coding/runs/{}", text(&run["id"]));
     assert_eq!((&first["status"], &second["status"]), (&json!("running"), &json!("queued")));
     // Its first word is there before it has finished.
-    let live = run_is(&desk.node, &path(&first), |run| run["output"] == "Look").await;
+    let live = wait_for_run(&desk.node, &path(&first), |run| run["output"] == "Look").await;
     assert_eq!((&live["session_id"], &live["resumed"]), (&json!(KNOWN), &json!(true)));
     let listed = get(&desk.node, "/api/coding/sessions").await["sessions"][0].take();
     assert_eq!((&listed["status"], &listed["run"]), (&json!("running"), &first["id"]));
     std::fs::write(desk.resume_file(), "").unwrap();
-    let done = run_is(&desk.node, &path(&second), |run| run["status"] == "done").await;
+    let done = wait_for_run(&desk.node, &path(&second), |run| run["status"] == "done").await;
     assert_eq!(done["output"], "Looking at: two");
     let session = get(&desk.node, &format!("/api/coding/sessions/claude/{KNOWN}")).await;
     let said = session["transcript"].as_array().unwrap().iter().map(|it| text(&it["text"]));
@@ -182,21 +182,21 @@ async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
     assert_eq!(said, ["wait one", "Looking at: wait one", "two", "Looking at: two"]);
 
     std::fs::remove_file(desk.resume_file()).unwrap();
-    let lost = post(&desk.node, "/api/coding/send", order("wait three")).await.unwrap();
-    run_is(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
+    let lost = post(&desk.node, "/api/coding/send", prompt("wait three")).await.unwrap();
+    wait_for_run(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
     let ended = desk.resume_file().with_file_name("ended");
     assert!(!ended.exists());
     desk.node.kill();
     wait::until("the agent's end with its node", TIMEOUT, async || std::fs::metadata(&ended)).await;
     desk.node.start(&[]).await;
-    let lost = run_is(&desk.node, &path(&lost), |run| run["ended_at"].is_number()).await;
+    let lost = wait_for_run(&desk.node, &path(&lost), |run| run["ended_at"].is_number()).await;
     assert_eq!(lost["status"], "stopped", "{lost}");
     assert!(!text(&lost["error"]).is_empty(), "{lost}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sessions = "/api/coding/sessions";
     for (path, status, code) in [
         (format!("{sessions}/aider/1"), 404, "unknown_agent"),
@@ -241,7 +241,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
         Ok(browser) => browser,
         Err(why) => return skip("agents on a phone", why),
     };
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     browser.set_viewport((390, 800), true);
     let link = text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]);

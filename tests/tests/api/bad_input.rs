@@ -13,13 +13,13 @@ use nexus_tests::wait;
 use serde_json::json;
 
 /// A node with one message, and what it holds.
-struct Intact {
+struct CheckedNode {
     node: Node,
     content: String,
     messages: usize,
 }
 
-impl Intact {
+impl CheckedNode {
     async fn new() -> Self {
         let node = Node::bootstrap("intact").await;
         wait_upgraded(&node).await;
@@ -43,11 +43,11 @@ impl Intact {
             "{after} changed something: {digest}\n{}",
             self.node.nexus(&["call", "list_events"]).await
         );
-        self.serves(after).await;
+        self.check_serving(after).await;
     }
 
     /// As [`Self::check`], where something may have been written that is no message.
-    async fn serves(&mut self, after: &str) {
+    async fn check_serving(&mut self, after: &str) {
         let log = self.node.log();
         assert!(!log.contains("panicked"), "{after}: {log}");
         let history = self.node.http().history().await.unwrap();

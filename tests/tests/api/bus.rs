@@ -14,7 +14,7 @@ async fn bus_of(node: &Node) -> Bus {
     Bus::of(node, || node.log()).await
 }
 
-async fn alone() -> (Node, Bus) {
+async fn single_node() -> (Node, Bus) {
     let mut node = node("one", "127.0.0.1:0", Some(TOKEN));
     node.start(&[]).await;
     let bus = bus_of(&node).await;

@@ -4,7 +4,7 @@ use nexus_tests::command::Output;
 use nexus_tests::process::{Node, text};
 
 /// Runs a command as somebody.
-async fn typed(node: &Node, who: &str, arguments: &[&str]) -> Output {
+async fn run_as(node: &Node, who: &str, arguments: &[&str]) -> Output {
     node.nexus(&[arguments, &["--as", who]].concat()).await
 }
 
@@ -12,31 +12,31 @@ async fn typed(node: &Node, who: &str, arguments: &[&str]) -> Output {
 async fn people_find_each_other_by_name_from_any_machine() {
     let one = Node::bootstrap("one").await;
     let other = Node::join("other", &one, &[]).await;
-    assert!(typed(&other, "ben", &["inbox"]).await.success().stdout.contains("no new messages"));
+    assert!(run_as(&other, "ben", &["inbox"]).await.success().stdout.contains("no new messages"));
 
     let sent =
-        typed(&one, "Anna", &["send", "BEN", "are", "you there?\nIt is late."]).await.success();
+        run_as(&one, "Anna", &["send", "BEN", "are", "you there?\nIt is late."]).await.success();
     assert!(sent.stdout.contains("is for ben, who gets it when they next look"), "{sent}");
-    let read = typed(&other, "ben", &["inbox"]).await.success();
+    let read = run_as(&other, "ben", &["inbox"]).await.success();
     assert!(
         read.stdout.starts_with("anna, ") && read.stdout.contains("\n  It is late.\n"),
         "{read}"
     );
     let id = read.stdout.split(['(', ',']).find(|part| part.starts_with("dm-")).unwrap();
-    let _answered = typed(&other, "ben", &["send", "--answer", id, "yes"]).await.success();
-    let read = typed(&one, "anna", &["inbox", "--json"]).await.success().json();
+    let _answered = run_as(&other, "ben", &["send", "--answer", id, "yes"]).await.success();
+    let read = run_as(&one, "anna", &["inbox", "--json"]).await.success().json();
     assert_eq!(
         (&read["messages"][0]["text"], &read["messages"][0]["replyTo"]),
         (&"yes".into(), &id.into())
     );
 
-    let _said = typed(&one, "anna", &["chat", "good night"]).await.success();
-    let chat = typed(&other, "ben", &["chat"]).await.success();
+    let _said = run_as(&one, "anna", &["chat", "good night"]).await.success();
+    let chat = run_as(&other, "ben", &["chat"]).await.success();
     assert!(chat.stdout.starts_with("anna, ") && chat.stdout.ends_with("  good night\n"), "{chat}");
     let started =
-        typed(&one, "anna", &["call", "start_meeting", r#"{"topic": "x"}"#, "--json"]).await;
+        run_as(&one, "anna", &["call", "start_meeting", r#"{"topic": "x"}"#, "--json"]).await;
     let meeting = text(&started.success().json()["result"]["meetingId"]);
-    let _there = typed(&other, "ben", &["chat", "--meeting", &meeting, "here"]).await.success();
+    let _there = run_as(&other, "ben", &["chat", "--meeting", &meeting, "here"]).await.success();
     let peers = one.nexus(&["peers"]).await.success();
     assert!(peers.stdout.contains("person:anna") && peers.stdout.contains("person:ben"), "{peers}");
 
@@ -46,7 +46,7 @@ async fn people_find_each_other_by_name_from_any_machine() {
         (&["send", "--answer", "dm-000000000999", "x"], "`nexus inbox` shows the ids"),
         (&["chat", "--meeting", "none", "x"], "--meeting: meeting none does not exist"),
     ] {
-        let ended = typed(&one, "anna", arguments).await;
+        let ended = run_as(&one, "anna", arguments).await;
         assert!(ended.code() == 1 && ended.stderr.contains(says), "{arguments:?}: {ended}");
     }
 }

@@ -51,7 +51,7 @@ impl<'a> Agent<'a> {
     }
 
     /// Returns the texts of its new direct messages.
-    async fn letters(self) -> Vec<String> {
+    async fn messages(self) -> Vec<String> {
         let read = self.call("read", json!({"count": 50})).await;
         read["messages"].as_array().unwrap().iter().map(|it| text(&it["text"])).collect()
     }
@@ -69,7 +69,7 @@ async fn anna(node: &Node, words: &[&str]) -> String {
 }
 
 /// Waits until a task is in a stage, and returns what `board` shows of it.
-async fn is_in(node: &Node, id: &str, stage: &str) -> Value {
+async fn wait_for_stage(node: &Node, id: &str, stage: &str) -> Value {
     wait::until(&format!("task {id} {stage}"), TIMEOUT, async || {
         let asked = json!({"action": "show", "taskId": id});
         let found =
@@ -80,6 +80,6 @@ async fn is_in(node: &Node, id: &str, stage: &str) -> Value {
 }
 
 #[track_caller]
-fn has(text: &str, part: &str) {
+fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in {text}");
 }

@@ -32,8 +32,8 @@ use nexus_tests::wait;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
-use broken_off::Cut;
-use seat::{Program, Seat, reached, step};
+use broken_off::Interruption;
+use seat::{Program, TerminalClient, step, wait_for_marker};
 
 /// The one that writes first, and is woken by the answer.
 fn asks(of: Program, folder: &Path) -> Value {
@@ -74,53 +74,53 @@ fn clients() -> Option<Clients> {
 
 /// What happens before the message is read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mishap {
+enum Fault {
     None,
     /// The leader dies.
     Leader,
     /// The node of the one that is to be woken dies, and is started again.
-    BesideAnswerer,
+    ReceiverNode,
     /// The last turn of the one that is to be woken did not end by itself.
-    CutShort(Cut),
+    Interrupted(Interruption),
 }
 
-async fn converse(asker: Program, answerer: Program, mishap: Mishap) {
+async fn converse(asker: Program, answerer: Program, fault: Fault) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
     let mut nodes = three_voters(["leader", "one", "other"]).await;
     let mut steps = answers(answerer, folder);
-    if let Mishap::CutShort(cut) = mishap {
+    if let Fault::Interrupted(cut) = fault {
         steps.as_array_mut().unwrap().insert(2, cut.step(answerer, folder));
     }
     let answering = ("answering", steps);
-    let answering = Seat::take(&clients, answerer, answering, &nodes[2], folder).await;
+    let answering = TerminalClient::launch(&clients, answerer, answering, &nodes[2], folder).await;
     let asking = ("asking", asks(asker, folder));
-    let asking = Seat::take(&clients, asker, asking, &nodes[1], folder).await;
-    reached(folder, "named", &[&asking, &answering]).await;
-    if let Mishap::CutShort(cut) = mishap {
-        cut.happens(&answering, &nodes[1], folder).await;
+    let asking = TerminalClient::launch(&clients, asker, asking, &nodes[1], folder).await;
+    wait_for_marker(folder, "named", &[&asking, &answering]).await;
+    if let Fault::Interrupted(cut) = fault {
+        cut.trigger(&answering, &nodes[1], folder).await;
     }
-    is_seen(&nodes[1], "answerer", "listening").await;
-    if mishap == Mishap::BesideAnswerer {
+    wait_for_status(&nodes[1], "answerer", "listening").await;
+    if fault == Fault::ReceiverNode {
         nodes[2].kill();
     }
-    asking.says("ask the other one").await;
-    reached(folder, "sent", &[&asking, &answering]).await;
-    match mishap {
-        Mishap::None | Mishap::CutShort(_) => {}
-        Mishap::Leader => nodes[0].kill(),
-        Mishap::BesideAnswerer => {
+    asking.prompt("ask the other one").await;
+    wait_for_marker(folder, "sent", &[&asking, &answering]).await;
+    match fault {
+        Fault::None | Fault::Interrupted(_) => {}
+        Fault::Leader => nodes[0].kill(),
+        Fault::ReceiverNode => {
             nodes[2].start(&[]).await;
         }
     }
-    reached(folder, "thanks", &[&asking, &answering]).await;
-    answering.has_read_once("ping");
-    asking.has_read_once("pong");
+    wait_for_marker(folder, "thanks", &[&asking, &answering]).await;
+    answering.assert_read_once("ping");
+    asking.assert_read_once("pong");
 }
 
 /// Waits until others see a conversation do this, and returns what they see.
-async fn is_seen(node: &Node, name: &str, status: &str) -> Value {
+async fn wait_for_status(node: &Node, name: &str, status: &str) -> Value {
     wait::until(&format!("{name} {status}"), TIMEOUT, async || {
         let list = node.http().get("/api/peers?includeOffline=true").await.unwrap_or_default();
         let peers = list["peers"].as_array().cloned().unwrap_or_default();
@@ -132,15 +132,15 @@ async fn is_seen(node: &Node, name: &str, status: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_wakes_for_claude_code_and_claude_code_for_its_answer() {
-    converse(Program::Claude, Program::Codex, Mishap::None).await;
+    converse(Program::Claude, Program::Codex, Fault::None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_wakes_for_codex_though_the_leader_dies() {
-    converse(Program::Codex, Program::Claude, Mishap::Leader).await;
+    converse(Program::Codex, Program::Claude, Fault::Leader).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_wakes_for_claude_code_though_its_node_dies() {
-    converse(Program::Claude, Program::Claude, Mishap::BesideAnswerer).await;
+    converse(Program::Claude, Program::Claude, Fault::ReceiverNode).await;
 }

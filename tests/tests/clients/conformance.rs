@@ -13,7 +13,7 @@ use nexus_tests::sdks::Sdks;
 use nexus_tests::skip;
 
 /// How long one revision may take.
-const SUITE: Duration = Duration::from_secs(240);
+const SUITE_TIMEOUT: Duration = Duration::from_secs(240);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_conformance_suite_passes_but_for_what_is_listed() {
@@ -41,7 +41,7 @@ async fn the_conformance_suite_passes_but_for_what_is_listed() {
                 return;
             }
         };
-        let ended = Running::start(suite).wait(SUITE).await;
+        let ended = Running::start(suite).wait(SUITE_TIMEOUT).await;
         assert!(ended.status.success(), "{revision}: {ended}");
     }
     drop(third);

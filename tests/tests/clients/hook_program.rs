@@ -52,7 +52,7 @@ async fn send(node: &Node, to: &str, text: &str) {
 }
 
 /// Waits until others see that a conversation reacts at once.
-async fn is_heard(node: &Node) {
+async fn wait_listening(node: &Node) {
     wait::until("listening", TIMEOUT, async || {
         let list = node.http().get("/api/peers").await.unwrap();
         let is_listening =
@@ -63,7 +63,7 @@ async fn is_heard(node: &Node) {
 }
 
 /// Waits until the sender of the newest message knows that it was announced.
-async fn is_announced(node: &Node) {
+async fn wait_announced(node: &Node) {
     wait::until("announced", TIMEOUT, async || {
         let receipts = node.http().get("/api/receipts?of=codex:sender").await.unwrap();
         if receipts["receipts"][0]["state"] == "announced" { Ok(()) } else { Err(receipts) }
@@ -95,7 +95,7 @@ async fn a_client_is_told_in_its_own_words_and_woken() {
     // The second hook of Claude Code's, which runs in the background: what it says opens a turn.
     let stop = event("Stop", "c").to_string();
     let waiting = Running::with_stdin(hook(&node, &["--wait"], &client, "c"), stop.as_bytes());
-    is_heard(&node).await;
+    wait_listening(&node).await;
     send(&node, "claude:c", "two").await;
     let woken = waiting.wait(TIMEOUT).await;
     assert_eq!((woken.code(), woken.stdout.as_str()), (2, ""), "{woken}");
@@ -119,7 +119,7 @@ async fn a_monitor_prints_a_line_for_each_news_and_ends_with_its_client() {
     send(&node, "claude:c", "one").await;
     assert!(lines(1).await[0].contains("\"one\""));
     // Once the log knows that it was told, no crash has it told again.
-    is_announced(&node).await;
+    wait_announced(&node).await;
     node.kill();
     node.start(&[]).await;
     send(&node, "claude:c", "two").await;
@@ -212,7 +212,7 @@ async fn a_turn_that_listens_goes_on_with_what_comes() {
     node.http().call_as(&by, "listen", json!({"on": true}), None).await.unwrap();
     let stop = event("Stop", "x").to_string();
     let listening = Running::with_stdin(codex_hook(&node, home.path()), stop.as_bytes());
-    is_heard(&node).await;
+    wait_listening(&node).await;
     send(&node, "codex:x", "one").await;
     let held = listening.wait(TIMEOUT).await.success().json();
     assert_eq!(held["decision"], "block");
@@ -240,7 +240,7 @@ async fn what_codex_did_not_take_is_given_to_it_again() {
     };
     tell(event("SessionStart", "x")).await;
     assert_eq!(tell(event("Stop", "x")).await, "", "Codex does not wait for news");
-    is_heard(&node).await;
+    wait_listening(&node).await;
     send(&node, "codex:x", "one").await;
     let said = async |at: u32| {
         let file = home.path().join(format!("codex.{at}/said"));
@@ -252,7 +252,7 @@ async fn what_codex_did_not_take_is_given_to_it_again() {
         first.strip_prefix("queue --thread x --message ").unwrap_or_else(|| panic!("{first}"));
     assert!(text.starts_with("[nexus] 1 new direct message") && text.contains("\"one\""), "{text}");
     assert_eq!(first, second);
-    is_announced(&node).await;
+    wait_announced(&node).await;
     // The turn begins with that text as its prompt, and nothing of it comes again.
     let mut prompt = event("UserPromptSubmit", "x");
     prompt["prompt"] = json!(text);
@@ -279,7 +279,7 @@ async fn nobody_waits_for_a_codex_that_has_ended() {
     shell.args(["-c", waits]).arg(command::binary()).arg(&stop);
     shell.env("NEXUS_ROOT", node.data()).env("CODEX_HOME", home.path());
     let codex = Running::start(shell);
-    is_heard(&node).await;
+    wait_listening(&node).await;
     let process: u32 = codex.stdout().trim().parse().unwrap();
     let executable = platform::process_executable(process).unwrap();
     assert!(

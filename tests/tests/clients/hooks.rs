@@ -14,11 +14,11 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long the client may take from its start to a point of the script.
-const CLIENT: Duration = Duration::from_secs(120);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Which client, and how it reaches the tools.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Transport {
     /// Claude Code, through `nexus mcp`.
     Stdio,
     /// Claude Code, through the node's `/mcp`.
@@ -27,7 +27,7 @@ enum Way {
     Codex,
 }
 
-impl Way {
+impl Transport {
     /// Returns the client's name, as ids begin with it.
     fn client(self) -> &'static str {
         if self == Self::Codex { "codex" } else { "claude" }
@@ -41,14 +41,14 @@ impl Way {
 }
 
 /// A client looks who is there, takes a name, and writes to the reader.
-fn script(folder: &Path, way: Way) -> Value {
+fn script(folder: &Path, transport: Transport) -> Value {
     let file = |name: &str| json!(folder.join(name));
-    let tool = |tool: &str, input: Value| match way {
-        Way::Stdio | Way::Http => {
+    let tool = |tool: &str, input: Value| match transport {
+        Transport::Stdio | Transport::Http => {
             let name = format!("mcp__n2n-nexus__{tool}");
             json!({"tool": name, "input": input})
         }
-        Way::Codex => json!({"tool": tool, "namespace": "mcp__n2n_nexus", "input": input}),
+        Transport::Codex => json!({"tool": tool, "namespace": "mcp__n2n_nexus", "input": input}),
     };
     let mut steps = json!([
         tool("peers", json!({})),
@@ -56,7 +56,7 @@ fn script(folder: &Path, way: Way) -> Value {
         tool("send", json!({"to": "reader", "text": "from a conversation"})),
         {"text": "all is sent"},
     ]);
-    steps[1]["expect"] = json!(format!("{}:", way.client()));
+    steps[1]["expect"] = json!(format!("{}:", transport.client()));
     steps[2]["expect"] = json!("author");
     steps[2]["touch"] = file("named");
     steps[2]["wait_file"] = file("seen");
@@ -89,9 +89,9 @@ async fn author(nodes: &[Node], status: &str) -> Value {
 }
 
 /// Waits for a point of the script; fails at once when the client or the script has ended.
-async fn reached(path: &Path, client: &mut Running, model: &Model, hooks: &Path) {
+async fn wait_for_marker(path: &Path, client: &mut Running, model: &Model, hooks: &Path) {
     let told = || std::fs::read_to_string(hooks).unwrap_or_default();
-    wait::until(&format!("the script's {}", path.display()), CLIENT, async || {
+    wait::until(&format!("the script's {}", path.display()), CLIENT_TIMEOUT, async || {
         if path.exists() {
             return Ok(());
         }
@@ -104,7 +104,7 @@ async fn reached(path: &Path, client: &mut Running, model: &Model, hooks: &Path)
     .await;
 }
 
-async fn writes_as_its_conversation(way: Way) {
+async fn writes_as_its_conversation(transport: Transport) {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
@@ -130,16 +130,16 @@ async fn writes_as_its_conversation(way: Way) {
     };
     patiently("set_profile", json!({"name": "reader"})).await;
 
-    let model = Model::start(folder, way.client(), &script(folder, way)).await;
-    let home = Home::new(folder, way.client());
-    let hooks = match way {
-        Way::Stdio | Way::Http => home.install_claude_hooks(beside.data()),
-        Way::Codex => home.install_codex_hooks(beside.data()),
+    let model = Model::start(folder, transport.client(), &script(folder, transport)).await;
+    let home = Home::new(folder, transport.client());
+    let hooks = match transport {
+        Transport::Stdio | Transport::Http => home.install_claude_hooks(beside.data()),
+        Transport::Codex => home.install_codex_hooks(beside.data()),
     };
-    let command = match way {
-        Way::Stdio => clients.claude(&home, &model, beside.data()),
-        Way::Codex => clients.codex(&home, &model, beside.data()),
-        Way::Http => {
+    let command = match transport {
+        Transport::Stdio => clients.claude(&home, &model, beside.data()),
+        Transport::Codex => clients.codex(&home, &model, beside.data()),
+        Transport::Http => {
             let url = format!("{}/mcp", beside.http().url());
             let token = format!("Bearer {}", beside.http().token());
             let server = json!({"type": "http", "url": url, "headers": {"Authorization": token}});
@@ -147,13 +147,13 @@ async fn writes_as_its_conversation(way: Way) {
         }
     };
     let mut client = Running::start(command);
-    reached(&folder.join("named"), &mut client, &model, &hooks).await;
+    wait_for_marker(&folder.join("named"), &mut client, &model, &hooks).await;
     let id = author(&nodes, "working").await;
     std::fs::write(folder.join("seen"), "").unwrap();
-    let ended = client.wait(CLIENT).await;
+    let ended = client.wait(CLIENT_TIMEOUT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is sent"), "{ended}");
     assert_eq!(model.mismatch(), None, "{:#}", json!(model.steps()));
-    let (status, last) = way.end();
+    let (status, last) = transport.end();
     assert_eq!(author(&nodes, status).await, id);
 
     // The mail is its conversation's, and so is the name on it.
@@ -166,7 +166,7 @@ async fn writes_as_its_conversation(way: Way) {
     for line in &told {
         assert!(line["answer"].get("output").is_some(), "{line}");
         let session = line["told"]["session_id"].as_str().unwrap();
-        assert_eq!(id, format!("{}:{session}", way.client()), "{line}");
+        assert_eq!(id, format!("{}:{session}", transport.client()), "{line}");
     }
     let mut events: Vec<&str> =
         told.iter().map(|line| line["told"]["hook_event_name"].as_str().unwrap()).collect();
@@ -179,15 +179,15 @@ async fn writes_as_its_conversation(way: Way) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_writes_as_its_conversation_through_nexus_mcp() {
-    writes_as_its_conversation(Way::Stdio).await;
+    writes_as_its_conversation(Transport::Stdio).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_writes_as_its_conversation_through_the_nodes_mcp() {
-    writes_as_its_conversation(Way::Http).await;
+    writes_as_its_conversation(Transport::Http).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_is_shown_by_its_hooks_and_writes_as_its_conversation() {
-    writes_as_its_conversation(Way::Codex).await;
+    writes_as_its_conversation(Transport::Codex).await;
 }

@@ -22,17 +22,17 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long a client may take for two steps of a script.
-const CLIENT: Duration = Duration::from_secs(120);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns `nexus` as the user of a home starts it.
-fn typed(home: &Path, arguments: &[&str]) -> Command {
+fn nexus_command(home: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(command::binary());
     command.args(arguments).env_clear().env("HOME", home).env("PATH", "/usr/bin:/bin");
     command
 }
 
 async fn nexus(home: &Path, arguments: &[&str]) -> Output {
-    command::run(typed(home, arguments)).await
+    command::run(nexus_command(home, arguments)).await
 }
 
 /// Writes to the conversation whose id begins so: what would keep its turn from ending, if somebody
@@ -55,7 +55,7 @@ async fn write_to(node: &Node, id: &str) {
 async fn calls_from_an_empty_home(
     client: &str,
     call: Value,
-    way: impl Fn(&Clients, &Home, &Model) -> Command,
+    launch: impl Fn(&Clients, &Home, &Model) -> Command,
 ) -> Option<(Output, Output)> {
     let clients = match Clients::find() {
         Ok(clients) => clients,
@@ -77,8 +77,8 @@ async fn calls_from_an_empty_home(
         "text": "all is seen", "expect": id, "touch": about_to_end, "wait_file": written,
     });
     let model = Model::start(folder.path(), client, &json!([call, last])).await;
-    let mut running = Running::start(way(&clients, &home, &model));
-    wait::until("the end of its turn", CLIENT, async || {
+    let mut running = Running::start(launch(&clients, &home, &model));
+    wait::until("the end of its turn", CLIENT_TIMEOUT, async || {
         let shown = format!("{} {} {:?}", running.stdout(), running.stderr(), model.mismatch());
         assert!(running.is_running(), "{shown}");
         if about_to_end.exists() { Ok(()) } else { Err(shown) }
@@ -86,7 +86,7 @@ async fn calls_from_an_empty_home(
     .await;
     write_to(&node, &id).await;
     std::fs::write(written, "").unwrap();
-    let ended = running.wait(CLIENT).await;
+    let ended = running.wait(CLIENT_TIMEOUT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is seen"), "{ended}");
     assert_eq!(model.mismatch(), None, "{:#}", json!(model.steps()));
     let answers = model.requests().into_iter().map(|request| request["answer"]["text"].clone());
@@ -217,8 +217,8 @@ async fn what_was_installed_into_other_folders_is_found_again() {
     let _installed = nexus(home, &install).await.success();
     std::fs::remove_dir_all(home.join("one/skills/nexus/hooks")).unwrap();
     let sick = nexus(home, &["doctor", "--endpoint", "127.0.0.1:1"]).await;
-    let cure = format!("-> nexus install claude --claude-dir {one}\n");
-    assert!(sick.stdout.contains(&cure) && !sick.stdout.contains("have nexus yet"), "{sick}");
+    let fix = format!("-> nexus install claude --claude-dir {one}\n");
+    assert!(sick.stdout.contains(&fix) && !sick.stdout.contains("have nexus yet"), "{sick}");
     let dry = nexus(home, &["uninstall", "--dry-run"]).await.success();
     for folder in [&one, &other, &codex] {
         assert!(dry.stdout.contains(&format!("{folder}/skills/nexus is removed")), "{dry}");
@@ -235,10 +235,10 @@ async fn what_was_installed_into_other_folders_is_found_again() {
 }
 
 /// What there is at a path: the mode, what is in it or where it leads, and when it was written.
-type Kept = (u32, Vec<u8>, SystemTime);
+type Entry = (u32, Vec<u8>, SystemTime);
 
 /// Returns all files, links and folders below a home.
-fn all(home: &Path) -> BTreeMap<PathBuf, Kept> {
+fn all(home: &Path) -> BTreeMap<PathBuf, Entry> {
     let mut all = BTreeMap::new();
     let mut folders = vec![home.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -261,8 +261,8 @@ fn all(home: &Path) -> BTreeMap<PathBuf, Kept> {
 }
 
 /// Returns the same without the times.
-fn written(all: BTreeMap<PathBuf, Kept>) -> BTreeMap<PathBuf, (u32, String)> {
-    let shown = |(mode, inside, _): Kept| (mode, String::from_utf8(inside).unwrap());
+fn written(all: BTreeMap<PathBuf, Entry>) -> BTreeMap<PathBuf, (u32, String)> {
+    let shown = |(mode, inside, _): Entry| (mode, String::from_utf8(inside).unwrap());
     all.into_iter().map(|(path, kept)| (path, shown(kept))).collect()
 }
 
@@ -287,7 +287,7 @@ impl homes::Home {
 
     /// Runs a verb as its user does.
     async fn run(&self, home: &Path, verb: &str) -> Output {
-        let mut command = typed(home, &[verb]);
+        let mut command = nexus_command(home, &[verb]);
         command.args(self.arguments.iter().map(|word| match word.strip_prefix("~/") {
             Some(below) => home.join(below).into_os_string(),
             None => word.into(),
@@ -298,7 +298,7 @@ impl homes::Home {
 }
 
 /// Checks that every line of others is in a file that nexus has changed, whatever follows it.
-fn keeps_lines(what: &str, before: &str, after: &str) {
+fn assert_keeps_lines(what: &str, before: &str, after: &str) {
     let end = [',', '{', '}', '[', ']', ' ', '\r'];
     for line in before.lines().map(|line| line.trim_end_matches(end)) {
         assert!(after.contains(line), "{what}: {line:?} is gone from\n{after}");
@@ -324,7 +324,11 @@ async fn ten_homes_are_byte_for_byte_as_before_when_nexus_has_gone() {
         for (path, (_, text)) in changed {
             number += 1;
             if !text.contains("n2n-nexus") && text.lines().count() > 1 {
-                keeps_lines(&format!("{name}, {}", path.display()), text, &installed[path].1);
+                assert_keeps_lines(
+                    &format!("{name}, {}", path.display()),
+                    text,
+                    &installed[path].1,
+                );
             }
         }
         assert!(number > 0 || installed.len() > before.len(), "{name}: nothing is done: {said}");
@@ -353,7 +357,8 @@ async fn a_codex_that_is_started_again_takes_its_name_again() {
         let named = json!({"tool": "set_profile", "namespace": "mcp__n2n_nexus", "input": names});
         let script = json!([named, {"text": "all is seen", "expect": "\"one\""}]);
         let model = Model::start(&at, "codex", &script).await;
-        let ended = Running::start(clients.installed_codex(&home, &model)).wait(CLIENT).await;
+        let ended =
+            Running::start(clients.installed_codex(&home, &model)).wait(CLIENT_TIMEOUT).await;
         assert!(ended.stdout.contains("all is seen"), "{round}: {ended}");
         assert_eq!(model.mismatch(), None, "{round}: {:#}", json!(model.steps()));
         names["note"] = "again".into();

@@ -167,7 +167,7 @@ fn text(result: &Value) -> &str {
     result["content"][0]["text"].as_str().unwrap_or_else(|| panic!("{result}"))
 }
 
-async fn both_wires(situation: impl AsyncFn(bool)) {
+async fn for_both_protocols(situation: impl AsyncFn(bool)) {
     for stateless in [false, true] {
         situation(stateless).await;
     }
@@ -175,7 +175,7 @@ async fn both_wires(situation: impl AsyncFn(bool)) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tools_are_listed_before_any_node_was_started() {
-    both_wires(async |stateless| {
+    for_both_protocols(async |stateless| {
         let mut node = Node::new("late");
         let mut mcp = Mcp::ready(&node, stateless).await;
         let list = mcp.ask("tools/list", json!({})).await;
@@ -208,7 +208,7 @@ async fn without_a_node_a_call_says_so_in_the_end() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_goes_on_over_a_restart_of_its_node() {
-    both_wires(async |stateless| {
+    for_both_protocols(async |stateless| {
         let mut node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let mut other = Mcp::start(&node, true, &["--id", "other"]);
@@ -240,7 +240,7 @@ async fn a_conversation_goes_on_over_a_restart_of_its_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
-    both_wires(async |stateless| {
+    for_both_protocols(async |stateless| {
         let node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
@@ -274,7 +274,7 @@ async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_works_without_a_session_and_lists_opencode() {
-    both_wires(async |stateless| {
+    for_both_protocols(async |stateless| {
         let node = Node::bootstrap("desk").await;
         wait_upgraded(&node).await;
         let mut opencode = Mcp::ready(&node, stateless).await;
@@ -295,7 +295,7 @@ async fn peers_works_without_a_session_and_lists_opencode() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_results_and_never_retried() {
-    both_wires(async |stateless| {
+    for_both_protocols(async |stateless| {
         let node = Node::bootstrap("strict").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let result = mcp.call("send_message", json!({"message": [7]})).await;

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// How long a client may take from its start to a point of the script.
-const CLIENT: Duration = Duration::from_secs(120);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often the script reads each kind of message. Five and four of 5,000 characters fit into one
 /// answer each, and the long one needs its own.
 const READS: usize = 3;
@@ -154,7 +154,7 @@ async fn reads_everything(client: Client) {
         home.install_claude_hooks(node.data());
     }
     let mut running = Running::start(client.command(&clients, &home, &model, node.data()));
-    wait::until("the client's place in the chat", CLIENT, async || {
+    wait::until("the client's place in the chat", CLIENT_TIMEOUT, async || {
         let shown =
             || format!("{:#} {}", json!(model.steps()), model.mismatch().unwrap_or_default());
         assert!(running.is_running(), "{} {}", running.stdout(), shown());
@@ -168,7 +168,7 @@ async fn reads_everything(client: Client) {
         call(&node, "send", json!({"to": "reader", "text": text})).await;
     }
     std::fs::write(folder.join("sent"), "").unwrap();
-    let ended = running.wait(CLIENT).await;
+    let ended = running.wait(CLIENT_TIMEOUT).await;
     assert!(ended.stdout.contains("all is read"), "{ended}\n{:?}", model.mismatch());
 
     assert!(messages(&model, "read_messages") == texts("chat"), "{:#}", json!(model.steps()));
@@ -233,7 +233,7 @@ async fn without_a_node_claude_code_has_the_tools_at_once_and_says_how_to_start_
         if asked { Ok(since.elapsed()) } else { Err(format!("{} requests", requests.len())) }
     });
     let first = first.await;
-    let ended = running.wait(CLIENT).await;
+    let ended = running.wait(CLIENT_TIMEOUT).await;
     assert!(ended.stdout.contains("no node"), "{ended}\n{:?}", model.mismatch());
     eprintln!(
         "Claude Code had the tools {:.1} s after its start, without a node",

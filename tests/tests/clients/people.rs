@@ -14,7 +14,7 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long Claude Code may take for all of it.
-const CLIENT: Duration = Duration::from_secs(180);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// What Claude Code does: each step waits for what the person does before it.
 fn script(folder: &Path) -> Value {
@@ -93,7 +93,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     says(&mut browser, "Where do we round?");
     browser.run("document.querySelector('.letter textarea').value = 'Once, on the total.'");
     press(&mut browser, "Send");
-    wait::file(&folder.path().join("started"), CLIENT).await;
+    wait::file(&folder.path().join("started"), CLIENT_TIMEOUT).await;
     browser.open(&format!("{}/meetings", of_anna.http().url()));
     browser.wait_for("document.querySelector('.cards a')");
     browser.run("document.querySelector('.cards a').click()");
@@ -109,7 +109,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     browser.open(&format!("{}/tasks/1", of_anna.http().url()));
     says(&mut browser, "in progress");
     press(&mut browser, "Done");
-    let ended = claude.wait(CLIENT).await;
+    let ended = claude.wait(CLIENT_TIMEOUT).await;
     let told = format!("{ended}\n{:#}", json!(model.steps()));
     assert!(ended.status.success() && ended.stdout.contains("claude is done"), "{told}");
     assert_eq!((model.mismatch(), browser.errors()), (None, Vec::new()), "{told}");

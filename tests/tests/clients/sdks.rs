@@ -13,7 +13,7 @@ use nexus_tests::skip;
 use serde_json::{Value, json};
 
 /// How long a client may take for all that it does.
-const CLIENT: Duration = Duration::from_secs(60);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where a client finds its server.
 fn target(node: &Node, is_http: bool) -> Value {
@@ -66,7 +66,7 @@ async fn the_official_sdks_list_and_call_on_both_wires_over_stdio_and_http() {
         for wire in ["2025-11-25", "2026-07-28"] {
             for is_http in [false, true] {
                 let client = sdks.client(sdk, wire, &target(node, is_http));
-                let ended = Running::start(client).wait(CLIENT).await;
+                let ended = Running::start(client).wait(CLIENT_TIMEOUT).await;
                 assert!(ended.status.success(), "{language}, {wire}, HTTP {is_http}: {ended}");
                 sent.push(check(&ended.json(), language, wire));
             }

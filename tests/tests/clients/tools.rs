@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// How long a client may take from its start to a point of the script.
-const CLIENT: Duration = Duration::from_secs(120);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How the clients reach the nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Transport {
     /// By `nexus mcp`.
     Stdio,
     /// By the nodes' own `/mcp`, with the token of each.
@@ -94,10 +94,10 @@ fn scripts(folder: &Path) -> (Value, Value) {
 }
 
 /// Waits for a point of the script; fails at once when a client or the script has ended.
-async fn reached(path: &Path, clients: [&mut Running; 2], models: [&Model; 2]) {
+async fn wait_for_marker(path: &Path, clients: [&mut Running; 2], models: [&Model; 2]) {
     let [claude, codex] = clients;
     let what = format!("the script's {}", path.display());
-    wait::until(&what, CLIENT, async || {
+    wait::until(&what, CLIENT_TIMEOUT, async || {
         if path.exists() {
             return Ok(());
         }
@@ -139,7 +139,7 @@ fn times_read(model: &Model, text: &str) -> usize {
 /// Returns the command of each client beside its node.
 fn commands(
     clients: &Clients,
-    way: Way,
+    transport: Transport,
     folder: &Path,
     models: [&Model; 2],
     nodes: [&Node; 2],
@@ -147,7 +147,7 @@ fn commands(
     let homes = ["claude", "codex"].map(|name| Home::new(folder, name));
     let ([claude, codex], [model_a, model_b]) = (&homes, models);
     let [beside_claude, beside_codex] = nodes;
-    if way == Way::Stdio {
+    if transport == Transport::Stdio {
         return [
             clients.claude(claude, model_a, beside_claude.data()),
             clients.codex(codex, model_b, beside_codex.data()),
@@ -182,7 +182,7 @@ async fn one_record(nodes: [&Node; 3]) -> String {
     digest
 }
 
-async fn converse(way: Way, victim: Victim) {
+async fn converse(transport: Transport, victim: Victim) {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
@@ -200,10 +200,10 @@ async fn converse(way: Way, victim: Victim) {
     let codex_model = Model::start(folder, "codex", &codexs).await;
     let models = [&claude_model, &codex_model];
     let since = Instant::now();
-    let commands = commands(&clients, way, folder, models, [&beside_claude, &beside_codex]);
+    let commands = commands(&clients, transport, folder, models, [&beside_claude, &beside_codex]);
     let [mut claude, mut codex] = commands.map(Running::start);
 
-    reached(&folder.join("claude-read"), [&mut claude, &mut codex], models).await;
+    wait_for_marker(&folder.join("claude-read"), [&mut claude, &mut codex], models).await;
     let talking = since.elapsed();
     let (dead, name) = match victim {
         Victim::Leader => (&mut third, "the leader"),
@@ -211,26 +211,26 @@ async fn converse(way: Way, victim: Victim) {
     };
     dead.kill();
     let killed = Instant::now();
-    if way == Way::Http && victim == Victim::BesideClaude {
+    if transport == Transport::Http && victim == Victim::BesideClaude {
         // It is back before the client calls again, which knows of nothing.
         let address = dead.http().url().strip_prefix("http://").unwrap().to_owned();
         dead.start(&["--http", &address]).await;
     }
     std::fs::write(folder.join("killed"), "").unwrap();
-    if way == Way::Stdio && victim == Victim::BesideClaude {
+    if transport == Transport::Stdio && victim == Victim::BesideClaude {
         // The call is under way and waits for its node, which comes back.
-        wait::until("Claude Code's next message", CLIENT, async || {
+        wait::until("Claude Code's next message", CLIENT_TIMEOUT, async || {
             let taken = claude_model.steps().len();
             if taken >= 4 { Ok(()) } else { Err(format!("{taken} steps are taken")) }
         })
         .await;
         dead.start(&[]).await;
     }
-    reached(&folder.join("c2"), [&mut claude, &mut codex], models).await;
+    wait_for_marker(&folder.join("c2"), [&mut claude, &mut codex], models).await;
     let gap = killed.elapsed();
-    let ended = claude.wait(CLIENT).await;
+    let ended = claude.wait(CLIENT_TIMEOUT).await;
     assert!(ended.status.success() && ended.stdout.contains("claude is done"), "{ended}");
-    let ended = codex.wait(CLIENT).await;
+    let ended = codex.wait(CLIENT_TIMEOUT).await;
     assert!(ended.status.success() && ended.stdout.contains("codex is done"), "{ended}");
     assert_eq!(models.map(Model::mismatch), [None, None], "{}", told(models));
 
@@ -253,20 +253,20 @@ async fn converse(way: Way, victim: Victim) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_outlives_the_leader() {
-    converse(Way::Stdio, Victim::Leader).await;
+    converse(Transport::Stdio, Victim::Leader).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_goes_on_when_the_node_beside_it_is_back() {
-    converse(Way::Stdio, Victim::BesideClaude).await;
+    converse(Transport::Stdio, Victim::BesideClaude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn over_http_a_conversation_outlives_the_leader() {
-    converse(Way::Http, Victim::Leader).await;
+    converse(Transport::Http, Victim::Leader).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn over_http_the_clients_know_nothing_of_a_restart() {
-    converse(Way::Http, Victim::BesideClaude).await;
+    converse(Transport::Http, Victim::BesideClaude).await;
 }

@@ -14,8 +14,7 @@ use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
 /// What somebody may write anywhere.
-const STRANGE: &str =
-    "<script>alert(1)</script><img src=x onerror=alert(1)> \u{202e}drow & \"q\" '";
+const MARKUP: &str = "<script>alert(1)</script><img src=x onerror=alert(1)> \u{202e}drow & \"q\" '";
 
 fn codex(name: &str) -> Caller {
     Caller::Codex(name.to_owned())
@@ -36,37 +35,37 @@ async fn link(node: &Node, name: &str) -> String {
 async fn fill(node: &Node) -> String {
     let (one, two) = (codex("one"), codex("two"));
     let anna = Caller::Other("person:anna".to_owned());
-    call(node, &one, "set_profile", json!({"name": "codex@shop", "note": STRANGE})).await;
+    call(node, &one, "set_profile", json!({"name": "codex@shop", "note": MARKUP})).await;
     call(node, &two, "set_profile", json!({"title": "Rate limits"})).await;
     call(node, &anna, "set_profile", json!({"note": "here"})).await;
-    let long = format!("{STRANGE}\n\n{}", "x".repeat(31_000));
+    let long = format!("{MARKUP}\n\n{}", "x".repeat(31_000));
     for text in ["Shall I change the test? See https://example.com/a.", &long] {
         call(node, &one, "send", json!({"to": "Anna", "text": text})).await;
     }
-    call(node, &one, "send_message", json!({"message": STRANGE, "meetingId": "global"})).await;
-    let meeting = call(node, &one, "start_meeting", json!({"topic": STRANGE})).await;
+    call(node, &one, "send_message", json!({"message": MARKUP, "meetingId": "global"})).await;
+    let meeting = call(node, &one, "start_meeting", json!({"topic": MARKUP})).await;
     let meeting = text(&meeting["meetingId"]);
     for other in [&two, &anna] {
         call(node, other, "join_meeting", json!({"meetingId": meeting})).await;
     }
-    let draft = json!({"message": STRANGE, "meetingId": meeting, "draft": true});
+    let draft = json!({"message": MARKUP, "meetingId": meeting, "draft": true});
     call(node, &one, "send_message", draft).await;
-    let task = json!({"title": STRANGE, "text": STRANGE, "metadata": {"assignee": "anna"}});
+    let task = json!({"title": MARKUP, "text": MARKUP, "metadata": {"assignee": "anna"}});
     call(node, &one, "create_task", task).await;
-    let document = format!("# Title\n\n{STRANGE}\n\n- [x] done\n\n| a |\n| - |\n| b |\n");
+    let document = format!("# Title\n\n{MARKUP}\n\n- [x] done\n\n| a |\n| - |\n| b |\n");
     call(node, &one, "update_global_strategy", json!({"content": document})).await;
-    let document = json!({"docId": "doc", "title": STRANGE, "content": document});
+    let document = json!({"docId": "doc", "title": MARKUP, "content": document});
     call(node, &one, "sync_global_doc", document).await;
     for (id, needs) in [("lib_money", json!([])), ("web_shop", json!(["lib_money"]))] {
         let needs = needs.as_array().unwrap().iter();
         let relations: Vec<Value> =
             needs.map(|id| json!({"targetId": id, "type": "dependency"})).collect();
         let manifest = json!({
-            "id": id, "name": STRANGE, "description": STRANGE, "techStack": ["Rust"],
+            "id": id, "name": MARKUP, "description": MARKUP, "techStack": ["Rust"],
             "relations": relations, "repositoryUrl": "javascript:alert(1)", "localPath": "",
-            "endpoints": [], "apiSpec": [{"method": "GET", "path": "/", "summary": STRANGE}],
+            "endpoints": [], "apiSpec": [{"method": "GET", "path": "/", "summary": MARKUP}],
         });
-        let project = json!({"manifest": manifest, "internalDocs": STRANGE});
+        let project = json!({"manifest": manifest, "internalDocs": MARKUP});
         call(node, &one, "sync_project_assets", project).await;
     }
     let file = json!({"projectId": "web_shop", "fileName": "a b#ü.txt", "base64Content": "TWFu"});
@@ -78,20 +77,20 @@ async fn fill(node: &Node) -> String {
 async fn fill_team(node: &Node) {
     let (one, two) = (codex("one"), codex("two"));
     call(node, &one, "room", json!({"action": "join", "name": "dev"})).await;
-    let said = json!({"message": STRANGE, "meetingId": "dev"});
+    let said = json!({"message": MARKUP, "meetingId": "dev"});
     call(node, &one, "send_message", said.clone()).await;
     node.http().call_as(&one, "send_message", said, None).await.unwrap_err();
     let asked =
-        json!({"action": "open", "room": "dev", "question": STRANGE, "options": [STRANGE, "b"]});
+        json!({"action": "open", "room": "dev", "question": MARKUP, "options": [MARKUP, "b"]});
     call(node, &one, "decide", asked).await;
     for id in ["2", "3"] {
-        let task = json!({"title": STRANGE, "criteria": [STRANGE], "owner": two.id()});
+        let task = json!({"title": MARKUP, "criteria": [MARKUP], "owner": two.id()});
         call(node, &one, "create_task", task).await;
-        let done = json!({"action": "hand_in", "taskId": id, "diff": STRANGE, "files": [STRANGE]});
+        let done = json!({"action": "hand_in", "taskId": id, "diff": MARKUP, "files": [MARKUP]});
         call(node, &two, "board", done).await;
     }
-    call(node, &one, "board", json!({"action": "accept", "taskId": "3", "text": STRANGE})).await;
-    let lesson = json!({"action": "learn", "taskId": "3", "text": STRANGE});
+    call(node, &one, "board", json!({"action": "accept", "taskId": "3", "text": MARKUP})).await;
+    let lesson = json!({"action": "learn", "taskId": "3", "text": MARKUP});
     call(node, &two, "principles", lesson).await;
 }
 
@@ -362,14 +361,14 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     }
     let made = made.success().json();
     let link = text(&made["url"]);
-    let (door, _) = link.split_once("/enter/").unwrap();
-    assert!(door.starts_with("https://") && text(&made["certificate"]).len() == 95, "{made}");
+    let (origin, _) = link.split_once("/enter/").unwrap();
+    assert!(origin.starts_with("https://") && text(&made["certificate"]).len() == 95, "{made}");
     browser.ignore_certificate_errors();
     browser.set_viewport((390, 800), false);
     browser.open(&link);
     browser.wait_for("document.querySelector('main h1')");
     // What is sent from there counts, and the way of programs is closed.
-    browser.open(&format!("{door}/chat"));
+    browser.open(&format!("{origin}/chat"));
     browser.wait_for("document.querySelector('#say textarea')");
     browser.run(
         "document.querySelector('#say textarea').value = 'from the train'; \
@@ -402,7 +401,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
         served.split_once("port=")?.1.split(' ').next()?.parse::<u16>().ok()
     };
     let port = wait::until("the port", TIMEOUT, async || port().await.ok_or("none")).await;
-    let at = door.rsplit_once(':').unwrap().0;
+    let at = origin.rsplit_once(':').unwrap().0;
     browser.open(&format!("{at}:{port}{chat}"));
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('from the train')");
     let list = node.nexus(&["open", "list", "--json"]).await.json();

@@ -21,29 +21,29 @@ const CALLS: u64 = 400;
 /// Rounds from one cut to the next, at most.
 const ROUNDS_BETWEEN: u64 = 40;
 /// A cut comes this long after the claims were sent, at most: most claims end within it.
-const BEGINS_MILLIS: u64 = 40;
+const DELAY_MILLIS_MAX: u64 = 40;
 /// How long a cut lasts, at most: longer than an election takes.
-const LASTS_MILLIS: u64 = 2_500;
+const LENGTH_MILLIS_MAX: u64 = 2_500;
 
 /// What happens to the network in one round.
 #[derive(Debug, Clone, Copy)]
-enum Cut {
+enum Partition {
     /// A node alone.
     Alone(usize),
     /// Two nodes, which both reach the third.
     Between(usize, usize),
 }
 
-impl Cut {
+impl Partition {
     fn chosen(rng: &mut Rng) -> Self {
         let at = usize::try_from(rng.below(3)).unwrap();
-        if rng.below(3) == 0 { Cut::Between(at, (at + 1) % 3) } else { Cut::Alone(at) }
+        if rng.below(3) == 0 { Partition::Between(at, (at + 1) % 3) } else { Partition::Alone(at) }
     }
 
     fn make(self, proxy: &UdpProxy) {
         match self {
-            Cut::Alone(at) => proxy.isolate(at),
-            Cut::Between(one, other) => proxy.partition(one, other),
+            Partition::Alone(at) => proxy.isolate(at),
+            Partition::Between(one, other) => proxy.partition(one, other),
         }
     }
 }
@@ -57,7 +57,7 @@ struct Claimer {
 
 /// Calls under one request id until it is answered or refused for good; returns the result, or the
 /// text of the refusal.
-async fn to_the_end(
+async fn call_with_retry(
     node: &Node,
     by: &Caller,
     (tool, args): (&str, &Value),
@@ -80,7 +80,7 @@ async fn claimers(nodes: &[Node; 3], generation: u64) -> Vec<Claimer> {
         let (node, name) = (at % nodes.len(), format!("worker-{at}-{generation}"));
         let caller = Caller::Codex(name.clone());
         let args = json!({"name": name});
-        let named = to_the_end(&nodes[node], &caller, ("set_profile", &args), &name).await;
+        let named = call_with_retry(&nodes[node], &caller, ("set_profile", &args), &name).await;
         assert_eq!(named.unwrap()["profile"]["name"], name.as_str());
         all.push(Claimer { node, caller, name });
     }
@@ -93,12 +93,12 @@ async fn round(
     proxy: &UdpProxy,
     claimers: &[Claimer],
     number: u64,
-    cut: Option<(Cut, Duration, Duration)>,
+    cut: Option<(Partition, Duration, Duration)>,
 ) -> usize {
     let maker = &claimers[usize::try_from(number).unwrap() % claimers.len()];
     let (make, request) = (json!({}), format!("make-{number}"));
     let make = ("create_task", &make);
-    let made = to_the_end(&nodes[maker.node], &maker.caller, make, &request).await;
+    let made = call_with_retry(&nodes[maker.node], &maker.caller, make, &request).await;
     let task = text(&made.unwrap()["task_id"]);
     let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
     let request = format!("claim-{number}");
@@ -112,7 +112,7 @@ async fn round(
     };
     let claim = |at: usize| {
         let Claimer { node, caller, .. } = &claimers[at];
-        to_the_end(&nodes[*node], caller, ("update_task", &args), &request)
+        call_with_retry(&nodes[*node], caller, ("update_task", &args), &request)
     };
     let (a, b, c, d, e, f, ()) =
         tokio::join!(claim(0), claim(1), claim(2), claim(3), claim(4), claim(5), network);
@@ -176,9 +176,9 @@ async fn one_claim_wins_whatever_the_network_does() {
         }
         let cut = (number >= next_cut).then(|| {
             next_cut = number + 1 + rng.below(ROUNDS_BETWEEN.min(rounds / 4 + 1));
-            let after = Duration::from_millis(rng.below(BEGINS_MILLIS));
-            let length = Duration::from_millis(100 + rng.below(LASTS_MILLIS));
-            (Cut::chosen(&mut rng), after, length)
+            let after = Duration::from_millis(rng.below(DELAY_MILLIS_MAX));
+            let length = Duration::from_millis(100 + rng.below(LENGTH_MILLIS_MAX));
+            (Partition::chosen(&mut rng), after, length)
         });
         cuts += u64::from(cut.is_some());
         let begun = Instant::now();

@@ -13,17 +13,17 @@ use serde_json::{Value, json};
 /// What a pipe holds before its writer has to wait.
 const PIPE_BYTES: usize = 64 * 1024;
 /// How long an end may take that waits for nobody: running calls and handing over take a moment.
-const SOON: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A process that is killed with its test.
-struct Started(Child);
+struct ChildGuard(Child);
 
-impl Started {
+impl ChildGuard {
     fn new(command: &mut Command) -> Self {
         Self(command.spawn().unwrap())
     }
 
-    async fn ended(&mut self, limit: Duration) -> ExitStatus {
+    async fn wait(&mut self, limit: Duration) -> ExitStatus {
         wait::until("the end of the process", limit, async || {
             self.0.try_wait().unwrap().ok_or("it runs")
         })
@@ -31,7 +31,7 @@ impl Started {
     }
 }
 
-impl Drop for Started {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         self.0.kill().ok();
         self.0.wait().ok();
@@ -66,7 +66,7 @@ async fn works(node: &Node) {
 async fn a_node_outlives_the_reader_of_its_first_line() {
     let node = Node::new("piped");
     let (reader, writer) = std::io::pipe().unwrap();
-    let mut started = Started::new(&mut up(&node, writer));
+    let mut started = ChildGuard::new(&mut up(&node, writer));
     let mut line = String::new();
     BufReader::new(reader).read_line(&mut line).unwrap();
     assert!(!line.is_empty());
@@ -75,17 +75,17 @@ async fn a_node_outlives_the_reader_of_its_first_line() {
     }
     let down = node.nexus(&["down"]).await.success();
     assert!(down.stdout.contains("has stopped"), "{down}");
-    assert!(started.ended(SOON).await.success());
+    assert!(started.wait(EXIT_TIMEOUT).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_works_and_ends_while_its_terminal_stands_still() {
     let node = Node::new("still");
     let (reader, writer) = full_pipe();
-    let mut started = Started::new(&mut up(&node, writer));
+    let mut started = ChildGuard::new(&mut up(&node, writer));
     works(&node).await;
     let _stopped = node.nexus(&["down"]).await.success();
-    assert!(started.ended(SOON).await.success());
+    assert!(started.wait(EXIT_TIMEOUT).await.success());
     drop(reader);
 }
 
@@ -93,7 +93,7 @@ async fn a_node_works_and_ends_while_its_terminal_stands_still() {
 async fn whoever_reads_again_gets_every_line_to_the_last() {
     let node = Node::new("again");
     let (mut reader, writer) = full_pipe();
-    let mut started = Started::new(&mut up(&node, writer));
+    let mut started = ChildGuard::new(&mut up(&node, writer));
     works(&node).await;
     let reads = std::thread::spawn(move || {
         let mut said = String::new();
@@ -101,7 +101,7 @@ async fn whoever_reads_again_gets_every_line_to_the_last() {
         said
     });
     let _stopped = node.nexus(&["down"]).await.success();
-    assert!(started.ended(SOON).await.success());
+    assert!(started.wait(EXIT_TIMEOUT).await.success());
     let said = reads.join().unwrap();
     assert!(said.contains("\nnexus ready http="), "{said}");
     assert!(said.trim_end().ends_with("stopped"), "{said}");
@@ -118,7 +118,7 @@ async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
     staying.args(plain.get_args()).env("NEXUS_ROOT", node.data()).stdin(Stdio::null());
     staying.stdout(writer.try_clone().unwrap()).stderr(writer);
     for (mut command, stays) in [(plain, false), (staying, true)] {
-        let mut started = Started::new(&mut command);
+        let mut started = ChildGuard::new(&mut command);
         works(&node).await;
         kill_process(Pid::from_child(&started.0), Signal::HUP).unwrap();
         if stays {
@@ -126,7 +126,7 @@ async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
             let _stopped = node.nexus(&["down"]).await.success();
         }
         // In order: with an exit code, and not by the signal.
-        assert!(started.ended(SOON).await.success());
+        assert!(started.wait(EXIT_TIMEOUT).await.success());
     }
 }
 
@@ -136,7 +136,7 @@ async fn an_mcp_server_answers_a_client_that_reads_no_log() {
     let (_reader, writer) = full_pipe();
     let mut command = node.command(&["mcp"]);
     command.env("NEXUS_LOG", "trace").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(writer);
-    let mut mcp = Started::new(&mut command);
+    let mut mcp = ChildGuard::new(&mut command);
     let mut input = mcp.0.stdin.take().unwrap();
     let output = mcp.0.stdout.take().unwrap();
     let meta = json!({
@@ -161,5 +161,5 @@ async fn an_mcp_server_answers_a_client_that_reads_no_log() {
         .await;
     answers.join().unwrap();
     // Its input is closed.
-    assert!(mcp.ended(SOON).await.success());
+    assert!(mcp.wait(EXIT_TIMEOUT).await.success());
 }

@@ -32,7 +32,7 @@ fn rows() -> Vec<Row> {
 }
 
 /// Types a line into a shell, as on the machine of a node.
-async fn typed(node: &Node, line: &str) -> Output {
+async fn run_in_shell(node: &Node, line: &str) -> Output {
     let mut command = Command::new("sh");
     command.arg("-c").arg(format!("nexus() {{ \"$UNDER_TEST\" \"$@\"; }}; {line}"));
     command.env("UNDER_TEST", command::binary()).env("NEXUS_ROOT", node.data());
@@ -51,7 +51,7 @@ async fn every_line_of_the_table_ends_as_it_says() {
     }
     assert!(rows.len() >= 20, "the table has {} lines", rows.len());
     for Row { line, code, words } in rows {
-        let ended = typed(&node, &line).await;
+        let ended = run_in_shell(&node, &line).await;
         assert_eq!(ended.code(), code, "{line}: {ended}");
         assert!(ended.stderr.contains(&words), "{line}: {words:?} is not in: {ended}");
         assert!(!ended.stderr.contains("panicked"), "{line}: {ended}");
@@ -84,7 +84,7 @@ async fn whatever_else_answers_is_no_node() {
         "call list_events",
     ] {
         let line = format!("nexus {verb} --endpoint {address}");
-        let ended = typed(&node, &line).await;
+        let ended = run_in_shell(&node, &line).await;
         assert_eq!(ended.code(), 3, "{line}: {ended}");
         let said = format!("{}{}", ended.stdout, ended.stderr);
         assert!(said.contains("not reachable") && said.contains("--endpoint"), "{line}: {ended}");

@@ -18,13 +18,13 @@ use tokio::time::Instant;
 
 const ROUNDS: u64 = 40;
 /// Writers that call again under the same request id until they are answered.
-const PATIENT: usize = 4;
+const RETRYING_WRITERS: usize = 4;
 /// Writers that never call again: what was not answered may or may not be there.
-const IMPATIENT: usize = 2;
+const ONE_SHOT_WRITERS: usize = 2;
 /// Calls of one instance: the log keeps at most 1,000 of its request ids in a day.
 const CALLS: u64 = 900;
 /// Until a call that is tried again must have been answered: several failovers in a row.
-const ANSWERED: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the writers know.
 #[derive(Default)]
@@ -56,7 +56,7 @@ impl Ledger {
         nodes[number % nodes.len()].clone()
     }
 
-    fn enter(&self, text: String, message: &serde_json::Value) {
+    fn record(&self, text: String, message: &serde_json::Value) {
         if message["state"] == "queued-local" {
             return self.queued.lock().unwrap().push(text);
         }
@@ -84,7 +84,7 @@ impl Ledger {
 }
 
 /// Calls again, anywhere, until it is answered.
-async fn patient(ledger: Arc<Ledger>, own: usize) {
+async fn retrying_writer(ledger: Arc<Ledger>, own: usize) {
     let mut at = own;
     for count in 0_u64.. {
         let instance = format!("patient-{own}-{}", count / CALLS);
@@ -94,14 +94,15 @@ async fn patient(ledger: Arc<Ledger>, own: usize) {
         let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
         let mut last = String::new();
         loop {
-            if since.elapsed() > ANSWERED {
-                return ledger.fail(format!("{text}: not answered in {ANSWERED:?}, last {last}"));
+            if since.elapsed() > RETRY_TIMEOUT {
+                return ledger
+                    .fail(format!("{text}: not answered in {RETRY_TIMEOUT:?}, last {last}"));
             }
             let who = CallOptions { instance: &instance, request: Some(&request) };
             let args = json!({"message": text});
             match ledger.node(at).call("send_message", args, who).await {
                 Ok(message) => {
-                    ledger.enter(text, &message);
+                    ledger.record(text, &message);
                     break;
                 }
                 // Another call of the same conversation may have moved it meanwhile.
@@ -121,7 +122,7 @@ async fn patient(ledger: Arc<Ledger>, own: usize) {
 }
 
 /// Calls once, and believes nothing that was not answered.
-async fn impatient(ledger: Arc<Ledger>, own: usize) {
+async fn one_shot_writer(ledger: Arc<Ledger>, own: usize) {
     let instance = format!("impatient-{own}");
     let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(200));
     for count in 0_usize.. {
@@ -135,7 +136,7 @@ async fn impatient(ledger: Arc<Ledger>, own: usize) {
         match ledger.node(own + count / 50).call("send_message", args, who).await {
             Ok(message) => {
                 backoff.reset();
-                ledger.enter(text, &message);
+                ledger.record(text, &message);
             }
             Err(failed) => {
                 let certain = failed.is_definite();
@@ -156,13 +157,13 @@ async fn impatient(ledger: Arc<Ledger>, own: usize) {
 /// One round: some traffic, a kill, traffic without the dead node, its return.
 async fn round(ledger: &Ledger, nodes: &mut [Node], rng: &mut Rng) -> Duration {
     let enough = ledger.answers() + usize::try_from(1 + rng.below(60)).unwrap();
-    more_answers(ledger, enough).await;
+    wait_for_acks(ledger, enough).await;
     let victim = usize::try_from(rng.below(3)).unwrap();
     nodes[victim].kill();
     let since = Instant::now();
     // The answers under way when it died count for nothing: the next ones are of the others.
-    let enough = ledger.answers() + PATIENT + IMPATIENT + 1;
-    more_answers(ledger, enough).await;
+    let enough = ledger.answers() + RETRYING_WRITERS + ONE_SHOT_WRITERS + 1;
+    wait_for_acks(ledger, enough).await;
     let gap = since.elapsed();
     nodes[victim].start(&[]).await;
     ledger.nodes.lock().unwrap()[victim] = nodes[victim].http().clone();
@@ -171,7 +172,7 @@ async fn round(ledger: &Ledger, nodes: &mut [Node], rng: &mut Rng) -> Duration {
     gap
 }
 
-async fn more_answers(ledger: &Ledger, enough: usize) {
+async fn wait_for_acks(ledger: &Ledger, enough: usize) {
     wait::until("more answers", TIMEOUT, async || {
         ledger.check();
         let answers = ledger.answers();
@@ -192,11 +193,11 @@ async fn whatever_is_answered_is_there_once_everywhere_in_one_order() {
     let jobs = Jobs::new();
     let ledger = Arc::new(Ledger::default());
     *ledger.nodes.lock().unwrap() = nodes.iter().map(|node| node.http().clone()).collect();
-    for own in 0..PATIENT {
-        jobs.spawn("patient", patient(Arc::clone(&ledger), own));
+    for own in 0..RETRYING_WRITERS {
+        jobs.spawn("patient", retrying_writer(Arc::clone(&ledger), own));
     }
-    for own in 0..IMPATIENT {
-        jobs.spawn("impatient", impatient(Arc::clone(&ledger), own));
+    for own in 0..ONE_SHOT_WRITERS {
+        jobs.spawn("impatient", one_shot_writer(Arc::clone(&ledger), own));
     }
     let since = Instant::now();
     let mut gaps = Vec::new();
@@ -204,7 +205,7 @@ async fn whatever_is_answered_is_there_once_everywhere_in_one_order() {
         gaps.push(round(&ledger, &mut nodes, &mut rng).await);
     }
     ledger.stop.store(true, Ordering::Release);
-    let left = jobs.shutdown(ANSWERED + TIMEOUT).await;
+    let left = jobs.shutdown(RETRY_TIMEOUT + TIMEOUT).await;
     assert!(left.is_empty(), "writers still wait for an answer: {left:?}");
     ledger.check();
     gaps.sort();
@@ -265,7 +266,7 @@ async fn verify(ledger: &Ledger, nodes: &[Node]) {
     let known = answered.len() + queued.len() + unknown.len();
     assert!(places.len() <= known, "{} texts are there, {known} were written", places.len());
     // A writer that waits for each answer finds its messages in the order in which it wrote them.
-    for own in 0..PATIENT {
+    for own in 0..RETRYING_WRITERS {
         let mut last = 0;
         for count in 0_u64.. {
             let text = format!("patient-{own} {count}");

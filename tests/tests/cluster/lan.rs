@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// What a stale read may take: the failover bound of `wired` and a second, and a busy machine.
-const STALE: Duration = Duration::from_secs(10);
+const STALE_READ_MAX: Duration = Duration::from_secs(10);
 
 /// Hosts with a node each, which are told nothing but what a user would tell them.
 struct Lan {
@@ -114,17 +114,17 @@ async fn machines_join_by_code_alone_and_a_cable_is_pulled() {
     }
 
     let leader = text(&status["leader"]);
-    pull_the_cable(&mut lan, &leader, "the leader's").await;
+    unplug_and_recover(&mut lan, &leader, "the leader's").await;
     let status = all_agree(&lan.nodes).await;
     let members = status["members"].as_array().unwrap().iter();
     let follower =
         members.map(|member| text(&member["name"])).find(|name| status["leader"] != **name);
-    pull_the_cable(&mut lan, &follower.unwrap(), "a follower's").await;
-    part_a_follower_from_the_leader(&lan).await;
+    unplug_and_recover(&mut lan, &follower.unwrap(), "a follower's").await;
+    partition_follower_from_leader(&lan).await;
 }
 
 /// Lets the leader and a follower not hear each other: both work on, through the third.
-async fn part_a_follower_from_the_leader(lan: &Lan) {
+async fn partition_follower_from_leader(lan: &Lan) {
     let status = all_agree(&lan.nodes).await;
     let leader = text(&status["leader"]);
     let leads = |node: &&Node| node.name() == leader;
@@ -159,7 +159,7 @@ async fn part_a_follower_from_the_leader(lan: &Lan) {
 }
 
 /// Cuts one host off: it reads what it knows and says so, the others go on; then all is as before.
-async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
+async fn unplug_and_recover(lan: &mut Lan, cut_off: &str, whose: &str) {
     let number = lan.number(cut_off);
     let (minority, majority): (Vec<&Node>, Vec<&Node>) =
         lan.nodes.iter().partition(|node| node.name() == cut_off);
@@ -185,7 +185,7 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
         let asked = Instant::now();
         assert_eq!(newest(lone).await["stale"], true);
         let took = asked.elapsed();
-        if took < STALE { Ok(()) } else { Err(format!("it took {took:?}")) }
+        if took < STALE_READ_MAX { Ok(()) } else { Err(format!("it took {took:?}")) }
     })
     .await;
     let status = lone.nexus(&["status", "--json"]).await.success().json();

@@ -26,7 +26,7 @@ async fn texts(node: &Node) -> Vec<String> {
     node.http().history().await.unwrap().iter().map(|message| text(&message["text"])).collect()
 }
 
-async fn serves(node: &Node) -> Duration {
+async fn wait_ready(node: &Node) -> Duration {
     let since = Instant::now();
     wait::until("a linearizable read", TIMEOUT, async || node.http().get("/ready").await).await;
     since.elapsed()
@@ -36,7 +36,7 @@ async fn serves(node: &Node) -> Duration {
 async fn a_cluster_of_one_serves_at_once_and_again() {
     let mut node = Node::new("sole");
     let first = node.start(&[]).await;
-    let served = serves(&node).await;
+    let served = wait_ready(&node).await;
     let line = node.ready_line().to_owned();
     let words: Vec<&str> = line.split(' ').collect();
     assert!(words[2].starts_with("http=http://127.0.0.1:"), "{line}");
@@ -50,7 +50,7 @@ async fn a_cluster_of_one_serves_at_once_and_again() {
 
     node.kill();
     let again = node.start(&[]).await;
-    let served_again = serves(&node).await;
+    let served_again = wait_ready(&node).await;
     assert!(node.ready_line().ends_with(&cluster), "{}", node.ready_line());
     assert_eq!(texts(&node).await, ["before"]);
     assert_eq!(say(&node, "after").await, 2);
@@ -123,10 +123,10 @@ async fn a_leader_that_is_told_to_stop_hands_over() {
     let stop = Arc::new(AtomicBool::new(false));
     let longest = Arc::new(std::sync::Mutex::new(Duration::ZERO));
     jobs.spawn("writer", write(two.http().clone(), Arc::clone(&stop), Arc::clone(&longest)));
-    enough(&two, 20).await;
+    wait_for_messages(&two, 20).await;
     let usual = std::mem::take(&mut *longest.lock().unwrap());
     let stopped = one.terminate().await;
-    enough(&two, two.http().history().await.unwrap().len() + 20).await;
+    wait_for_messages(&two, two.http().history().await.unwrap().len() + 20).await;
     stop.store(true, Ordering::Release);
     assert!(jobs.shutdown(TIMEOUT).await.is_empty());
     let gap = *longest.lock().unwrap();
@@ -145,7 +145,7 @@ async fn a_leader_that_is_told_to_stop_hands_over() {
     assert_eq!(all, steady);
 }
 
-async fn enough(node: &Node, messages: usize) {
+async fn wait_for_messages(node: &Node, messages: usize) {
     wait::until("enough messages", TIMEOUT, async || {
         let count = texts(node).await.len();
         if count >= messages { Ok(()) } else { Err(format!("{count} of {messages}")) }
@@ -281,7 +281,7 @@ async fn hang_in_calls(node: &Node, front: TcpListener) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names() {
     let node = Node::bootstrap("sole").await;
-    serves(&node).await;
+    wait_ready(&node).await;
     let args = r#"{"message": "once"}"#;
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = front.local_addr().unwrap().to_string();
@@ -322,7 +322,7 @@ async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names(
 }
 
 /// Waits until a node says that it is not ready, with this code; returns what it says.
-async fn unready(node: &Node, code: &str) -> Value {
+async fn wait_unready(node: &Node, code: &str) -> Value {
     wait::until(&format!("/ready with {code}"), TIMEOUT, async || {
         match node.http().get("/ready").await {
             Err(CallError::Refused { status: 503, body }) if body["code"] == code => Ok(body),
@@ -336,14 +336,14 @@ async fn unready(node: &Node, code: &str) -> Value {
 async fn a_node_without_a_quorum_is_not_ready_and_says_of_when_it_knows() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     for node in [&one, &two, &three] {
-        serves(node).await;
+        wait_ready(node).await;
     }
     say(&one, "heard by all").await;
     converge(&[&one, &two, &three], TIMEOUT).await;
     // A follower that hears no leader knows it by itself: nobody calls a tool here.
     one.kill();
     three.kill();
-    let body = unready(&two, "no_quorum").await;
+    let body = wait_unready(&two, "no_quorum").await;
     let error = text(&body["error"]);
     for words in ["of 3 voters 2 must be awake", "one", "three", "nothing else can be written"] {
         assert!(error.contains(words), "{words}: {error}");
@@ -360,7 +360,7 @@ async fn a_node_without_a_quorum_is_not_ready_and_says_of_when_it_knows() {
     // After a start it has heard nobody yet.
     two.kill();
     two.start(&[]).await;
-    unready(&two, "starting").await;
+    wait_unready(&two, "starting").await;
     for (verb, code) in [(latest, 0), (&["status"], 4)] {
         let ended = two.nexus(verb).await;
         assert_eq!(ended.code(), code, "{verb:?}: {ended}");
@@ -374,17 +374,17 @@ async fn a_node_without_a_quorum_is_not_ready_and_says_of_when_it_knows() {
     // A quorum is enough.
     three.start(&[]).await;
     for node in [&two, &three] {
-        serves(node).await;
+        wait_ready(node).await;
     }
     // A leader that is alone knows it too.
     let status = two.status().await;
     let leader = text(&status["leader"]);
     let (alone, other) = if leader == "two" { (&two, &mut three) } else { (&three, &mut two) };
     other.kill();
-    unready(alone, "no_quorum").await;
+    wait_unready(alone, "no_quorum").await;
     other.start(&[]).await;
     for node in [alone, other] {
-        serves(node).await;
+        wait_ready(node).await;
     }
 }
 
@@ -404,7 +404,7 @@ async fn nodes_return_after_all_died_and_at_other_addresses() {
         node.start(&[]).await;
     }
     for node in [&one, &two, &three] {
-        serves(node).await;
+        wait_ready(node).await;
     }
     eprintln!("three nodes serve {} ms after all died", since.elapsed().as_millis());
     assert_eq!(texts(&three).await, ["before"]);
@@ -415,7 +415,7 @@ async fn nodes_return_after_all_died_and_at_other_addresses() {
         node.kill();
         node.change_address();
         node.start(&[]).await;
-        serves(node).await;
+        wait_ready(node).await;
         say(node, &format!("{} moved", node.name())).await;
         // Whoever moves next must have heard of this move, or it would look at the old place.
         converge(&nodes.each_ref(), TIMEOUT).await;

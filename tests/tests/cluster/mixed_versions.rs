@@ -28,10 +28,10 @@ async fn mixed_versions_agree_and_the_old_folder_opens() {
     converge(&[&old, &one, &two], TIMEOUT).await;
 
     // Errors that cross machines keep their codes in both directions.
-    let order = |device: &str| json!({"agent": "claude", "text": "x", "device": device});
+    let prompt = |device: &str| json!({"agent": "claude", "text": "x", "device": device});
     for (from, to) in [(&old, &one), (&one, &old)] {
         wait::until("a refusal", TIMEOUT, async || {
-            let answer = from.http().post("/api/coding/send", &order(to.name())).await;
+            let answer = from.http().post("/api/coding/send", &prompt(to.name())).await;
             let code = answer.map_or_else(|error| error.code().to_owned(), |_| "ok".to_owned());
             if code == "not_allowed" { Ok(()) } else { Err(code) }
         })

@@ -21,22 +21,22 @@ use nexus_tests::skip;
 /// A finding on a quiet switch takes well under a second; a busy machine may take longer.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// Tells a desk from a run of the ignored tests by hand.
-const DESK: &str = "NEXUS_DISCOVERY_DESK";
+const HOST_VARIABLE: &str = "NEXUS_DISCOVERY_DESK";
 
 /// This test binary inside a namespace.
-struct Desk {
+struct Host {
     child: Child,
-    orders: Option<ChildStdin>,
+    commands: Option<ChildStdin>,
     lines: Receiver<String>,
 }
 
-impl Desk {
+impl Host {
     fn start(namespace: &str) -> Self {
         let mut child = Command::new("ip")
             .args(["netns", "exec", namespace])
             .arg(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "multicast::desk", "--nocapture"])
-            .env(DESK, "1")
+            .env(HOST_VARIABLE, "1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -50,12 +50,12 @@ impl Desk {
                 }
             }
         });
-        let orders = child.stdin.take();
-        Self { child, orders, lines }
+        let commands = child.stdin.take();
+        Self { child, commands, lines }
     }
 
-    fn order(&mut self, order: &str) {
-        writeln!(self.orders.as_mut().unwrap(), "{order}").unwrap();
+    fn command(&mut self, command: &str) {
+        writeln!(self.commands.as_mut().unwrap(), "{command}").unwrap();
     }
 
     /// Waits for a line that begins so, and returns the rest of it.
@@ -77,10 +77,10 @@ impl Desk {
     }
 }
 
-impl Drop for Desk {
+impl Drop for Host {
     fn drop(&mut self) {
         // The end of its orders ends the desk; the kill is for one that does not listen.
-        drop(self.orders.take());
+        drop(self.commands.take());
         if std::thread::panicking() {
             drop(self.child.kill());
         }
@@ -92,17 +92,17 @@ impl Drop for Desk {
 fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     let Some(mut switch) = switch('a') else { return };
     let (first, second) = (switch.docker_host(1).unwrap(), switch.docker_host(2).unwrap());
-    let (mut inviter, mut joiner) = (Desk::start(&first), Desk::start(&second));
+    let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
 
-    joiner.order("search aaaa11");
-    inviter.order("announce 1 aaaa11");
+    joiner.command("search aaaa11");
+    inviter.command("announce 1 aaaa11");
     let found = joiner.wait("found");
     assert!(found.starts_with("1 10.78.0.1:7000"), "the LAN's address is first: {found}");
     assert!(!found.contains("172.18."), "a container's address was announced: {found}");
 
     // The same start with another invite.
-    joiner.order("search bbbb22");
-    inviter.order("announce 1 bbbb22");
+    joiner.command("search bbbb22");
+    inviter.command("announce 1 bbbb22");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
     // Both lose their network and get it back; whoever notices rebuilds.
@@ -110,16 +110,16 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
         switch.unplug(number);
         switch.plug_in(number);
     }
-    inviter.order("rebuild");
-    joiner.order("rebuild");
-    joiner.order("search cccc33");
-    inviter.order("announce 1 cccc33");
+    inviter.command("rebuild");
+    joiner.command("rebuild");
+    joiner.command("search cccc33");
+    inviter.command("announce 1 cccc33");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
     // A goodbye is heard at once, long before any record's time is over.
-    inviter.order("silence");
+    inviter.command("silence");
     assert_eq!(inviter.wait("silent"), "true");
-    joiner.order("until-gone");
+    joiner.command("until-gone");
     joiner.wait("gone");
 }
 
@@ -131,9 +131,9 @@ fn link_local_addresses_of_ipv6_come_with_their_interface() {
         return;
     }
     let (first, second) = (switch.bare_host(1).unwrap(), switch.bare_host(2).unwrap());
-    let (mut inviter, mut joiner) = (Desk::start(&first), Desk::start(&second));
-    joiner.order("search aaaa11");
-    inviter.order("announce 1 aaaa11");
+    let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
+    joiner.command("search aaaa11");
+    inviter.command("announce 1 aaaa11");
     let found = joiner.wait("found");
     assert!(found.starts_with("1 [fe80::") && found.contains('%'), "{found}");
 }
@@ -152,11 +152,11 @@ fn switch(letter: char) -> Option<Network> {
 #[test]
 #[ignore = "a desk of the test above, which runs it inside a namespace"]
 fn desk() {
-    if std::env::var_os(DESK).is_none() {
+    if std::env::var_os(HOST_VARIABLE).is_none() {
         return;
     }
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(follow_orders());
+    runtime.block_on(run_commands());
 }
 
 fn say(line: &str) {
@@ -164,7 +164,7 @@ fn say(line: &str) {
     drop(writeln!(std::io::stdout(), "\n{line}"));
 }
 
-async fn follow_orders() {
+async fn run_commands() {
     let jobs = Jobs::new();
     let discovery = Discovery::start(Config {
         announce: None,

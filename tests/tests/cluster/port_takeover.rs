@@ -10,8 +10,8 @@ use serde_json::json;
 
 /// Answers every request as a node of an older version does that wants the token, and notes it.
 fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
-    let heard = Arc::<Mutex<String>>::default();
-    let notes = Arc::clone(&heard);
+    let received = Arc::<Mutex<String>>::default();
+    let notes = Arc::clone(&received);
     // The thread ends with the test.
     std::thread::spawn(move || {
         let body = r#"{"ok":false,"code":"unauthorized","error":"token is missing"}"#;
@@ -28,7 +28,7 @@ fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
             });
         }
     });
-    heard
+    received
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,7 +36,7 @@ async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
     let mut node = Node::bootstrap("crashed").await;
     let (url, token) = (node.http().url().to_owned(), node.http().token());
     node.kill();
-    let heard = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
+    let received = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
     let message = r#"{"message": "a secret"}"#;
     for (arguments, words) in [
         (&["status"][..], "never shut down properly"),
@@ -52,10 +52,10 @@ async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
     let hook = node.command(&["hook", "claude"]);
     let ended = Running::with_stdin(hook, event.to_string().as_bytes()).wait(TIMEOUT).await;
     assert_eq!((ended.code(), ended.stdout.as_str()), (0, ""), "{ended}");
-    let heard = heard.lock().unwrap().clone();
-    assert_eq!(heard.matches("GET /api/proof?nonce=").count(), 4, "{heard}");
-    assert_eq!(heard.matches("HTTP/1.1").count(), 4, "{heard}");
-    assert!(!heard.contains(&token) && !heard.contains("secret"), "{heard}");
+    let received = received.lock().unwrap().clone();
+    assert_eq!(received.matches("GET /api/proof?nonce=").count(), 4, "{received}");
+    assert_eq!(received.matches("HTTP/1.1").count(), 4, "{received}");
+    assert!(!received.contains(&token) && !received.contains("secret"), "{received}");
     // Once the node is back, on another port, everything works again.
     node.start(&[]).await;
     let _told = node.nexus(&["status"]).await.success();

@@ -17,7 +17,7 @@ async fn say(node: &Node, words: String) -> String {
 }
 
 /// Returns the texts of all messages; none is there twice.
-async fn said(node: &Node) -> BTreeSet<String> {
+async fn message_texts(node: &Node) -> BTreeSet<String> {
     let history = node.http().history().await.unwrap();
     let texts: BTreeSet<String> = history.iter().map(|message| text(&message["text"])).collect();
     assert_eq!(texts.len(), history.len(), "a message is there twice");
@@ -25,7 +25,7 @@ async fn said(node: &Node) -> BTreeSet<String> {
 }
 
 /// Lets a machine leave the cluster that it was in, and join another one.
-async fn come_over(node: &mut Node, to: &Node) {
+async fn rejoin(node: &mut Node, to: &Node) {
     let invite = to.invite(&["--voter"]).await;
     let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
     node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
@@ -74,19 +74,19 @@ async fn a_backup_under_load_is_everything_for_a_new_cluster() {
     let restored = new.nexus(&["restore", path]).await.success();
     assert!(restored.stdout.contains("has everything that cluster"), "{restored:?}");
     new.start(&[]).await;
-    let there = said(&new).await;
+    let there = message_texts(&new).await;
     assert!(before.is_subset(&there), "missing: {:?}", before.difference(&there));
     assert_eq!(new.status().await["members"].as_array().unwrap().len(), 1);
 
     // Two of the old machines come over, and one of them never saw the end of the old cluster.
     for node in nodes.iter_mut().take(2) {
-        come_over(node, &new).await;
+        rejoin(node, &new).await;
     }
     say(&nodes[1], "together".to_owned()).await;
     converge(&[&new, &nodes[0], &nodes[1]], TIMEOUT).await;
-    assert!(said(&nodes[0]).await.contains("together"));
+    assert!(message_texts(&nodes[0]).await.contains("together"));
     wait::until("what waited", TIMEOUT, async || {
-        let there = said(&new).await;
+        let there = message_texts(&new).await;
         if there.contains("waited") { Ok(()) } else { Err(there.len().to_string()) }
     })
     .await;
@@ -102,7 +102,7 @@ async fn the_first_backups_can_be_restored_for_ever() {
     let restored = node.nexus(&["restore", file.to_str().unwrap()]).await;
     assert_eq!(restored.code(), 0, "{restored}");
     node.start(&[]).await;
-    assert_eq!(said(&node).await, BTreeSet::from(["Grüße aus Format 1".to_owned()]));
+    assert_eq!(message_texts(&node).await, BTreeSet::from(["Grüße aus Format 1".to_owned()]));
     let caller = Caller::Codex("a".to_owned());
     for (tool, args, found) in [
         ("get_global_doc", json!({"docId": "plan"}), "# The plan"),
@@ -218,7 +218,7 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     two.start(&[]).await;
     let status = two.status().await;
     assert_eq!((&status["node"], &status["founder"]), (&json!("two"), &json!("two")), "{status}");
-    let there = said(&two).await;
+    let there = message_texts(&two).await;
     assert!(answered.is_subset(&there), "missing: {:?}", answered.difference(&there));
     let needless = {
         two.terminate().await;
@@ -237,6 +237,6 @@ async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_messag
     })
     .await;
     one.terminate().await;
-    come_over(&mut one, &two).await;
+    rejoin(&mut one, &two).await;
     converge(&[&one, &two], TIMEOUT).await;
 }

@@ -87,7 +87,7 @@ impl Bus {
     }
 
     /// Waits until the node has asked to be waited for.
-    async fn is_held(&self) {
+    async fn wait_for_inhibitor(&self) {
         wait::until("a node that wants notice", TIMEOUT, async || {
             if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
         })
@@ -100,8 +100,8 @@ impl Bus {
     }
 
     /// Closes the lid: returns once the node lets the machine sleep.
-    async fn sleeps(&self) {
-        self.is_held().await;
+    async fn suspend(&self) {
+        self.wait_for_inhibitor().await;
         let mut held = self.held.lock().unwrap().pop().unwrap();
         self.say(true).await;
         held.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -129,7 +129,7 @@ async fn node_with(
         Some(inviter) => node.join_via(inviter, &["--voter"]).await,
         None => drop(node.start(&[]).await),
     }
-    bus.is_held().await;
+    bus.wait_for_inhibitor().await;
     Some((node, bus))
 }
 
@@ -165,7 +165,7 @@ async fn either_of_two_lids_closes_and_the_other_machine_goes_on() {
             if warnings.contains("is on the disk of") { Err(format!("{status:#}")) } else { Ok(()) }
         })
         .await;
-        goes.1.sleeps().await;
+        goes.1.suspend().await;
         goes.0.freeze();
         say(&stays.0, &format!("round {round}")).await;
         shows(&stays.0, goes.0.name(), "asleep").await;
@@ -209,7 +209,7 @@ async fn write_one(node: &Node, words: &str) -> Option<Value> {
 }
 
 /// Returns who decides now, and who does not.
-async fn deciding(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
+async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
     let [one, two] = pair;
     let leader = wait::until("a machine that decides, and a copy", TIMEOUT, async || {
         let (here, there) = (one.0.status().await, two.0.status().await);
@@ -223,17 +223,17 @@ async fn deciding(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
 }
 
 /// Closes lids with and without a word, while both machines write; looks what the other one can do.
-async fn close_lids(pair: [&(Node, Bus); 2]) {
+async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
     for _ in 0..2 {
-        let [goes, stays] = deciding(pair).await;
-        goes.1.sleeps().await;
+        let [goes, stays] = leader_first(pair).await;
+        goes.1.suspend().await;
         goes.0.freeze();
         let answer = write_one(&stays.0, "with notice").await.unwrap();
         assert!(answer["messageId"].is_u64(), "the other one goes on: {answer}");
         goes.0.thaw();
         goes.1.say(false).await;
     }
-    let [decides, other] = deciding(pair).await;
+    let [decides, other] = leader_first(pair).await;
     let shown = decides.0.nexus(&["status"]).await.success().stdout;
     let (free, held) = (other.0.name(), decides.0.name());
     let said = format!("may go at any time: {free}; only with notice: {held}");
@@ -242,7 +242,7 @@ async fn close_lids(pair: [&(Node, Bus); 2]) {
     let answer = write_one(&decides.0, "may go at any time").await.unwrap();
     assert!(answer["messageId"].is_u64(), "{answer}");
     other.0.thaw();
-    let [decides, other] = deciding(pair).await;
+    let [decides, other] = leader_first(pair).await;
     decides.0.freeze();
     let answer = write_one(&other.0, "only with notice").await.unwrap();
     assert_eq!(answer["state"], "queued-local", "{answer}");
@@ -253,11 +253,11 @@ async fn close_lids(pair: [&(Node, Bus); 2]) {
     })
     .await;
     decides.0.thaw();
-    deciding(pair).await;
+    leader_first(pair).await;
 }
 
 /// Returns how often each message is there.
-async fn said(node: &Node) -> BTreeMap<String, usize> {
+async fn message_counts(node: &Node) -> BTreeMap<String, usize> {
     let (mut times, mut last) = (BTreeMap::new(), json!(0));
     loop {
         let args = json!({"afterId": last, "count": 500}).to_string();
@@ -289,11 +289,11 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     };
     let two = node_with("two", &folder.path().join("two"), Some(&one.0), there).await.unwrap();
     let written = Written::default();
-    let lids = async {
-        close_lids([&one, &two]).await;
+    let cycles = async {
+        sleep_and_wake([&one, &two]).await;
         written.is_over.store(true, Ordering::Release);
     };
-    tokio::join!(write(&one.0, &written), write(&two.0, &written), lids);
+    tokio::join!(write(&one.0, &written), write(&two.0, &written), cycles);
     for (node, _bus) in [&one, &two] {
         wait::until("an empty outbox", TIMEOUT, async || {
             let status = node.status().await;
@@ -303,7 +303,7 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     }
 
     // The machine that decides is lost with its disk, at once.
-    let is_one = deciding([&one, &two]).await[0].0.name() == "one";
+    let is_one = leader_first([&one, &two]).await[0].0.name() == "one";
     let (mut lost, mut left) = if is_one { (one, two) } else { (two, one) };
     lost.0.kill();
     left.0.terminate().await;
@@ -313,7 +313,7 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     let answered = written.answered.into_inner().unwrap();
     let queued = written.queued.into_inner().unwrap();
     assert!(answered.len() > 20 && !queued.is_empty(), "{answered:?} {queued:?}");
-    let times = said(&left.0).await;
+    let times = message_counts(&left.0).await;
     for words in answered.iter().chain(queued.iter()) {
         assert_eq!(times.get(words), Some(&1), "{words}");
     }

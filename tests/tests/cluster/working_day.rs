@@ -28,10 +28,10 @@ const PAUSE_PER_ROUND: Duration = Duration::from_millis(16);
 /// How many messages a conversation writes at most.
 const MESSAGES_MAX: usize = 450;
 /// Until a call must have been answered: somebody always comes back before that.
-const ANSWERED: Duration = Duration::from_secs(90);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// What is known about the conversations, of which there is one on each machine.
-struct Day {
+struct Ledger {
     /// Where the nodes serve now.
     nodes: Mutex<Vec<Http>>,
     /// From, to → how many messages were accepted.
@@ -42,7 +42,7 @@ struct Day {
     seen: Mutex<BTreeMap<(usize, usize, usize), String>>,
     queued: AtomicUsize,
     /// Nobody writes any more.
-    is_evening: AtomicBool,
+    is_stopping: AtomicBool,
     /// What must never happen.
     wrong: Mutex<Option<String>>,
 }
@@ -51,7 +51,7 @@ fn caller(own: usize) -> Caller {
     Caller::Codex(format!("c-{own}"))
 }
 
-impl Day {
+impl Ledger {
     fn fail(&self, text: String) {
         self.wrong.lock().unwrap().get_or_insert(text);
     }
@@ -64,7 +64,7 @@ impl Day {
             let http = self.nodes.lock().unwrap()[own].clone();
             match http.call_as(&caller(own), tool, args.clone(), Some(id)).await {
                 Ok(answer) => return Some(answer),
-                Err(failed) if failed.is_retryable() && since.elapsed() < ANSWERED => {
+                Err(failed) if failed.is_retryable() && since.elapsed() < RETRY_TIMEOUT => {
                     tokio::time::sleep(backoff.next()).await;
                 }
                 Err(failed) => {
@@ -76,7 +76,7 @@ impl Day {
     }
 
     /// Enters what a conversation has read. What comes again was perhaps not seen before.
-    fn enter(&self, own: usize, answer: &Value, id: &str) {
+    fn record(&self, own: usize, answer: &Value, id: &str) {
         for message in answer["messages"].as_array().unwrap() {
             let words = text(&message["text"]);
             let parts: Vec<usize> = words.split(' ').map(|part| part.parse().unwrap()).collect();
@@ -104,36 +104,41 @@ impl Day {
 }
 
 /// A conversation: writes to all others in turn, and reads what they write.
-async fn converse(day: Arc<Day>, own: usize, all: usize, pause: Duration) {
+async fn converse(ledger: Arc<Ledger>, own: usize, all: usize, pause: Duration) {
     for round in 0..MESSAGES_MAX {
-        if day.is_evening.load(Ordering::Acquire) && day.missing().is_empty() {
+        if ledger.is_stopping.load(Ordering::Acquire) && ledger.missing().is_empty() {
             return;
         }
-        if !day.is_evening.load(Ordering::Acquire) {
+        if !ledger.is_stopping.load(Ordering::Acquire) {
             let to = (own + 1 + round % (all - 1)) % all;
-            let count = day.sent.lock().unwrap().get(&(own, to)).copied().unwrap_or_default();
+            let count = ledger.sent.lock().unwrap().get(&(own, to)).copied().unwrap_or_default();
             let note = json!({"to": caller(to).id(), "text": format!("{own} {count}")});
-            let Some(sent) = day.call(own, "send", note, &format!("s-{round}")).await else {
+            let Some(sent) = ledger.call(own, "send", note, &format!("s-{round}")).await else {
                 return;
             };
             if sent["state"] == "queued-local" {
-                day.queued.fetch_add(1, Ordering::Relaxed);
+                ledger.queued.fetch_add(1, Ordering::Relaxed);
             }
-            *day.sent.lock().unwrap().entry((own, to)).or_default() += 1;
+            *ledger.sent.lock().unwrap().entry((own, to)).or_default() += 1;
         }
-        let Some(read) = day.call(own, "read", json!({}), &format!("r-{round}")).await else {
+        let Some(read) = ledger.call(own, "read", json!({}), &format!("r-{round}")).await else {
             return;
         };
         // Without a majority, the same messages come again as long as they are unread.
         if read.get("cursorMoved").is_none() {
-            day.enter(own, &read, &format!("r-{round}"));
+            ledger.record(own, &read, &format!("r-{round}"));
         }
         tokio::time::sleep(pause).await;
     }
 }
 
 /// Something happens to some machines, and passes.
-async fn happen(day: &Day, nodes: &mut [Node], proxy: &UdpProxy, rng: &mut Rng) -> String {
+async fn inject_fault(
+    ledger: &Ledger,
+    nodes: &mut [Node],
+    proxy: &UdpProxy,
+    rng: &mut Rng,
+) -> String {
     let count = u64::try_from(nodes.len()).unwrap();
     let at = usize::try_from(rng.below(count)).unwrap();
     let other = (at + 1) % nodes.len();
@@ -186,7 +191,7 @@ async fn happen(day: &Day, nodes: &mut [Node], proxy: &UdpProxy, rng: &mut Rng) 
         }
     };
     for (place, node) in nodes.iter().enumerate() {
-        day.nodes.lock().unwrap()[place] = node.http().clone();
+        ledger.nodes.lock().unwrap()[place] = node.http().clone();
     }
     format!("{name} {what}, {pause:?}")
 }
@@ -214,40 +219,40 @@ async fn a_working_day_loses_nothing_and_doubles_nothing() {
         let name = json!({"name": format!("c{at}")});
         node.http().call_as(&caller(at), "set_profile", name, None).await.unwrap();
     }
-    let day = Arc::new(Day {
+    let ledger = Arc::new(Ledger {
         nodes: Mutex::new(nodes.iter().map(|node| node.http().clone()).collect()),
         sent: Mutex::default(),
         read: Mutex::default(),
         seen: Mutex::default(),
         queued: AtomicUsize::new(0),
-        is_evening: AtomicBool::new(false),
+        is_stopping: AtomicBool::new(false),
         wrong: Mutex::default(),
     });
     let pause = PAUSE.max(PAUSE_PER_ROUND * u32::try_from(rounds).unwrap());
     let jobs = Jobs::new();
     for own in 0..all {
-        jobs.spawn("conversation", converse(Arc::clone(&day), own, all, pause));
+        jobs.spawn("conversation", converse(Arc::clone(&ledger), own, all, pause));
     }
     for _ in 0..rounds {
-        let what = happen(&day, &mut nodes, &proxy, &mut rng).await;
+        let what = inject_fault(&ledger, &mut nodes, &proxy, &mut rng).await;
         eprintln!("{what}");
-        assert_eq!(*day.wrong.lock().unwrap(), None);
+        assert_eq!(*ledger.wrong.lock().unwrap(), None);
         tokio::time::sleep(Duration::from_millis(rng.below(1_500))).await;
     }
-    day.is_evening.store(true, Ordering::Release);
+    ledger.is_stopping.store(true, Ordering::Release);
     wait::until("every message", TIMEOUT, async || {
-        let missing = day.missing();
+        let missing = ledger.missing();
         if missing.is_empty() { Ok(()) } else { Err(missing.join("; ")) }
     })
     .await;
-    assert!(jobs.shutdown(ANSWERED).await.is_empty(), "a conversation hangs");
-    assert_eq!(*day.wrong.lock().unwrap(), None);
-    for (way, read) in day.read.lock().unwrap().iter() {
-        let expected: Vec<usize> = (0..day.sent.lock().unwrap()[way]).collect();
+    assert!(jobs.shutdown(RETRY_TIMEOUT).await.is_empty(), "a conversation hangs");
+    assert_eq!(*ledger.wrong.lock().unwrap(), None);
+    for (way, read) in ledger.read.lock().unwrap().iter() {
+        let expected: Vec<usize> = (0..ledger.sent.lock().unwrap()[way]).collect();
         assert_eq!(*read, expected, "{way:?}: each once, and in order");
     }
     let nodes: Vec<&Node> = nodes.iter().collect();
     converge(&nodes, TIMEOUT).await;
-    let sent: usize = day.sent.lock().unwrap().values().sum();
-    eprintln!("{sent} messages, {} of them queued", day.queued.load(Ordering::Relaxed));
+    let sent: usize = ledger.sent.lock().unwrap().values().sum();
+    eprintln!("{sent} messages, {} of them queued", ledger.queued.load(Ordering::Relaxed));
 }

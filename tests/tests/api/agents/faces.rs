@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use tungstenite::protocol::frame::coding::CloseCode;
 use tungstenite::{Message, WebSocket};
 
-use crate::agents::remote::{begin, pair};
-use crate::agents::{Desk, get, outcome, run_is};
+use crate::agents::remote::{pair, start_run};
+use crate::agents::{Desk, get, outcome, wait_for_run};
 
 fn has_all(record: &Value, fields: &str) {
     for field in fields.split(' ') {
@@ -52,7 +52,7 @@ fn next(socket: &mut WebSocket<TcpStream>) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_routes_have_their_records_and_bounds_behind_the_token() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let (node, http) = (&desk.node, desk.node.http());
     for path in ["", "/sessions", "/sessions/claude/x", "/audit"] {
         let asked = http.client().get(format!("{}/api/coding{path}", http.url()));
@@ -79,12 +79,12 @@ async fn the_routes_have_their_records_and_bounds_behind_the_token() {
     let page = get(node, "/api/coding/sessions/claude/long?before=50&limit=20").await;
     assert_eq!((count(&page["transcript"]), &page["first"]), (20, &json!(30)));
 
-    let order =
+    let prompt =
         |text: &str| json!({"agent": "claude", "text": text, "session_id": SESSION, "wait": true});
     for _ in 0..20 {
-        assert_eq!(outcome(node, "send", order("again")).await, "ok");
+        assert_eq!(outcome(node, "send", prompt("again")).await, "ok");
     }
-    let run = http.post("/api/coding/send", &order(&"x".repeat(5_000))).await.unwrap();
+    let run = http.post("/api/coding/send", &prompt(&"x".repeat(5_000))).await.unwrap();
     has_all(&run, "id agent session_id asked_session_id workspace text started_at error tools");
     assert!(run["status"] == "done" && run["ended_at"].is_number() && run["resumed"] == true);
     let runs = get(node, "/api/coding").await["runs"].take();
@@ -110,7 +110,7 @@ async fn the_routes_have_their_records_and_bounds_behind_the_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
-    let mut desk = Desk::found().await;
+    let mut desk = Desk::start().await;
     let token = desk.node.http().token();
     for first in [json!({"kind": "auth", "token": "wrong"}), json!({"kind": "x", "token": token})] {
         let closed = socket(&desk.node, &first).read().unwrap();
@@ -126,7 +126,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
 
     let mut early = socket(&desk.node, &json!({"kind": "auth", "token": token}));
     assert_eq!(next(&mut early), json!({"kind": "ready"}));
-    let (id, _) = begin(&desk.node).await;
+    let (id, _) = start_run(&desk.node).await;
     // Who comes late reads what was said so far, and follows from there.
     assert_eq!(get(&desk.node, "/api/coding").await["runs"][0]["output"], "Look");
     let mut late = socket(&desk.node, &json!({"kind": "auth", "token": token}));
@@ -156,8 +156,8 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
         })
         .await
     };
-    let order = json!({"agent": "claude", "text": "tools", "device": "desk"});
-    let id = text(&sofa.http().post("/api/coding/send", &order).await.unwrap()["id"]);
+    let prompt = json!({"agent": "claude", "text": "tools", "device": "desk"});
+    let id = text(&sofa.http().post("/api/coding/send", &prompt).await.unwrap()["id"]);
     let done = listed(&|run| run["status"] == "done").await;
     let mut there = get(&desk.node, &format!("/api/coding/runs/{id}")).await["run"].take();
     there["device"] = json!("desk");
@@ -168,7 +168,7 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
     assert_eq!(by_id["runs"][0]["id"], id, "the first machine has the id 1");
 
     // Its machine falls silent, and its agent works on.
-    let (id, path) = begin(&sofa).await;
+    let (id, path) = start_run(&sofa).await;
     assert_eq!(listed(&|_| true).await["output"], "Look");
     desk.node.freeze();
     let all = get(&sofa, "/api/coding/sessions?device=all").await;
@@ -182,7 +182,7 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
     assert_eq!([&rest[0]["seq"], &rest[1]["kind"]], [&json!(3), &json!("done")]);
     std::fs::remove_file(desk.resume_file()).unwrap();
 
-    begin(&sofa).await;
+    start_run(&sofa).await;
     let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.success();
     let refused = listed(&|run| run["ended_at"].is_number()).await;
     assert!(refused["status"] == "failed" && text(&refused["error"]).ends_with("(not_allowed)"));
@@ -190,18 +190,18 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_one() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let mut twin = Node::with("twin", desk.home.setup());
     twin.join_via(&desk.node, &["--learner"]).await;
-    let order = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
-    let send = async |node: &Node| node.http().post("/api/coding/send", &order).await;
+    let prompt = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
+    let send = async |node: &Node| node.http().post("/api/coding/send", &prompt).await;
     let first = send(&desk.node).await.unwrap();
     let refused = send(&twin).await.unwrap_err();
     assert!(refused.code() == "busy" && refused.to_string().contains("desk has this session too"));
     assert_eq!(outcome(&desk.node, "stop", json!({"run": first["id"]})).await, "ok");
     let ended = async |node: &Node, run: &Value| {
         let path = format!("/api/coding/runs/{}", text(&run["id"]));
-        run_is(node, &path, |run| run["ended_at"].is_number()).await;
+        wait_for_run(node, &path, |run| run["ended_at"].is_number()).await;
     };
     ended(&desk.node, &first).await;
     for _ in 0..10 {
@@ -228,14 +228,14 @@ async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_for_a_session_whose_turn_has_not_ended_gets_a_warning() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     session(&desk, "unanswered", 1);
     for (id, is_warned) in [("unanswered", true), (SESSION, false)] {
         let folder = desk.home.path();
-        let order = json!({
+        let prompt = json!({
             "agent": "claude", "text": "x", "session_id": id, "workspace": folder, "wait": true,
         });
-        let run = desk.node.http().post("/api/coding/send", &order).await.unwrap();
+        let run = desk.node.http().post("/api/coding/send", &prompt).await.unwrap();
         assert_eq!(run["steps"].to_string().contains("had not ended"), is_warned, "{run}");
     }
 }
@@ -243,7 +243,7 @@ async fn a_message_for_a_session_whose_turn_has_not_ended_gets_a_warning() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_of_seventy_mebibytes_is_read_in_far_less_memory() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let peak_kib = || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", desk.node.pid())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -263,7 +263,7 @@ async fn a_session_of_seventy_mebibytes_is_read_in_far_less_memory() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_that_cannot_be_read_are_a_warning_and_an_empty_list() {
-    let mut desk = Desk::found().await;
+    let mut desk = Desk::start().await;
     desk.node.kill();
     std::fs::create_dir_all(desk.node.data().join("coding")).unwrap();
     std::fs::write(desk.node.data().join("coding/runs.json"), "[{").unwrap();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::agents::{Desk, get, guest, outcome, sofa};
 
 /// Has a machine ask to see the agents of the desk; returns whether it may.
-async fn sees(node: &Node) -> bool {
+async fn can_read(node: &Node) -> bool {
     node.http().get("/api/coding/sessions?device=desk").await.is_ok()
 }
 
@@ -29,7 +29,7 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
     };
     let unasked = answer(&sofa, &["allow", "lap", "read"]).await;
     assert!(unasked.stderr.contains("have just asked"), "{unasked}");
-    assert!(!sees(&lap).await && !sees(&sofa).await);
+    assert!(!can_read(&lap).await && !can_read(&sofa).await);
     let shown = sofa.nexus(&["agents"]).await.success().to_string();
     assert!(shown.contains("nexus agents allow lap read --on desk"), "{shown}");
     for (node, words, why) in [
@@ -42,16 +42,16 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
         let refused = answer(node, &words).await;
         assert!(!refused.status.success() && refused.stderr.contains(why), "{refused}");
     }
-    assert!(!sees(&lap).await);
+    assert!(!can_read(&lap).await);
     let allowed = answer(&sofa, &["allow", "lap", "read"]).await.success();
-    assert!(allowed.stdout.contains("lap may read on desk") && sees(&lap).await, "{allowed}");
+    assert!(allowed.stdout.contains("lap may read on desk") && can_read(&lap).await, "{allowed}");
 
     // No is an answer, too; and a person who approves does not let themselves in from elsewhere.
-    let order = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
-    assert_eq!(outcome(&lap, "send", order.clone()).await, "not_allowed");
+    let prompt = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
+    assert_eq!(outcome(&lap, "send", prompt.clone()).await, "not_allowed");
     let _ended = answer(&sofa, &["deny", "lap"]).await.success();
-    let refused = lap.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
-    assert!(refused.contains("does not let you") && sees(&lap).await, "{refused}");
+    let refused = lap.http().post("/api/coding/send", &prompt).await.unwrap_err().to_string();
+    assert!(refused.contains("does not let you") && can_read(&lap).await, "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -60,25 +60,25 @@ async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves()
         Ok(browser) => browser,
         Err(why) => return skip("approving on the page", why),
     };
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
     wait_upgraded(&desk.node).await;
     let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.success();
-    let order = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
-    assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
+    let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
+    assert_eq!(outcome(&lap, "send", prompt("person:anna")).await, "not_allowed");
     let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "approve"]).await.success();
-    assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
+    assert_eq!(outcome(&lap, "send", prompt("person:anna")).await, "not_allowed");
     let own =
         sofa.nexus(&["agents", "allow", "lap", "steer", "--on", "desk", "--as", "anna"]).await;
     assert!(!own.status.success(), "{own}");
-    assert_eq!(outcome(&lap, "send", order("person:ben")).await, "not_allowed");
+    assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "not_allowed");
     browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/agents", sofa.http().url()));
     browser
         .wait_for("document.querySelector('#agents-desk form')?.innerText.includes('ben at lap')");
     browser.run("document.querySelector('#agents-desk button[value=once]').click()");
     browser.wait_for("!document.querySelector('#agents-desk form')");
-    assert_eq!(outcome(&lap, "send", order("person:ben")).await, "ok");
+    assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "ok");
     let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
     assert!(grant["who"] == "lap" && grant["until"].is_string(), "{grant}");
 }
@@ -136,7 +136,7 @@ async fn the_owner_says_always_or_no_on_their_own_page() {
         Ok(browser) => browser,
         Err(why) => return skip("letting in on the page", why),
     };
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     wait_upgraded(&desk.node).await;
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
@@ -146,13 +146,13 @@ async fn the_owner_says_always_or_no_on_their_own_page() {
         browser.run(&format!("{button}.click()"));
         browser.wait_for("!document.querySelector('#to-let-in')");
     };
-    assert!(!sees(&sofa).await);
+    assert!(!can_read(&sofa).await);
     press("always");
     let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
     assert_eq!(grants, json!([{"who": "sofa", "access": "read", "rights": ["read"]}]));
-    let order = json!({"agent": "claude", "text": "x", "device": "desk"});
-    assert_eq!(outcome(&sofa, "send", order.clone()).await, "not_allowed");
+    let prompt = json!({"agent": "claude", "text": "x", "device": "desk"});
+    assert_eq!(outcome(&sofa, "send", prompt.clone()).await, "not_allowed");
     press("never");
-    let refused = sofa.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
-    assert!(refused.contains("does not let you steer") && sees(&sofa).await, "{refused}");
+    let refused = sofa.http().post("/api/coding/send", &prompt).await.unwrap_err().to_string();
+    assert!(refused.contains("does not let you steer") && can_read(&sofa).await, "{refused}");
 }

@@ -10,7 +10,7 @@ use crate::agents::Desk;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_inbox_lists_approvals_and_reviews() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     wait_upgraded(&desk.node).await;
     let anna = async |words: &[&str]| {
         desk.node.nexus(&[words, &["--as", "anna"]].concat()).await.success()

@@ -6,7 +6,7 @@ use super::{Caller, Desk, sofa, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let project = desk.home.path().join(".claude/projects/-srv");
     std::fs::create_dir_all(&project).unwrap();
     let line = json!({"type": "user", "cwd": "/srv", "message": {"content": "feed the walrus"}});

@@ -26,8 +26,8 @@ async fn measure_the_way_of_a_word() {
     let mut browser = Browser::start().await.unwrap();
     browser.open(&text(&sofa.nexus(&["open", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/agents/claude:{SESSION}@desk", sofa.http().url()));
-    let order = json!({"agent": "claude", "text": "clock", "session_id": SESSION});
-    desk.node.http().post("/api/coding/send", &order).await.unwrap();
+    let prompt = json!({"agent": "claude", "text": "clock", "session_id": SESSION});
+    desk.node.http().post("/api/coding/send", &prompt).await.unwrap();
     browser.wait_for("document.body.textContent.includes('Look @')");
     let ages = browser.run(AGES);
     std::fs::write(desk.resume_file(), "").unwrap();

@@ -22,7 +22,7 @@ pub(crate) struct Team {
 }
 
 impl Team {
-    pub(crate) async fn found() -> Self {
+    pub(crate) async fn start() -> Self {
         let (desk_home, sofa_home) = (Home::new(), Home::new());
         let folder = desk_home.path().join("kiln");
         std::fs::create_dir(&folder).unwrap();
@@ -69,14 +69,14 @@ fn git(folder: &Path, arguments: &[&str]) -> String {
 
 /// Says something to the agent from a machine, and returns its answer.
 async fn say(node: &Node, words: &str, on: &str) -> Result<Value, String> {
-    let order = json!({
+    let prompt = json!({
         "agent": "claude", "text": words, "session_id": SESSION, "device": on, "wait": true,
     });
-    node.http().post("/api/coding/send", &order).await.map_err(|error| error.to_string())
+    node.http().post("/api/coding/send", &prompt).await.map_err(|error| error.to_string())
 }
 
 /// Returns what a hook of Claude Code is told when somebody types at its keyboard.
-async fn typed(node: &Node) -> Value {
+async fn prompt_hook(node: &Node) -> Value {
     let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION});
     let call = json!({"client": "claude", "input": input});
     node.http().post("/api/hook", &call).await.unwrap()["output"].take()
@@ -84,9 +84,9 @@ async fn typed(node: &Node) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_goes_on_on_another_machine_and_comes_back() {
-    let mut team = Team::found().await;
+    let mut team = Team::start().await;
     let (desk, sofa) = (&team.desk, &team.sofa);
-    assert_eq!(typed(desk).await["decision"], Value::Null);
+    assert_eq!(prompt_hook(desk).await["decision"], Value::Null);
     let moved = desk.nexus(&["move", "5f0c", "--to", "sofa", "--json"]).await.json();
     assert_eq!((&moved["device"], &moved["session_id"]), (&json!("sofa"), &json!(SESSION)));
     assert_eq!(moved["workspace"], json!(team.there()));
@@ -100,7 +100,7 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     assert_eq!(session["messages"], 4, "{session}");
     let refused = say(desk, "mend it twice", "desk").await.unwrap_err();
     assert!(refused.contains("has moved to sofa"), "{refused}");
-    let held = typed(desk).await;
+    let held = prompt_hook(desk).await;
     assert_eq!(held["decision"], "block", "{held}");
     assert!(text(&held["reason"]).contains("--to desk"), "{held}");
     let again = desk.nexus(&["move", "5f0c", "--on", "desk", "--to", "sofa"]).await;
@@ -114,7 +114,7 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     let here = team.desk_home.path().join("kiln/clock.rs");
     assert_eq!(std::fs::read_to_string(here).unwrap(), "three\n");
     assert_eq!(say(sofa, "and now", "desk").await.unwrap()["status"], "done");
-    assert_eq!(typed(desk).await["decision"], Value::Null);
+    assert_eq!(prompt_hook(desk).await["decision"], Value::Null);
 
     // Hooks know that without their nodes.
     let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION}).to_string();
@@ -128,7 +128,7 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
-    let mut team = Team::found().await;
+    let mut team = Team::start().await;
     let keep = ["move", "5f0c", "--keep-copy", "on", "sofa", "--json"];
     let useless = team.desk.nexus(&["move", "5f0c", "--keep-copy", "third"]).await;
     assert!(useless.stderr.contains("nexus agents allow third steer"), "{useless}");
@@ -159,7 +159,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     // The lid opens again: nobody writes there any more.
     team.desk.start(&[]).await;
     wait::until("the desk knows", TIMEOUT, async || {
-        let held = typed(&team.desk).await;
+        let held = prompt_hook(&team.desk).await;
         if held["decision"] == "block" { Ok(()) } else { Err(held) }
     })
     .await;
@@ -167,7 +167,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     assert!(refused.contains("has moved to sofa"), "{refused}");
 
     // Back at the desk, it is copied again without anybody saying so.
-    sees(&team.desk, "sofa").await;
+    wait_reachable(&team.desk, "sofa").await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
     assert_eq!(say(&team.desk, "once more", "desk").await.unwrap()["status"], "done");
     wait::until("a copy after its return", TIMEOUT, async || {
@@ -183,7 +183,7 @@ async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
         Ok(browser) => browser,
         Err(why) => return skip("a copy on the page", why),
     };
-    let mut team = Team::found().await;
+    let mut team = Team::start().await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
     browser.open(&text(&team.sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
     team.desk.kill();
@@ -199,7 +199,7 @@ async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
 }
 
 /// Waits until the last run of a machine has said this.
-async fn last_says(node: &Node, words: &str) -> Value {
+async fn wait_for_output(node: &Node, words: &str) -> Value {
     wait::until(words, TIMEOUT, async || {
         let mut view = node.http().get("/api/coding").await.unwrap();
         if view["runs"][0]["output"] == words { Ok(view["runs"].take()) } else { Err(view) }
@@ -208,22 +208,22 @@ async fn last_says(node: &Node, words: &str) -> Value {
 }
 
 /// Has the agent at the desk work, with a message that waits behind that.
-async fn set_to_work(desk: &Node, next: &str) {
-    let order = |words: &str| {
+async fn start_and_queue(desk: &Node, next: &str) {
+    let prompt = |words: &str| {
         json!({
             "agent": "claude", "text": words, "session_id": SESSION, "freedom": "read-only",
         })
     };
-    desk.http().post("/api/coding/send", &order("wait")).await.unwrap();
-    last_says(desk, "Look").await;
-    desk.http().post("/api/coding/send", &order(next)).await.unwrap();
+    desk.http().post("/api/coding/send", &prompt("wait")).await.unwrap();
+    wait_for_output(desk, "Look").await;
+    desk.http().post("/api/coding/send", &prompt(next)).await.unwrap();
 }
 
 /// Begins a move from the desk, and returns once the log has it.
 async fn begin_move(desk: &Node) -> Running {
     let moving = Running::start(desk.command(&["move", "5f0c", "--to", "sofa"]));
     wait::until("the session is closed", TIMEOUT, async || {
-        let held = typed(desk).await;
+        let held = prompt_hook(desk).await;
         if held["decision"] == "block" { Ok(()) } else { Err(moving.stderr()) }
     })
     .await;
@@ -232,32 +232,32 @@ async fn begin_move(desk: &Node) -> Running {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
-    let mut team = Team::found().await;
+    let mut team = Team::start().await;
     // The target: the session is given back.
-    set_to_work(&team.desk, "one").await;
+    start_and_queue(&team.desk, "one").await;
     let moving = begin_move(&team.desk).await;
     team.sofa.kill();
     let failed = moving.wait(TIMEOUT).await;
     assert!(failed.stderr.contains("The session stays on desk"), "{failed}");
-    last_says(&team.desk, "Looking at: one").await;
+    wait_for_output(&team.desk, "Looking at: one").await;
     team.sofa.start(&[]).await;
-    sees(&team.desk, "sofa").await;
+    wait_reachable(&team.desk, "sofa").await;
 
     // The machine that leads the move: both sides are closed until somebody decides.
-    set_to_work(&team.desk, "two").await;
+    start_and_queue(&team.desk, "two").await;
     let _moving = begin_move(&team.desk).await;
     team.desk.kill();
     team.desk.start(&[]).await;
-    sees(&team.desk, "sofa").await;
-    sees(&team.sofa, "desk").await;
+    wait_reachable(&team.desk, "sofa").await;
+    wait_reachable(&team.sofa, "desk").await;
     let refused = say(&team.sofa, "early", "sofa").await.unwrap_err();
     assert!(refused.contains("on its way"), "{refused}");
     let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
 
     // Whoever has typed it: the move goes on, with no more rights than the work had.
-    set_to_work(&team.desk, "three").await;
+    start_and_queue(&team.desk, "three").await;
     drop(begin_move(&team.desk).await);
-    let runs = last_says(&team.sofa, "Looking at: three").await;
+    let runs = wait_for_output(&team.sofa, "Looking at: three").await;
     let freedoms: Vec<_> =
         runs.as_array().unwrap().iter().map(|run| text(&run["freedom"])).collect();
     assert_eq!(freedoms, ["read-only"; 2]);
@@ -266,7 +266,7 @@ async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
 }
 
 /// Waits until a machine gets answers from another one, and both are up to date.
-async fn sees(node: &Node, other: &str) {
+async fn wait_reachable(node: &Node, other: &str) {
     let path = format!("/api/coding?device={other}");
     wait::until(other, TIMEOUT, async || {
         node.http().get("/api/peers").await?;
@@ -277,15 +277,15 @@ async fn sees(node: &Node, other: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
-    let team = Team::found().await;
+    let team = Team::start().await;
     git(
         team.sofa_home.path(),
         &["clone", "-q", team.desk_home.path().join("kiln").to_str().unwrap()],
     );
     git(&team.there(), &["checkout", "-qb", "hotfix"]);
-    let order = json!({"agent": "claude", "text": "wait", "workspace": team.there()});
-    team.sofa.http().post("/api/coding/send", &order).await.unwrap();
-    last_says(&team.sofa, "Look").await;
+    let prompt = json!({"agent": "claude", "text": "wait", "workspace": team.there()});
+    team.sofa.http().post("/api/coding/send", &prompt).await.unwrap();
+    wait_for_output(&team.sofa, "Look").await;
     let refused = team.desk.nexus(&["move", "5f0c", "--to", "sofa"]).await;
     assert!(refused.stderr.contains("another agent"), "{refused}");
     assert_eq!(git(&team.there(), &["branch", "--show-current"]), "hotfix\n");
@@ -300,7 +300,7 @@ async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_without_the_steer_permission_is_a_permission_error() {
-    let team = Team::found().await;
+    let team = Team::start().await;
     let _ended = team.desk.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
     let refused = team.sofa.nexus(&take).await;

@@ -5,22 +5,22 @@ use nexus_tests::call::Caller;
 use nexus_tests::process::{Node, TIMEOUT, text};
 use serde_json::{Value, json};
 
-use crate::agents::{Desk, get, run_is, sofa};
+use crate::agents::{Desk, get, sofa, wait_for_run};
 
 /// Returns a desk, and a machine that may steer it.
 pub(crate) async fn pair() -> (Desk, Node) {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     (desk, sofa)
 }
 
 /// Begins a run on the desk that waits; returns its id and its path.
-pub(crate) async fn begin(node: &Node) -> (String, String) {
-    let order = json!({"agent": "claude", "text": "wait", "device": "desk"});
-    let id = text(&node.http().post("/api/coding/send", &order).await.unwrap()["id"]);
+pub(crate) async fn start_run(node: &Node) -> (String, String) {
+    let prompt = json!({"agent": "claude", "text": "wait", "device": "desk"});
+    let id = text(&node.http().post("/api/coding/send", &prompt).await.unwrap()["id"]);
     let path = format!("/api/coding/runs/{id}");
-    run_is(node, &path, |run| run["output"] == "Look").await;
+    wait_for_run(node, &path, |run| run["output"] == "Look").await;
     (id, path)
 }
 
@@ -31,7 +31,7 @@ async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
     let events = || http.client().get(format!("{}/api/coding/events", http.url())).timeout(TIMEOUT);
     assert_eq!(events().send().await.unwrap().status(), 401);
     let mut events = events().bearer_auth(http.token()).send().await.unwrap();
-    let (id, path) = begin(&sofa).await;
+    let (id, path) = start_run(&sofa).await;
     assert_eq!(http.post("/api/coding/stop", &json!({"run": id})).await.unwrap()["stopped"], true);
     let mut stream = String::new();
     while stream.matches("\"kind\":\"run\"").count() < 2 || !stream.ends_with("\n\n") {
@@ -55,7 +55,7 @@ async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_what_was_known() {
     let (mut desk, sofa) = pair().await;
-    let ((own, own_path), (_, foreign)) = (begin(&desk.node).await, begin(&sofa).await);
+    let ((own, own_path), (_, foreign)) = (start_run(&desk.node).await, start_run(&sofa).await);
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     assert_eq!(get(&desk.node, &foreign).await["run"]["status"], "stopped");
     let stop = json!({"run": own, "device": "desk"});
@@ -104,11 +104,12 @@ async fn a_conversation_reads_searches_and_orders_once_within_its_limits() {
     assert_ne!(send("two").await.unwrap(), first);
     assert_eq!(send("three").await.unwrap_err().code(), "busy");
     assert_eq!(ask(json!({"action": "runs"})).await["runs"][1]["run_id"], first);
-    let (of_person, _) = begin(&sofa).await;
+    let (of_person, _) = start_run(&sofa).await;
     call(json!({"action": "stop", "run_id": of_person}), None).await.unwrap_err();
     assert_eq!(ask(json!({"action": "stop", "run_id": first})).await["stopped"], true);
     std::fs::write(desk.resume_file(), "").unwrap();
-    run_is(&sofa, &format!("/api/coding/runs/{of_person}"), |run| run["status"] == "done").await;
+    wait_for_run(&sofa, &format!("/api/coding/runs/{of_person}"), |run| run["status"] == "done")
+        .await;
     // The log has who began what, and no word of it.
     let events = sofa.nexus(&["call", "list_events", "{}"]).await.success().stdout;
     assert!(events.contains(&first) && !events.contains("Look"), "{events}");

@@ -5,8 +5,8 @@ use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::agents::remote::begin;
-use crate::agents::{Desk, get, outcome, run_is, sofa};
+use crate::agents::remote::start_run;
+use crate::agents::{Desk, get, outcome, sofa, wait_for_run};
 
 async fn allow(node: &Node, arguments: &[&str]) -> String {
     node.nexus(&[&["agents", "allow"], arguments].concat()).await.success().stderr
@@ -31,7 +31,7 @@ async fn is_deleted(desk: &Desk, file: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expiries_in_the_local_file_move_into_the_log() {
-    let mut desk = Desk::found().await;
+    let mut desk = Desk::start().await;
     wait_upgraded(&desk.node).await;
     allow(&desk.node, &["person:ben", "steer"]).await;
     allow(&desk.node, &["person:eve", "steer"]).await;
@@ -51,7 +51,7 @@ async fn expiries_in_the_local_file_move_into_the_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_files_are_kept_and_reported() {
-    let mut desk = Desk::found().await;
+    let mut desk = Desk::start().await;
     for file in ["coding/endpoints.json", "coding/runs.json", "local/presence.json", "local/peers"]
     {
         restart_with(&mut desk, file, "{\"key").await;
@@ -64,27 +64,27 @@ async fn damaged_files_are_kept_and_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     wait_upgraded(&desk.node).await;
-    let order = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
+    let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert!(!allow(&desk.node, &["person:ben@Sofa", "steer"]).await.contains("any machine"));
     assert_eq!(grants(&desk.node).await[0]["who"], "person:ben@sofa");
-    assert_eq!(outcome(&sofa, "send", order("person:ben")).await, "ok");
-    assert_eq!(outcome(&sofa, "send", order("person:eve")).await, "not_allowed");
+    assert_eq!(outcome(&sofa, "send", prompt("person:ben")).await, "ok");
+    assert_eq!(outcome(&sofa, "send", prompt("person:eve")).await, "not_allowed");
     assert!(allow(&desk.node, &["person:ben", "read"]).await.contains("any machine"));
     let _ended = desk.node.nexus(&["agents", "deny", "person:ben"]).await.success();
     assert_eq!(grants(&desk.node).await, json!([]));
 
     allow(&desk.node, &["all", "steer"]).await;
-    let (_, path) = begin(&sofa).await;
+    let (_, path) = start_run(&sofa).await;
     let _ended = desk.node.nexus(&["node", "remove", "sofa"]).await.success();
-    run_is(&desk.node, &path, |run| run["status"] == "stopped").await;
+    wait_for_run(&desk.node, &path, |run| run["status"] == "stopped").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deny_ends_and_deletes_a_copy() {
-    let team = crate::agents::moves::Team::found().await;
+    let team = crate::agents::moves::Team::start().await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
     let _ended = team.desk.nexus(&["agents", "deny", "sofa"]).await.success();
     let copies = team.desk.nexus(&["move", "--json"]).await.json();
@@ -98,13 +98,13 @@ async fn deny_ends_and_deletes_a_copy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_drops_and_names_a_prompt_whose_sender_has_no_permission_there() {
-    let team = crate::agents::moves::Team::found().await;
+    let team = crate::agents::moves::Team::start().await;
     let ci = crate::agents::guest("ci", &team.desk).await;
     allow(&team.desk, &["ci", "steer"]).await;
     for (node, words) in [(&team.desk, "wait"), (&ci, "from ci")] {
-        let order =
+        let prompt =
             json!({"agent": "claude", "text": words, "session_id": SESSION, "device": "desk"});
-        assert_eq!(outcome(node, "send", order).await, "ok");
+        assert_eq!(outcome(node, "send", prompt).await, "ok");
     }
     let moved = team.desk.nexus(&["move", "5f0c", "--to", "sofa", "--json"]).await.json();
     assert!(text(&moved["trouble"]).contains(" on ci "), "{moved}");
@@ -121,10 +121,10 @@ async fn a_temporary_grant_expires_without_a_quorum() {
     let sofa = sofa(&voter).await;
     wait_upgraded(&desk).await;
     allow(&desk, &["sofa", "steer", "--for", "1h"]).await;
-    let (_, path) = begin(&sofa).await;
+    let (_, path) = start_run(&sofa).await;
     allow(&desk, &["sofa", "steer", "--for", "3s"]).await;
     voter.kill();
-    run_is(&desk, &path, |run| run["status"] == "stopped").await;
-    let order = json!({"agent": "claude", "text": "x", "device": "desk"});
-    assert_eq!(outcome(&sofa, "send", order).await, "not_allowed");
+    wait_for_run(&desk, &path, |run| run["status"] == "stopped").await;
+    let prompt = json!({"agent": "claude", "text": "x", "device": "desk"});
+    assert_eq!(outcome(&sofa, "send", prompt).await, "not_allowed");
 }

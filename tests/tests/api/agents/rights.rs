@@ -9,11 +9,11 @@ use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
-use crate::agents::remote::begin;
-use crate::agents::{Desk, get, outcome, run_is, sofa};
+use crate::agents::remote::start_run;
+use crate::agents::{Desk, get, outcome, sofa, wait_for_run};
 
 async fn pair() -> (Desk, Node) {
-    let desk = Desk::found().await;
+    let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     wait_upgraded(&desk.node).await;
     (desk, sofa)
@@ -23,13 +23,13 @@ async fn allow(desk: &Desk, terms: &[&str]) {
     let _ended = desk.node.nexus(&[&["agents", "allow", "sofa"], terms].concat()).await.success();
 }
 
-fn order(more: Value) -> Value {
-    let mut order = json!({"agent": "claude", "text": "x", "device": "desk", "wait": true});
-    order.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    order
+fn prompt(more: Value) -> Value {
+    let mut prompt = json!({"agent": "claude", "text": "x", "device": "desk", "wait": true});
+    prompt.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    prompt
 }
 
-async fn look(node: &Node, path: &str) -> String {
+async fn get_outcome(node: &Node, path: &str) -> String {
     let sign = if path.contains('?') { '&' } else { '?' };
     let answer = node.http().get(&format!("/api/coding/{path}{sign}device=desk")).await;
     answer.map_or_else(|failed| failed.code().to_owned(), |_| "ok".to_owned())
@@ -44,7 +44,7 @@ fn folder(desk: &Desk, name: &str) -> PathBuf {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_right_allows_its_own_thing_and_no_other() {
     let (desk, sofa) = pair().await;
-    let (mut own, mut path) = begin(&desk.node).await;
+    let (mut own, mut path) = start_run(&desk.node).await;
     // Reading, sending, with full freedom, stopping another's run, ending a turn, moving.
     for (rights, may) in [
         ("", "------"),
@@ -61,16 +61,16 @@ async fn each_right_allows_its_own_thing_and_no_other() {
         }
         let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});
         let outcomes = [
-            ('r', look(&sofa, "sessions").await),
-            ('s', outcome(&sofa, "send", order(json!({"session_id": SESSION}))).await),
+            ('r', get_outcome(&sofa, "sessions").await),
+            ('s', outcome(&sofa, "send", prompt(json!({"session_id": SESSION}))).await),
             (
                 'f',
-                outcome(&sofa, "send", order(json!({"session_id": SESSION, "freedom": "full"})))
+                outcome(&sofa, "send", prompt(json!({"session_id": SESSION, "freedom": "full"})))
                     .await,
             ),
             ('x', outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await),
             ('i', outcome(&sofa, "interrupt", turn).await),
-            ('m', look(&sofa, "copies").await),
+            ('m', get_outcome(&sofa, "copies").await),
         ];
         let letter = |(letter, outcome): &(char, String)| match outcome.as_str() {
             "ok" => *letter,
@@ -81,17 +81,17 @@ async fn each_right_allows_its_own_thing_and_no_other() {
         let is_stopped = get(&desk.node, &path).await["run"]["status"] == "stopped";
         assert_eq!(is_stopped, may.contains('x'), "{rights}");
         if is_stopped {
-            run_is(&desk.node, &path, |run| run["ended_at"].is_number()).await;
-            (own, path) = begin(&desk.node).await;
+            wait_for_run(&desk.node, &path, |run| run["ended_at"].is_number()).await;
+            (own, path) = start_run(&desk.node).await;
         }
     }
 
     // Who may only send follows and stops their own runs, sees no other, and has two at a time.
     allow(&desk, &["send"]).await;
-    let ((first, _), (second, path)) = (begin(&sofa).await, begin(&sofa).await);
-    let third = order(json!({"by": "person:another"}));
+    let ((first, _), (second, path)) = (start_run(&sofa).await, start_run(&sofa).await);
+    let third = prompt(json!({"by": "person:another"}));
     assert_eq!(outcome(&sofa, "send", third).await, "busy");
-    assert_eq!(look(&sofa, &format!("runs/{own}")).await, "not_allowed");
+    assert_eq!(get_outcome(&sofa, &format!("runs/{own}")).await, "not_allowed");
     let view = get(&sofa, "/api/coding?device=desk").await;
     assert_eq!(view["may"], json!([{"rights": ["send"]}]));
     assert!(view["runs"][0]["id"] == second && !view.to_string().contains(&own), "{view}");
@@ -136,11 +136,11 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     // The session that is there is about the home.
     let session = format!("sessions/claude/{SESSION}");
     for path in [session.clone(), format!("{session}?since=1"), format!("{session}/changes")] {
-        assert_eq!(look(&sofa, &path).await, "not_allowed", "{path}");
+        assert_eq!(get_outcome(&sofa, &path).await, "not_allowed", "{path}");
     }
     let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});
     assert_eq!(outcome(&sofa, "interrupt", turn).await, "not_allowed");
-    assert_eq!(look(&sofa, "usage").await, "not_allowed");
+    assert_eq!(get_outcome(&sofa, "usage").await, "not_allowed");
     assert_eq!(get(&sofa, "/api/coding/search?words=clock").await["hits"], json!([]));
     for more in [
         json!({"workspace": private}),
@@ -150,12 +150,12 @@ async fn rights_hold_only_for_their_agents_and_folders() {
         json!({"workspace": shop, "session_id": SESSION}),
         json!({"session_id": SESSION}),
     ] {
-        assert_eq!(outcome(&sofa, "send", order(more.clone())).await, "not_allowed", "{more}");
+        assert_eq!(outcome(&sofa, "send", prompt(more.clone())).await, "not_allowed", "{more}");
     }
     for (folder, code) in
         [("shop".into(), "usage"), (shop.join("typo"), "usage"), (private.join("x"), "not_allowed")]
     {
-        assert_eq!(outcome(&sofa, "send", order(json!({"workspace": folder}))).await, code);
+        assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": folder}))).await, code);
     }
     assert!(!desk.home.path().join("arguments").exists(), "no program was started");
     let refused =
@@ -164,21 +164,21 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     assert_eq!(get(&desk.node, "/api/coding/grants").await["requests"], json!([]));
 
     // Without a folder, it works in the one that is allowed.
-    let run = sofa.http().post("/api/coding/send", &order(json!({}))).await.unwrap();
+    let run = sofa.http().post("/api/coding/send", &prompt(json!({}))).await.unwrap();
     assert_eq!((&run["status"], &run["workspace"]), (&json!("done"), &json!(shop)));
     let listed = get(&sofa, "/api/coding/sessions?device=desk").await["sessions"].take();
     assert_eq!((listed.as_array().unwrap().len(), &listed[0]["id"]), (1, &run["session_id"]));
     repository(desk.home.path()).await;
     let changes = format!("sessions/claude/{}/changes", text(&run["session_id"]));
-    assert_eq!(look(&sofa, &changes).await, "not_allowed", "they reach beyond the folder");
+    assert_eq!(get_outcome(&sofa, &changes).await, "not_allowed", "they reach beyond the folder");
     repository(&shop).await;
-    assert_eq!(look(&sofa, &changes).await, "ok");
-    let (own, _) = begin(&desk.node).await;
+    assert_eq!(get_outcome(&sofa, &changes).await, "ok");
+    let (own, _) = start_run(&desk.node).await;
     assert_eq!(outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await, "not_allowed");
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["runs"].as_array().unwrap().len(), 1);
 
     // A narrower right ends the runs that it does not cover.
-    let (_, path) = begin(&sofa).await;
+    let (_, path) = start_run(&sofa).await;
     allow(&desk, &["send", "--folder", private.to_str().unwrap()]).await;
     assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
 }
@@ -187,7 +187,7 @@ async fn rights_hold_only_for_their_agents_and_folders() {
 async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() {
     let (mut desk, sofa) = pair().await;
     allow(&desk, &["read,send,stop"]).await;
-    let (_, path) = begin(&sofa).await;
+    let (_, path) = start_run(&sofa).await;
     let session = text(&get(&sofa, &path).await["run"]["session_id"]);
     let tool = async |caller| {
         let input = json!({"action": "sessions"});
@@ -209,7 +209,7 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     tool(used_in(SESSION).await).await.unwrap();
 
     // What its agent asks is for those who steer.
-    let asking = order(json!({"text": "ask", "session_id": SESSION, "wait": false}));
+    let asking = prompt(json!({"text": "ask", "session_id": SESSION, "wait": false}));
     let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
     let asked = wait::until("the question", TIMEOUT, async || {
         let list = get(&desk.node, "/api/coding/approvals").await;
@@ -234,14 +234,14 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
     // It joins no turn of another, and nothing is typed for it into a session in the background.
     let own = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
     let own = desk.node.http().post("/api/coding/send", &own).await.unwrap();
-    let now = order(json!({"session_id": SESSION, "now": true, "wait": false}));
+    let now = prompt(json!({"session_id": SESSION, "now": true, "wait": false}));
     let next = sofa.http().post("/api/coding/send", &now).await.unwrap();
     assert!(next["status"] == "queued" && next["id"] != own["id"], "{next}");
     let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
     std::fs::write(folder(&desk, ".claude/sessions").join("1.json"), says.to_string()).unwrap();
     std::fs::write(desk.resume_file(), "").unwrap();
     let path = format!("/api/coding/runs/{}", text(&next["id"]));
-    let held = run_is(&sofa, &path, |run| run["ended_at"].is_number()).await;
+    let held = wait_for_run(&sofa, &path, |run| run["ended_at"].is_number()).await;
     assert!(text(&held["error"]).contains("cannot be held"), "{held}");
 }
 
@@ -250,11 +250,11 @@ async fn a_right_for_a_while_ends_with_its_runs_and_the_old_one_comes_back() {
     let (desk, sofa) = pair().await;
     allow(&desk, &["read", "--agent", "claude"]).await;
     allow(&desk, &["steer", "--for", "1h"]).await;
-    let (_, path) = begin(&sofa).await;
+    let (_, path) = start_run(&sofa).await;
     assert!(get(&desk.node, "/api/coding/grants").await["grants"][0]["until"].is_string());
     allow(&desk, &["steer", "--for", "1s"]).await;
-    run_is(&desk.node, &path, |run| run["status"] == "stopped").await;
-    assert_eq!(outcome(&sofa, "send", order(json!({}))).await, "not_allowed");
+    wait_for_run(&desk.node, &path, |run| run["status"] == "stopped").await;
+    assert_eq!(outcome(&sofa, "send", prompt(json!({}))).await, "not_allowed");
     let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
     let before = json!({"who": "sofa", "access": "read", "rights": ["read"], "agents": ["claude"]});
     assert_eq!(grants, json!([before]));
@@ -272,7 +272,7 @@ async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
     // On a busy machine, the first runs may be a minute old before the limit is reached.
     let mut starts = Vec::new();
     let refused = wait::until("the rate limit", 3 * TIMEOUT, async || {
-        match sofa.http().post("/api/coding/send", &order(json!({}))).await {
+        match sofa.http().post("/api/coding/send", &prompt(json!({}))).await {
             Ok(run) => starts.push(run["started_at"].as_f64().unwrap()),
             Err(refused) => return Ok(refused),
         }
@@ -283,14 +283,14 @@ async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
     assert!(starts.len() >= 20, "refused after {} runs", starts.len());
     let too_many = starts.windows(21).find(|runs| runs[20] - runs[0] < 59.9);
     assert_eq!(too_many, None, "21 runs within a minute");
-    assert_eq!(outcome(&desk.node, "send", order(json!({}))).await, "ok");
+    assert_eq!(outcome(&desk.node, "send", prompt(json!({}))).await, "ok");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
     let (mut desk, sofa) = pair().await;
     let long = format!("{}, and a secret end", "mend ".repeat(20));
-    let send = order(json!({"text": long, "session_id": SESSION, "by": "person:anna"}));
+    let send = prompt(json!({"text": long, "session_id": SESSION, "by": "person:anna"}));
     assert_eq!(outcome(&sofa, "send", send.clone()).await, "not_allowed");
     allow(&desk, &["steer"]).await;
     let run = sofa.http().post("/api/coding/send", &send).await.unwrap();
@@ -366,6 +366,6 @@ async fn single_rights_are_given_and_taken_back_on_a_phone() {
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["may"], may);
     browser.run("document.querySelector('#grant-sofa button').click()");
     browser.wait_for("!document.querySelector('#grant-sofa')");
-    assert_eq!(look(&sofa, "sessions").await, "not_allowed");
+    assert_eq!(get_outcome(&sofa, "sessions").await, "not_allowed");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }

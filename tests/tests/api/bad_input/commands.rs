@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::{Intact, refused};
+use super::{CheckedNode, refused};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn verbs_say_what_is_wrong_on_standard_error() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     for (arguments, code, words) in [
         (&["call", "send_message", "{"][..], 2, &["argument is not JSON", "give an object"][..]),
         (&["call", "send_mesage", "{}"], 1, &["send_mesage", "unknown_tool"]),

@@ -9,7 +9,7 @@ use nexus_tests::process::{Node, Setup, TIMEOUT, converge};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 
-use super::{Intact, refused};
+use super::{CheckedNode, refused};
 
 /// A small file system of its own; gone with the value.
 struct Disk {
@@ -71,7 +71,7 @@ async fn up(data: &Path) -> nexus_tests::command::Output {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folders_that_cannot_be_written_are_named() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let folder = tempfile::tempdir_in(scratch()).unwrap();
     let file = folder.path().join("file");
     std::fs::write(&file, "not a folder").unwrap();

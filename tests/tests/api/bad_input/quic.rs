@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_tests::process::{Node, TIMEOUT, converge};
 use nexus_tests::wait;
 
-use super::{Intact, say};
+use super::{CheckedNode, say};
 
 /// Packets of each kind: enough to meet a parser's branches, few enough to pass in a moment.
 const PACKETS: u64 = 2_000;
@@ -39,7 +39,7 @@ async fn address_of(node: &Node) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_on_the_cluster_port_is_dropped() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let address = address_of(&intact.node).await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut noise = Noise(0x9e37_79b9_7f4a_7c15);
@@ -70,5 +70,5 @@ async fn garbage_on_the_cluster_port_is_dropped() {
     .await;
     converge(&[node, &second], Duration::from_secs(60)).await;
     intact.messages += 1;
-    intact.serves("a join among noise").await;
+    intact.check_serving("a join among noise").await;
 }

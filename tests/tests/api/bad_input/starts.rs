@@ -7,18 +7,18 @@ use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use super::{Intact, refused, say};
+use super::{CheckedNode, refused, say};
 
 /// Tries to join with a code; a refusal leaves nothing of the try behind.
-async fn joins_not(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
+async fn assert_join_refused(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
     let ended = joiner.wait_for_failure().await;
     refused(&ended, 1, words);
     assert!(!joiner.data().join("joining").exists(), "a begun join was left: {ended}");
 }
 
-/// As [`joins_not`], with a code that is none: then the command line is wrong.
-async fn is_no_code(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
+/// As [`assert_join_refused`], with a code that is none: then the command line is wrong.
+async fn assert_invalid_code(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
     let ended = joiner.wait_for_failure().await;
     refused(&ended, 2, words);
@@ -32,23 +32,23 @@ async fn invite(node: &Node, more: &[&str]) -> (String, String, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codes_that_are_no_good_let_nobody_in() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let other = Node::bootstrap("other").await;
     let (foreign, _, _) = invite(&other, &["--voter"]).await;
     let (used, _, seed) = invite(&intact.node, &["--voter"]).await;
     let mut second = Node::new("second");
     second.start(&["--join", &used, "--seed", &seed]).await;
-    intact.serves("a good join").await;
+    intact.check_serving("a good join").await;
 
     let mut joiner = Node::new("joiner");
-    joins_not(&mut joiner, &used, &seed, &["used", "nexus invite"]).await;
-    intact.serves("a used code").await;
+    assert_join_refused(&mut joiner, &used, &seed, &["used", "nexus invite"]).await;
+    intact.check_serving("a used code").await;
 
     let (withdrawn, id, _) = invite(&intact.node, &[]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
-    assert!(taken_back.stdout.contains(&id), "{taken_back}");
-    joins_not(&mut joiner, &withdrawn, &seed, &["withdrawn", "nexus invite"]).await;
-    intact.serves("a withdrawn code").await;
+    let withdrawal = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
+    assert!(withdrawal.stdout.contains(&id), "{withdrawal}");
+    assert_join_refused(&mut joiner, &withdrawn, &seed, &["withdrawn", "nexus invite"]).await;
+    intact.check_serving("a withdrawn code").await;
 
     let (expired, id, _) = invite(&intact.node, &["--ttl", "1s"]).await;
     wait::until("the code's end", TIMEOUT, async || {
@@ -58,27 +58,30 @@ async fn codes_that_are_no_good_let_nobody_in() {
         if open { Err(list) } else { Ok(()) }
     })
     .await;
-    joins_not(&mut joiner, &expired, &seed, &["expired", "nexus invite"]).await;
-    intact.serves("an expired code").await;
+    assert_join_refused(&mut joiner, &expired, &seed, &["expired", "nexus invite"]).await;
+    intact.check_serving("an expired code").await;
 
     let (good, _, _) = invite(&intact.node, &["--voter"]).await;
     let cut = &good[..good.len() - 5];
     let mut blank = Node::new("blank");
-    is_no_code(&mut blank, cut, &seed, &["--join", "truncated", "copy the whole code"]).await;
-    is_no_code(&mut blank, &format!("{good}abc"), &seed, &["--join", "extra characters"]).await;
-    is_no_code(&mut blank, "nonsense", &seed, &["--join", "not a nexus invite code"]).await;
+    assert_invalid_code(&mut blank, cut, &seed, &["--join", "truncated", "copy the whole code"])
+        .await;
+    assert_invalid_code(&mut blank, &format!("{good}abc"), &seed, &["--join", "extra characters"])
+        .await;
+    assert_invalid_code(&mut blank, "nonsense", &seed, &["--join", "not a nexus invite code"])
+        .await;
     let mut wrong = good.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
     wrong.push(last);
-    joins_not(&mut joiner, &wrong, &seed, &["nexus invite"]).await;
-    joins_not(
+    assert_join_refused(&mut joiner, &wrong, &seed, &["nexus invite"]).await;
+    assert_join_refused(
         &mut joiner,
         &foreign,
         &seed,
         &[&seed, "does not belong to the cluster that the invite code names"],
     )
     .await;
-    intact.serves("codes that are none").await;
+    intact.check_serving("codes that are none").await;
 
     // After all that the same folder joins with the good one.
     joiner.start(&["--join", &good, "--seed", &seed]).await;
@@ -86,25 +89,26 @@ async fn codes_that_are_no_good_let_nobody_in() {
     let names: Vec<&Value> =
         status["members"].as_array().unwrap().iter().map(|member| &member["name"]).collect();
     assert_eq!(names, ["intact", "second", "joiner"], "{status:#}");
-    intact.serves("a good join").await;
+    intact.check_serving("a good join").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_code_that_wrong_secrets_closed_says_so() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
     let (other, other_id, _) = invite(&intact.node, &[]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &other_id]).await.success();
-    assert!(taken_back.stdout.contains(&other_id), "{taken_back}");
+    let withdrawal = intact.node.nexus(&["invite", "withdraw", &other_id]).await.success();
+    assert!(withdrawal.stdout.contains(&other_id), "{withdrawal}");
     let mut wrong = code.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
     wrong.push(last);
     let mut joiner = Node::new("joiner");
     for _ in 0..5 {
-        joins_not(&mut joiner, &wrong, &seed, &["its secret is wrong", "nexus invite"]).await;
+        assert_join_refused(&mut joiner, &wrong, &seed, &["its secret is wrong", "nexus invite"])
+            .await;
     }
-    joins_not(&mut joiner, &code, &seed, &["burned after too many wrong secrets"]).await;
-    joins_not(&mut joiner, &other, &seed, &["was withdrawn"]).await;
+    assert_join_refused(&mut joiner, &code, &seed, &["burned after too many wrong secrets"]).await;
+    assert_join_refused(&mut joiner, &other, &seed, &["was withdrawn"]).await;
     let list = intact.node.nexus(&["invite", "list", "--json"]).await.success().json();
     let state = |id: &str| {
         let all = list["invites"].as_array().unwrap().iter();
@@ -115,12 +119,12 @@ async fn a_code_that_wrong_secrets_closed_says_so() {
     let table = intact.node.nexus(&["invite", "list"]).await.success();
     let line = table.stdout.lines().find(|line| line.contains(&id));
     assert!(line.is_some_and(|line| line.contains("closed: wrong secrets")), "{table}");
-    intact.serves("wrong secrets").await;
+    intact.check_serving("wrong secrets").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_join_says_where_it_looks_and_when_it_cannot() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     // The tests' nodes have --no-mdns: without a seed there is nowhere to look.
     let mut joiner = Node::new("joiner");
@@ -144,7 +148,7 @@ async fn a_join_says_where_it_looks_and_when_it_cannot() {
     assert!(log.contains("seed nobody.invalid:5689 cannot be resolved"), "{log}");
     joiner.kill();
     joiner.start(&["--join", &code, "--seed", &seed]).await;
-    intact.serves("a join after all").await;
+    intact.check_serving("a join after all").await;
     // A member comes back with its code and nowhere to look: it is there already.
     joiner.terminate().await;
     joiner.start(&["--join", &code]).await;
@@ -198,13 +202,13 @@ async fn a_member_takes_another_name_or_is_told_why_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_of_another_cluster_is_left_as_it_is() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     let mut other = Node::bootstrap("other").await;
     say(&other, "of another cluster").await;
     other.terminate().await;
-    joins_not(&mut other, &code, &seed, &["another cluster", "--discard"]).await;
-    intact.serves("a folder of another cluster").await;
+    assert_join_refused(&mut other, &code, &seed, &["another cluster", "--discard"]).await;
+    intact.check_serving("a folder of another cluster").await;
     // It is whole, and goes on alone.
     other.start(&[]).await;
     assert_eq!(other.http().history().await.unwrap().len(), 1);
@@ -217,7 +221,7 @@ async fn a_folder_of_another_cluster_is_left_as_it_is() {
     let kept = kept.filter(|entry| entry.file_name().to_string_lossy().contains("before-join"));
     assert_eq!(kept.count(), 1);
     assert!(other.ready_line().ends_with(&text(&intact.node.status().await["cluster"])));
-    intact.serves("a folder set aside").await;
+    intact.check_serving("a folder set aside").await;
 
     // Settings that expect a cluster find none.
     let mut lost = Node::with(
@@ -231,7 +235,7 @@ async fn a_folder_of_another_cluster_is_left_as_it_is() {
 }
 
 /// Returns the names of the folders that lie beside a node's and are called after it.
-fn beside(node: &Node) -> Vec<String> {
+fn sibling_folders(node: &Node) -> Vec<String> {
     let parent = node.data().parent().unwrap().to_owned();
     let name = node.data().file_name().unwrap().to_string_lossy().into_owned();
     let entries = std::fs::read_dir(parent).unwrap().flatten();
@@ -258,7 +262,7 @@ async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let nobody = silent.local_addr().unwrap().to_string();
@@ -270,7 +274,7 @@ async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
         for words in ["data was put back", "this attempt was undone"] {
             assert!(ended.stderr.contains(words), "{words}: {ended}");
         }
-        assert_eq!(beside(&alone), [""; 0], "{nowhere}");
+        assert_eq!(sibling_folders(&alone), [""; 0], "{nowhere}");
         alone.start(&[]).await;
         assert_eq!(text(&alone.status().await["cluster"]), cluster);
     }
@@ -281,7 +285,7 @@ async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
         assert!(!fresh.data().join(file).exists(), "{file} was left");
     }
     fresh.start(&["--join", &code, "--seed", &seed]).await;
-    intact.serves("joins that were told to stop").await;
+    intact.check_serving("joins that were told to stop").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -301,7 +305,7 @@ async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
         assert!(ended.stderr.contains(words), "{words}: {ended}");
     }
     assert!(alone.data().join("joining").exists(), "{ended}");
-    assert_eq!(beside(&alone).len(), 1, "the former folder is kept: {ended}");
+    assert_eq!(sibling_folders(&alone).len(), 1, "the former folder is kept: {ended}");
     first.start(&[]).await;
     alone.start(&["--join", &code, "--seed", &seed]).await;
     let status = first.status().await;
@@ -310,22 +314,22 @@ async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_code_takes_no_node_out_of_service() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
-    let taken_back = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
-    assert!(taken_back.stdout.contains(&id), "{taken_back}");
+    let withdrawal = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
+    assert!(withdrawal.stdout.contains(&id), "{withdrawal}");
     // A node that is alone: its folder is set aside for the join, and is back after it.
     let mut alone = Node::bootstrap("alone").await;
     let cluster = text(&alone.status().await["cluster"]);
     alone.terminate().await;
     let words = ["withdrawn", "data was put back", "this attempt was undone"];
-    joins_not(&mut alone, &code, &seed, &words).await;
-    assert_eq!(beside(&alone), [""; 0]);
+    assert_join_refused(&mut alone, &code, &seed, &words).await;
+    assert_eq!(sibling_folders(&alone), [""; 0]);
     alone.start(&[]).await;
     assert_eq!(text(&alone.status().await["cluster"]), cluster);
     // An empty folder is as empty as before.
     let mut fresh = Node::new("fresh");
-    joins_not(&mut fresh, &code, &seed, &["withdrawn", "this attempt was undone"]).await;
+    assert_join_refused(&mut fresh, &code, &seed, &["withdrawn", "this attempt was undone"]).await;
     assert!(!fresh.data().join("node.key").exists(), "the key of the join was left");
     fresh.start(&[]).await;
     // A join that nobody answered stays open, and its refusal names the way back.
@@ -346,7 +350,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
         std::fs::remove_file(open.data().join(file)).unwrap();
     }
     open.start(&[]).await;
-    intact.serves("refused codes").await;
+    intact.check_serving("refused codes").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -380,7 +384,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_start_on_one_folder_says_who_has_it() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let arguments = ["up", "--http", "127.0.0.1:0", "--cluster", "127.0.0.1:0"];
     let ended = intact.node.nexus(&arguments).await;
     let pid = format!("process id {}", intact.node.pid());
@@ -391,7 +395,7 @@ async fn a_second_start_on_one_folder_says_who_has_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ports_that_are_taken_are_named() {
-    let mut intact = Intact::new().await;
+    let mut intact = CheckedNode::new().await;
     let mut late = Node::new("late");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();

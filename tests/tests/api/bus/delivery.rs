@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::{alone, bus_of, node};
+use super::{bus_of, node, single_node};
 
 /// Polls, and waits until the answer lies unread in the socket.
 async fn poll_unread(bus: &Bus) -> TcpStream {
@@ -26,10 +26,10 @@ async fn poll_unread(bus: &Bus) -> TcpStream {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_answer_that_was_not_read_comes_again() {
-    let (mut node, bus) = alone().await;
+    let (mut node, bus) = single_node().await;
     let (ann, _bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
-    let letter = ann.envelope("event", "bob", json!("precious"));
-    ok_body(bus.send(&letter).await);
+    let message = ann.envelope("event", "bob", json!("precious"));
+    ok_body(bus.send(&message).await);
     drop(poll_unread(&bus).await);
     let _silent = poll_unread(&bus).await;
     let _under_way = poll_unread(&bus).await;
@@ -37,7 +37,7 @@ async fn an_answer_that_was_not_read_comes_again() {
     node.start(&[]).await;
     let bob = bus_of(&node).await.connect("bob", "team").await;
     let (one, other) = tokio::join!(bob.poll(), bob.poll());
-    assert_eq!([one, other].concat(), [letter]);
+    assert_eq!([one, other].concat(), [message]);
 }
 
 /// Three agents, each of which polls one node and writes to the next agent.
@@ -90,7 +90,7 @@ impl Ring {
     }
 
     /// Waits until an agent has got some more.
-    async fn goes_on(&self, at: usize) {
+    async fn wait_for_progress(&self, at: usize) {
         let count = || self.got.borrow()[at].len();
         let enough = count() + 10;
         wait::until("more messages", TIMEOUT, async || {
@@ -117,19 +117,19 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
         ring.is_over.set(false);
         let restarts = async {
             for (at, node) in nodes.iter_mut().enumerate() {
-                three_vote(node).await;
-                ring.goes_on(at).await;
+                wait_for_voters(node).await;
+                ring.wait_for_progress(at).await;
                 ring.buses.borrow_mut()[at] = None;
                 if kills {
                     node.kill();
                 } else {
                     node.terminate().await;
                 }
-                ring.goes_on((at + 1) % 3).await;
+                ring.wait_for_progress((at + 1) % 3).await;
                 node.start(&[]).await;
                 let bus = bus_of(node).await;
                 ring.buses.borrow_mut()[at] = Some(bus);
-                ring.goes_on(at).await;
+                ring.wait_for_progress(at).await;
             }
             ring.is_over.set(true);
         };
@@ -154,7 +154,7 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
     converge(&nodes.each_ref(), TIMEOUT).await;
 }
 
-async fn three_vote(node: &Node) {
+async fn wait_for_voters(node: &Node) {
     wait::until("three voters", TIMEOUT, async || {
         let status = node.http().get("/api/cluster").await.unwrap();
         let votes = |member: &Value| member["role"] == "voter" && member["state"] == "up";
@@ -166,11 +166,11 @@ async fn three_vote(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes three minutes: cargo test --test api -- --ignored bus"]
 async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
-    let (_node, bus) = alone().await;
+    let (_node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
-    let (letter, since) =
+    let (message, since) =
         (ann.envelope("event", "bob", json!("later")), tokio::time::Instant::now());
-    ok_body(bus.send(&letter).await);
+    ok_body(bus.send(&message).await);
     wait::until("an eviction", 4 * TIMEOUT, async || {
         ann.poll().await;
         let counted = ok_body(bus.get("/metrics").await);
@@ -180,5 +180,5 @@ async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
     assert!(since.elapsed() > Duration::from_secs(179));
     assert_eq!(ok_body(bus.get("/channels/members?channel=team").await)["members"], json!(["ann"]));
     bob.heartbeat().await;
-    assert_eq!(bob.next().await, letter);
+    assert_eq!(bob.next().await, message);
 }

@@ -14,7 +14,7 @@ async fn a_restart_of_the_node_loses_no_conversation() {
     start(&node, "a").await;
     let by = bind_tool_use(&node, "a").await;
     let kept = node.data().join("local/presence.json");
-    wait::wait_for_field("a binding on the disk", TIMEOUT, async || {
+    wait::until("a binding on the disk", TIMEOUT, async || {
         let said = std::fs::read_to_string(&kept).unwrap_or_default();
         if said.contains("toolu_a_") { Ok(()) } else { Err(said) }
     })
@@ -52,7 +52,7 @@ async fn a_hook_is_answered_at_once_without_a_majority_too() {
     assert_eq!((&read["messages"], &read["stale"]), (&json!([]), &json!(true)), "{read}");
     // The log takes nothing, so what was told is on the disk, over a restart as well.
     let kept = one.data().join("local/presence.json");
-    wait::wait_for_field("a binding on the disk", TIMEOUT, async || {
+    wait::until("a binding on the disk", TIMEOUT, async || {
         let said = std::fs::read_to_string(&kept).unwrap_or_default();
         if said.contains("toolu_new_") { Ok(()) } else { Err(said) }
     })

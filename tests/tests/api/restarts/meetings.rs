@@ -27,7 +27,7 @@ const STEPS: [(usize, &str); 9] = [
 ];
 
 /// Calls under one request id, where its own node is or where another one is, until it is answered.
-async fn patiently(
+async fn call_with_retry(
     nodes: &[Http],
     own: usize,
     by: &Caller,
@@ -61,14 +61,14 @@ async fn leader(nodes: &[Node], asked: usize) -> usize {
 }
 
 /// Three conversations, each at home on a node of its own, and the meeting that they hold.
-struct Talk {
+struct Meeting {
     callers: [Caller; 3],
     topic: String,
     meeting: String,
     draft: u64,
 }
 
-impl Talk {
+impl Meeting {
     fn call(&self, step: &str) -> (&'static str, Value) {
         let meeting = &self.meeting;
         match step {
@@ -101,25 +101,25 @@ impl Talk {
 }
 
 /// Holds one meeting; with `killed`, the leader of that moment is killed while that step is made.
-async fn hold(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
+async fn run_meeting(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     let topic = format!("killed at {killed:?}");
     // Conversations of their own for each meeting: a home moves when its node is away.
     let callers = ["a", "b", "c"].map(|name| {
         codex(&format!("{name}-{}", killed.map_or_else(|| "none".to_owned(), |at| at.to_string())))
     });
-    let mut talk = Talk { callers, topic, meeting: String::new(), draft: 0 };
+    let mut talk = Meeting { callers, topic, meeting: String::new(), draft: 0 };
     let mut results = Vec::new();
     for (at, (who, step)) in STEPS.into_iter().enumerate() {
         let request = format!("{}-{at}", talk.topic);
         let https: Vec<Http> = nodes.iter().map(|node| node.http().clone()).collect();
         let (tool, args) = talk.call(step);
-        let making = patiently(&https, who, &talk.callers[who], (tool, &args), &request);
+        let making = call_with_retry(&https, who, &talk.callers[who], (tool, &args), &request);
         let result = if killed == Some(at) {
             let victim = leader(nodes, 0).await;
             let (result, ()) = tokio::join!(making, async { nodes[victim].kill() });
             // The same call, asked for once more elsewhere: one effect, and the same answer.
             let by = &talk.callers[who];
-            let again = patiently(&https, victim + 1, by, (tool, &args), &request).await;
+            let again = call_with_retry(&https, victim + 1, by, (tool, &args), &request).await;
             assert_eq!(again, result, "{step} when the leader died");
             nodes[victim].start(&[]).await;
             result
@@ -133,13 +133,13 @@ async fn hold(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     assert_eq!((&last["decided"], &last["decisionId"]), (&json!(true), &json!(4)), "{results:#?}");
     let decided = results.iter().filter(|result| result["decided"] == true).count();
     assert_eq!(decided, 1, "{results:#?}");
-    record(nodes, &talk).await;
+    check_meeting(nodes, &talk).await;
     talk.meeting
 }
 
 /// Holds what every node shows of a meeting that came to its decision against how it must be.
-async fn record(nodes: &[Node; 3], talk: &Talk) {
-    let Talk { callers: [a, b, c], topic, meeting, .. } = talk;
+async fn check_meeting(nodes: &[Node; 3], talk: &Meeting) {
+    let Meeting { callers: [a, b, c], topic, meeting, .. } = talk;
     // What members do hangs on their machines, and one that was killed is back in a moment.
     let shown = wait::until("the same meeting everywhere", TIMEOUT, async || {
         let mut all = Vec::new();
@@ -184,10 +184,10 @@ async fn record(nodes: &[Node; 3], talk: &Talk) {
 #[tokio::test(flavor = "multi_thread")]
 async fn three_members_on_three_nodes_agree_whoever_dies() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
-    let mut meetings = vec![hold(&mut nodes, None).await];
+    let mut meetings = vec![run_meeting(&mut nodes, None).await];
     for (at, step) in STEPS.iter().enumerate() {
         let since = Instant::now();
-        meetings.insert(0, hold(&mut nodes, Some(at)).await);
+        meetings.insert(0, run_meeting(&mut nodes, Some(at)).await);
         eprintln!("the leader died at {step:?}: {:.1} s", since.elapsed().as_secs_f32());
     }
     converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;

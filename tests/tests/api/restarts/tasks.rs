@@ -7,7 +7,7 @@ use nexus_tests::wait;
 use serde_json::json;
 
 /// Claims a task until it is known how that ended; returns whether it was won.
-async fn claim_to_the_end(node: &Node, by: &Caller, task: &str, request: &str) -> bool {
+async fn claim_with_retry(node: &Node, by: &Caller, task: &str, request: &str) -> bool {
     let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
     wait::until("the end of a claim", TIMEOUT, async || {
         match node.http().call_as(by, "update_task", args.clone(), Some(request)).await {
@@ -46,7 +46,7 @@ async fn a_claim_has_one_winner_while_leaders_die() {
         let mut dying = nodes.remove(leader);
         let lost = dying.http().clone();
         let end = async |node: &Node, by: &Caller| {
-            claim_to_the_end(node, by, &task, &format!("r-{round}")).await
+            claim_with_retry(node, by, &task, &format!("r-{round}")).await
         };
         // Whoever claims beside the leader goes on beside another node, under the same id.
         let beside_it = async {

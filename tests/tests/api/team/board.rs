@@ -5,48 +5,48 @@ use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
-use crate::team::{Agent, anna, desk, has, is_in};
+use crate::team::{Agent, anna, assert_has, desk, wait_for_stage};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_are_delivered_in_order_and_teach_a_principle() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     let add = ["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--project", "Shop"];
-    has(&anna(&node, &[&add[..], &["--high-risk"]].concat()).await, "waits for a person");
-    has(&anna(&node, &[&add[..], &["--after", "1"]].concat()).await, "waits for task 1");
-    has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
-    has(
+    assert_has(&anna(&node, &[&add[..], &["--high-risk"]].concat()).await, "waits for a person");
+    assert_has(&anna(&node, &[&add[..], &["--after", "1"]].concat()).await, "waits for task 1");
+    assert_has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
+    assert_has(
         &node.nexus(&["task", "add", "x", "-a", " "]).await.stderr,
         "--accept: is only white space",
     );
-    assert!(one.letters().await.is_empty());
+    assert!(one.messages().await.is_empty());
     anna(&node, &["task", "confirm", "1"]).await;
     for id in ["1", "2"] {
-        is_in(&node, id, "in_progress").await;
+        wait_for_stage(&node, id, "in_progress").await;
         let hand_in = |diff, epoch| {
             one.try_call(
                 "board",
                 json!({"action": "hand_in", "taskId": id, "diff": diff, "epoch": epoch}),
             )
         };
-        has(&hand_in("Will do!", 1).await.unwrap_err(), "nothing shows that it is done");
+        assert_has(&hand_in("Will do!", 1).await.unwrap_err(), "nothing shows that it is done");
         hand_in("+oil\n", 1).await.unwrap();
         anna(&node, &["task", "return", id, "it", "creaks"]).await;
-        has(&one.letters().await.concat(), "It was not accepted: it creaks");
-        has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
+        assert_has(&one.messages().await.concat(), "It was not accepted: it creaks");
+        assert_has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
         hand_in("+more oil\n", 2).await.unwrap();
-        has(&anna(&node, &["inbox"]).await, "+more oil");
+        assert_has(&anna(&node, &["inbox"]).await, "+more oil");
         anna(&node, &["task", "accept", id, "it is quiet"]).await;
         assert!(!Agent(&node, id).hook_text("SessionStart").await.contains("Oil hinges"));
         one.call("principles", json!({"action": "learn", "taskId": id, "text": "Oil hinges"}))
             .await;
     }
     assert_eq!(anna(&node, &["task", "show", "2", "--diff"]).await, "+more oil\n");
-    has(
+    assert_has(
         &anna(&node, &["task", "show", "2"]).await,
         "Accepted by anna: it is quiet. Returned before: 1.",
     );
-    has(&Agent(&node, "new").hook_text("SessionStart").await, "Oil hinges");
+    assert_has(&Agent(&node, "new").hook_text("SessionStart").await, "Oil hinges");
     anna(&node, &["principles", "retire", "1"]).await;
     assert!(!Agent(&node, "newer").hook_text("SessionStart").await.contains("Oil hinges"));
 }
@@ -59,19 +59,19 @@ async fn tools_renew_a_lease_and_silence_passes_it_on() {
     two.hook_text("Stop").await;
     anna(&node, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--lease", "2s"])
         .await;
-    let first = is_in(&node, "1", "in_progress").await["task"].take();
+    let first = wait_for_stage(&node, "1", "in_progress").await["task"].take();
     wait::until("a renewal after the first lease", TIMEOUT, async || {
         one.hook_text("PostToolUse").await;
-        let task = is_in(&node, "1", "in_progress").await["task"].take();
+        let task = wait_for_stage(&node, "1", "in_progress").await["task"].take();
         assert_eq!(task["board"]["epoch"], 1);
         (text(&task["updated_at"]) > text(&first["board"]["until"])).then_some(()).ok_or(task)
     })
     .await;
-    let end = is_in(&node, "1", "escalated").await;
+    let end = wait_for_stage(&node, "1", "escalated").await;
     assert_eq!(end["task"]["board"]["owner"]["name"], "two", "{end}");
     let late = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
-    has(&one.try_call("board", late).await.unwrap_err(), "it is two's");
-    has(&anna(&node, &["inbox"]).await, "needs a person");
+    assert_has(&one.try_call("board", late).await.unwrap_err(), "it is two's");
+    assert_has(&anna(&node, &["inbox"]).await, "needs a person");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,7 +90,7 @@ async fn cards_are_dragged_and_moved_with_keys() {
     browser.wait_for("document.querySelector('#to-settle [value=settle]')");
     browser.run("document.querySelector('#to-settle [value=b]').click()");
     browser.wait_for("!document.querySelector('#to-settle')");
-    has(&one.letters().await.concat(), "is made by anna: b");
+    assert_has(&one.messages().await.concat(), "is made by anna: b");
 
     browser.open(&format!("{}/tasks", node.http().url()));
     anna(&node, &["task", "add", "First", "-a", "it shuts", "--owner", "one"]).await;

@@ -6,7 +6,7 @@ use nexus_tests::process::text;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
 
-use crate::team::{Agent, anna, desk, has};
+use crate::team::{Agent, anna, assert_has, desk};
 
 fn action(action: &str, task: &str) -> Value {
     json!({"action": action, "taskId": task})
@@ -50,11 +50,11 @@ async fn refusals_explain_what_a_task_without_criteria_allows() {
         (action("depend", "1"), "it cannot depend on other tasks"),
         (long, "stores at most 2048"),
     ] {
-        has(&one.try_call("board", args).await.unwrap_err(), reason);
+        assert_has(&one.try_call("board", args).await.unwrap_err(), reason);
     }
     let dependent = json!({"title": "Use it", "criteria": ["it resolves"], "depends_on": ["1"]});
     let refusal = one.try_call("create_task", dependent).await.unwrap_err();
-    has(&refusal, "task 1 has no acceptance criteria");
+    assert_has(&refusal, "task 1 has no acceptance criteria");
     assert_eq!(one.call("get_task", json!({"taskId": "1"})).await, before);
 }
 
@@ -70,7 +70,7 @@ async fn concurrent_claims_of_a_task_without_criteria_have_one_winner() {
         let [winner] = won.as_slice() else { panic!("{claims:?}") };
         let name = text(&winner["task"]["updated_by_name"]);
         for refusal in claims.iter().filter_map(|claim| claim.as_ref().err()) {
-            has(refusal, &format!("is in progress, last changed by {name};"));
+            assert_has(refusal, &format!("is in progress, last changed by {name};"));
         }
     }
 }
@@ -93,8 +93,8 @@ async fn assigning_a_task_without_criteria_keeps_its_metadata() {
     let one = Agent::start(&node, "one").await;
     one.call("create_task", json!({"metadata": {"target": "issue 7"}})).await;
     one.call("board", action("claim", "1")).await;
-    has(&anna(&node, &["task", "assign", "1", "anna"]).await, "Task 1 is ready for anna.");
-    has(&anna(&node, &["inbox"]).await, "Task 1 (ready): issue 7");
+    assert_has(&anna(&node, &["task", "assign", "1", "anna"]).await, "Task 1 is ready for anna.");
+    assert_has(&anna(&node, &["inbox"]).await, "Task 1 (ready): issue 7");
     let unassigned = one.call("board", action("assign", "1")).await;
     assert_eq!(unassigned["task"]["metadata"], json!({"target": "issue 7"}));
 }
@@ -104,21 +104,24 @@ async fn commands_and_pages_treat_both_kinds_of_task_alike() {
     let node = desk().await;
     anna(&node, &["task", "add", "Buy a domain"]).await;
     anna(&node, &["task", "add", "Add a cart", "--accept", "it works"]).await;
-    has(&node.nexus(&["task", "add", "Later", "--after", "2"]).await.stderr, "--accept");
+    assert_has(&node.nexus(&["task", "add", "Later", "--after", "2"]).await.stderr, "--accept");
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
     for (id, title) in [("1", "Buy a domain"), ("2", "Add a cart")] {
-        has(&anna(&node, &["task"]).await, title);
-        has(&session.get("/tasks").await.1, title);
-        has(&session.get(&format!("/tasks/{id}")).await.1, "value=\"claim\"");
-        has(&anna(&node, &["task", "claim", id]).await, "is in progress with anna");
-        has(&anna(&node, &["task", "show", id]).await, "submit, release");
+        assert_has(&anna(&node, &["task"]).await, title);
+        assert_has(&session.get("/tasks").await.1, title);
+        assert_has(&session.get(&format!("/tasks/{id}")).await.1, "value=\"claim\"");
+        assert_has(&anna(&node, &["task", "claim", id]).await, "is in progress with anna");
+        assert_has(&anna(&node, &["task", "show", id]).await, "submit, release");
         anna(&node, &["task", "done", id, "--output", "3 passed"]).await;
-        has(&node.nexus(&["task", "approve", id, "--as", "bob"]).await.success().stdout, "is done");
-        has(&anna(&node, &["task", "show", id]).await, "3 passed");
+        assert_has(
+            &node.nexus(&["task", "approve", id, "--as", "bob"]).await.success().stdout,
+            "is done",
+        );
+        assert_has(&anna(&node, &["task", "show", id]).await, "3 passed");
         anna(&node, &["task", "reopen", id, "it broke"]).await;
-        has(&anna(&node, &["task", "cancel", id]).await, "is cancelled");
-        has(&anna(&node, &["task", "list", "--all"]).await, title);
+        assert_has(&anna(&node, &["task", "cancel", id]).await, "is cancelled");
+        assert_has(&anna(&node, &["task", "list", "--all"]).await, title);
     }
 }
 
@@ -127,9 +130,9 @@ async fn only_agents_need_a_reason_to_cancel_a_task_with_criteria() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     one.call("create_task", json!({"title": "Add a cart", "criteria": ["it works"]})).await;
-    has(&one.try_call("board", action("cancel", "1")).await.unwrap_err(), "must say why");
+    assert_has(&one.try_call("board", action("cancel", "1")).await.unwrap_err(), "must say why");
     anna(&node, &["task", "cancel", "1", "typo"]).await;
-    has(&anna(&node, &["task", "show", "1"]).await, "reason given: typo");
+    assert_has(&anna(&node, &["task", "show", "1"]).await, "reason given: typo");
 }
 
 #[tokio::test(flavor = "multi_thread")]

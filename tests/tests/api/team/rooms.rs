@@ -4,7 +4,7 @@ use futures::future::join_all;
 use nexus_tests::process::{three_voters, wait_upgraded};
 use serde_json::json;
 
-use crate::team::{Agent, anna, desk, has};
+use crate::team::{Agent, anna, assert_has, desk};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
@@ -17,7 +17,7 @@ async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     // Of two who have read everything and speak at once, one has not.
     let (one, other) = tokio::join!(all[0].say("tabs"), all[1].say("blanks"));
     assert_ne!(one.is_ok(), other.is_ok());
-    has(&one.and(other).unwrap_err(), "held (unread)");
+    assert_has(&one.and(other).unwrap_err(), "held (unread)");
     for round in 0..2 {
         anna(&nodes[2], &["chat", "--room", "dev", "what do you think?"]).await;
         let mut passed = 0;
@@ -34,7 +34,7 @@ async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     let http = nodes[1].http();
     let metrics = http.client().get(format!("{}/metrics", http.url())).bearer_auth(http.token());
     let metrics = metrics.send().await.unwrap().text().await.unwrap();
-    has(&metrics, "nexus_team_total{what=\"held_rate\"} 0");
+    assert_has(&metrics, "nexus_team_total{what=\"held_rate\"} 0");
     assert!(metrics.contains("held_cap") && !metrics.contains("held_cap\"} 0"), "{metrics}");
 }
 
@@ -45,17 +45,20 @@ async fn a_held_message_says_what_was_missed_and_passes_then() {
     one.join(false).await;
     anna(&node, &["chat", "--room", "dev", "tabs\nor blanks?"]).await;
     assert_eq!(one.hook_text("Stop").await, "null", "a room wakes nobody who did not ask for it");
-    has(&one.say("tabs").await.unwrap_err(), "#1 anna: tabs or blanks?");
+    assert_has(&one.say("tabs").await.unwrap_err(), "#1 anna: tabs or blanks?");
     one.say("tabs").await.unwrap();
-    has(&one.say(" tabs\r\n").await.unwrap_err(), "held (repeated)");
+    assert_has(&one.say(" tabs\r\n").await.unwrap_err(), "held (repeated)");
     let off = json!({"action": "gates_off", "name": "dev"});
-    has(&one.try_call("room", off).await.unwrap_err(), "only a person");
+    assert_has(&one.try_call("room", off).await.unwrap_err(), "only a person");
     // The chat of all has none until a person says so.
     for _ in 0..2 {
         one.call("send_message", json!({"message": "again"})).await;
     }
     anna(&node, &["room", "gates", "on"]).await;
-    has(&one.try_call("send_message", json!({"message": "again"})).await.unwrap_err(), "held");
+    assert_has(
+        &one.try_call("send_message", json!({"message": "again"})).await.unwrap_err(),
+        "held",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,13 +67,13 @@ async fn only_a_mention_reaches_who_is_at_work_and_the_rest_comes_afterwards() {
     let one = Agent::start(&node, "one").await;
     one.join(true).await;
     anna(&node, &["task", "add", "Mend the lid", "-a", "it shuts", "--owner", "one"]).await;
-    has(&one.hook_text("Stop").await, "Task 1 is yours: Mend the lid");
+    assert_has(&one.hook_text("Stop").await, "Task 1 is yours: Mend the lid");
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
     assert_eq!(one.hook_text("PostToolUse").await, "null");
     let said = anna(&node, &["chat", "--room", "dev", "mind the hinge, @One. And @tow"]).await;
-    has(&said, "room dev. Nobody is called @tow,");
-    has(&one.hook_text("Stop").await, "anna in dev: mind the hinge");
+    assert_has(&said, "room dev. Nobody is called @tow,");
+    assert_has(&one.hook_text("Stop").await, "anna in dev: mind the hinge");
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");
-    has(&one.hook_text("Stop").await, "Room dev: 2 new messages");
+    assert_has(&one.hook_text("Stop").await, "Room dev: 2 new messages");
 }

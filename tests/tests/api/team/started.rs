@@ -6,10 +6,10 @@ use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::team::{Agent, anna, has, is_in};
+use crate::team::{Agent, anna, assert_has, wait_for_stage};
 
 /// Waits until an agent is at work on a task, and returns its run.
-async fn at_work(node: &Node, task: &str) -> String {
+async fn wait_for_run(node: &Node, task: &str) -> String {
     wait::until("a run", TIMEOUT, async || {
         let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
         let is_it =
@@ -29,29 +29,29 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     node.start(&[]).await;
     wait_upgraded(&node).await;
     let offer = ["task", "offer", shop.to_str().unwrap()];
-    has(&node.nexus(&offer).await.stderr, "is in no git repository");
+    assert_has(&node.nexus(&offer).await.stderr, "is in no git repository");
     repository(&shop).await;
     let cursor = node.nexus(&[&offer[..], &["--agent", "cursor"]].concat()).await;
-    has(&cursor.stderr, "cannot be restricted to a task's worktree");
+    assert_has(&cursor.stderr, "cannot be restricted to a task's worktree");
     anna(&node, &offer).await;
     let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
     Agent(&node, "one").call("create_task", unasked).await;
     for title in ["Stopped", "Cancelled", "Finished"] {
         anna(&node, &["task", "add", title, "-a", "it shuts"]).await;
     }
-    let run = at_work(&node, "2").await;
-    is_in(&node, "3", "ready").await;
+    let run = wait_for_run(&node, "2").await;
+    wait_for_stage(&node, "3", "ready").await;
     anna(&node, &["runs", "stop", &run]).await;
-    is_in(&node, "2", "escalated").await;
-    at_work(&node, "3").await;
+    wait_for_stage(&node, "2", "escalated").await;
+    wait_for_run(&node, "3").await;
     anna(&node, &["task", "cancel", "3", "nobody needs it"]).await;
-    at_work(&node, "4").await;
+    wait_for_run(&node, "4").await;
     node.terminate().await;
     std::fs::write(home.resume_file(), "").unwrap();
     node.start(&[]).await;
-    let shown = is_in(&node, "4", "review").await;
+    let shown = wait_for_stage(&node, "4", "review").await;
     assert_eq!(shown["task"]["board"]["epoch"], 1);
-    has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
+    assert_has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
     anna(&node, &["task", "accept", "4"]).await;
     wait::until("only the worktree of the open task", TIMEOUT, async || {
         let left = git(&shop, &["worktree", "list"]).await;
@@ -61,9 +61,9 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     assert_eq!(git(&shop, &["branch", "--list", "nexus/*"]).await.lines().count(), 3);
     assert!(!shop.join("done.txt").exists());
     // What an agent has written gets none until a person says so.
-    is_in(&node, "1", "ready").await;
+    wait_for_stage(&node, "1", "ready").await;
     anna(&node, &["task", "confirm", "1"]).await;
-    is_in(&node, "1", "review").await;
+    wait_for_stage(&node, "1", "review").await;
     let audit = node.http().get("/api/coding/audit").await.unwrap();
     let sent = audit["entries"].as_array().unwrap().iter().find(|it| it["action"] == "send");
     assert!(text(&sent.unwrap()["by"]).ends_with(":one"), "{audit}");
@@ -83,16 +83,16 @@ async fn a_task_and_a_day_end_at_their_limits() {
     wait_upgraded(&node).await;
     anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
     anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
-    has(&is_in(&node, "1", "escalated").await.to_string(), "tokens");
+    assert_has(&wait_for_stage(&node, "1", "escalated").await.to_string(), "tokens");
     wait::until("its agent stopped", TIMEOUT, async || {
         let view = node.http().get("/api/coding").await.unwrap();
         (view["runs"][0]["status"] == "stopped").then_some(()).ok_or(view)
     })
     .await;
 
-    has(&anna(&node, &["task", "limit", "100"]).await, "used up");
-    has(&anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await, "used up on desk");
-    is_in(&node, "2", "ready").await;
+    assert_has(&anna(&node, &["task", "limit", "100"]).await, "used up");
+    assert_has(&anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await, "used up on desk");
+    wait_for_stage(&node, "2", "ready").await;
     anna(&node, &["task", "limit", "101"]).await;
-    at_work(&node, "2").await;
+    wait_for_run(&node, "2").await;
 }

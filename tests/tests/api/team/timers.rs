@@ -4,7 +4,7 @@ use nexus_tests::process::{TIMEOUT, three_voters, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::team::{Agent, anna, has};
+use crate::team::{Agent, anna, assert_has};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reminders_promises_and_decisions_outlive_the_leader() {
@@ -28,15 +28,15 @@ async fn reminders_promises_and_decisions_outlive_the_leader() {
     })
     .await;
     leader.start(&[]).await;
-    let letters = one.letters().await.concat();
-    assert_eq!(expected.map(|words| letters.matches(words).count()), [1; 3], "{letters}");
-    has(&anna(&lap, &["inbox"]).await, "Decision 1 needs a person: Which?");
+    let mail = one.messages().await.concat();
+    assert_eq!(expected.map(|words| mail.matches(words).count()), [1; 3], "{mail}");
+    assert_has(&anna(&lap, &["inbox"]).await, "Decision 1 needs a person: Which?");
 
     anna(&lap, &["decide", "reopen", "1", "b is slow"]).await;
     let vote = |option, round| {
         one.try_call("decide", json!({"action": "vote", "id": 1, "option": option, "round": round}))
     };
-    has(&vote("a", 1).await.unwrap_err(), "is in round 2");
-    has(&vote("c", 2).await.unwrap_err(), "must be one of: a | b");
+    assert_has(&vote("a", 1).await.unwrap_err(), "is in round 2");
+    assert_has(&vote("c", 2).await.unwrap_err(), "must be one of: a | b");
     assert_eq!(vote("a", 2).await.unwrap()["decisions"][0]["decided_by"], "quorum");
 }

@@ -23,10 +23,10 @@ async fn add(desk: &Node, name: &str, url: &str, more: &[&str]) -> Value {
 }
 
 /// Gives the session of a run its next message, as the page does: without the name of its model.
-async fn go_on(desk: &Node, run: &Value) -> Result<Value, String> {
+async fn resume(desk: &Node, run: &Value) -> Result<Value, String> {
     let id = &run["session_id"];
-    let order = json!({"agent": "codex", "text": "more", "session_id": id, "wait": true});
-    desk.http().post("/api/coding/send", &order).await.map_err(|error| error.to_string())
+    let prompt = json!({"agent": "codex", "text": "more", "session_id": id, "wait": true});
+    desk.http().post("/api/coding/send", &prompt).await.map_err(|error| error.to_string())
 }
 
 fn files_with_key(folders: [&Path; 3]) -> String {
@@ -38,7 +38,7 @@ fn files_with_key(folders: [&Path; 3]) -> String {
 async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, codex) = (folder.path(), Program::CodexOfServer);
+    let (folder, codex) = (folder.path(), Program::CodexWithServer);
     let turn = [
         codex.shell("env; echo fired-$((6 * 7))"),
         step(codex.tool("peers", json!({})), json!({"expect": "fired-42"})),
@@ -69,18 +69,18 @@ async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     let moved = sofa.nexus(&["move", &text(&run["session_id"]), "--to", "sofa"]).await;
     assert!(moved.stderr.contains("which sofa does not have"), "{moved}");
     if let Some(mut phone) = Phone::at(&sofa).await {
-        phone.opens("/agents");
+        phone.open("/agents");
         phone.shows("kiln on desk");
-        phone.taps("#new input[value=kiln]");
+        phone.tap("#new input[value=kiln]");
     }
 
     desk.kill();
     desk.start(&[]).await;
-    assert_eq!(go_on(&desk, &run).await.unwrap()["output"], "again");
+    assert_eq!(resume(&desk, &run).await.unwrap()["output"], "again");
     let history = model.requests().last().unwrap()["input"].to_string();
     assert!(history.contains("it is fired") && history.contains("let me think"), "{history}");
     add(&desk, "kiln", &url("v2"), &["--patience", "3"]).await;
-    let failed = go_on(&desk, &run).await.unwrap();
+    let failed = resume(&desk, &run).await.unwrap();
     assert_eq!(failed["error"], "the endpoint of kiln has said nothing for 3 s", "{failed}");
 
     assert!(model.requests().iter().all(|request| request["key"] == format!("Bearer {KEY}")));
@@ -88,7 +88,7 @@ async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     assert_eq!(Path::new(&files_with_key([desk.data(), sofa.data(), home.path()])), file);
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     is_removed_with_its_offer(&desk).await;
-    assert!(go_on(&desk, &run).await.unwrap_err().contains("nexus agents add kiln"));
+    assert!(resume(&desk, &run).await.unwrap_err().contains("nexus agents add kiln"));
     assert_eq!((settings(), usual.requests()), (before, Vec::new()));
 }
 
@@ -105,7 +105,7 @@ async fn is_removed_with_its_offer(desk: &Node) {
 async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, codex) = (folder.path(), Program::CodexOfServer);
+    let (folder, codex) = (folder.path(), Program::CodexWithServer);
     let steps = json!([{"text": "<think>hm</think>\nfired"}, {"text": "half", "finish": "length"}]);
     let model = Model::start(folder, "added", &steps).await;
     let (home, usual) = (Home::new(folder, "desk"), Model::start(folder, "own", &json!([])).await);
@@ -126,7 +126,7 @@ async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
     assert!(tools.contains("__peers") && !tools.contains("host_maintenance"), "{tools}");
 
     let before = model.requests().len();
-    let failed = go_on(&desk, &run).await.unwrap();
+    let failed = resume(&desk, &run).await.unwrap();
     assert!(text(&failed["error"]).contains("stopped the answer at its token limit"), "{failed}");
     assert_eq!(model.requests().len(), before + 1, "the request is not retried");
 }

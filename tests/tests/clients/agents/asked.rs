@@ -7,11 +7,11 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
 
 /// Waits until a machine shows what an agent asks with a tool.
 pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
-    wait::until(&format!("a wish for {tool}"), CLIENT, async || {
+    wait::until(&format!("a wish for {tool}"), CLIENT_TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
         let found = list["approvals"].as_array().cloned().unwrap_or_default();
         found.into_iter().find(|approval| approval["tool"] == tool).ok_or(list)
@@ -59,10 +59,11 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
         {"tool": "AskUserQuestion", "input": {"questions": [question]}}, says("Blue", "three"),
         write("typed"), says("typed", "four"),
     ]);
-    let seat = Seat::take(&clients, Program::Claude, ("asking", steps), desk, folder).await;
+    let client =
+        TerminalClient::launch(&clients, Program::Claude, ("asking", steps), desk, folder).await;
 
     // Nobody elsewhere sees it before somebody at the desk lets them.
-    seat.terminal.enter("write one").await;
+    client.terminal.enter("write one").await;
     let own = asked(desk, "Write").await;
     assert_eq!(own["input"]["content"], "hello", "{own}");
     let others = sofa.http().get("/api/coding/approvals").await.unwrap();
@@ -71,19 +72,19 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
     let seen = asked(sofa, "Write").await;
     assert_eq!((&seen["device"], &seen["input"]), (&json!("desk"), &own["input"]));
     answer(sofa, &seen, &["yes"]).await;
-    reached(folder, "one", &[&seat]).await;
+    wait_for_marker(folder, "one", &[&client]).await;
     assert!(folder.join("allowed").exists());
 
     // The first answer counts.
-    seat.terminal.enter("write two").await;
+    client.terminal.enter("write two").await;
     let seen = asked(sofa, "Write").await;
     answer(sofa, &seen, &["no"]).await;
     let late = desk.nexus(&["agents", "answer", &text(&seen["id"]), "yes"]).await;
     assert!(!late.status.success(), "{late:?}");
-    reached(folder, "two", &[&seat]).await;
+    wait_for_marker(folder, "two", &[&client]).await;
     assert!(!folder.join("denied").exists());
 
-    seat.terminal.enter("ask me").await;
+    client.terminal.enter("ask me").await;
     let seen = asked(sofa, "AskUserQuestion").await;
     let shown = sofa.nexus(&["agents"]).await.success();
     assert!(shown.stdout.contains("Which?\n  - Red\n  - Blue"), "{shown}");
@@ -91,11 +92,11 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
     let refused = sofa.http().post("/api/coding/approvals", &other).await.unwrap_err();
     assert!(refused.to_string().contains("Which?"), "{refused}");
     answer(sofa, &seen, &["yes", "Blue"]).await;
-    reached(folder, "three", &[&seat]).await;
+    wait_for_marker(folder, "three", &[&client]).await;
 
     // Whoever sits there is never held up, and the others see that it is done.
-    seat.terminal.enter("write four").await;
+    client.terminal.enter("write four").await;
     asked(sofa, "Write").await;
-    seat.presses(&["Enter"], || folder.join("four").exists()).await;
+    client.press_until(&["Enter"], || folder.join("four").exists()).await;
     settled(sofa).await;
 }

@@ -9,8 +9,8 @@ use serde_json::json;
 
 use crate::agents::asked::{answer, asked};
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
-use crate::agents::steered::{asks_for, machine, says, session};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
+use crate::agents::steered::{approval_step, machine, says, session};
 
 const DIALOG: &str = "run the following";
 
@@ -21,11 +21,11 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     let (folder, program) = (folder.path(), Program::Codex);
     let thinks = json!({"touch": folder.join("thinks"), "wait_file": folder.join("late")});
     let steps = json!([
-        asks_for(program, folder, "present"),
-        asks_for(program, folder, "absent"),
+        approval_step(program, folder, "present"),
+        approval_step(program, folder, "absent"),
         says("", folder, "one"),
-        asks_for(program, folder, "returned"),
-        step(asks_for(program, folder, "halted"), thinks),
+        approval_step(program, folder, "returned"),
+        step(approval_step(program, folder, "halted"), thinks),
         says("has stopped", folder, "two"),
         says("from the sofa", folder, "three"),
     ]);
@@ -35,41 +35,43 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     let mut command = clients.codex_with_server(&home, &model, true);
     command.args(["--no-daemon", "--dangerously-bypass-hook-trust"]);
     program.connect(&desk, &home).await;
-    let seat = Seat::start(program, "desk", model, &command).await;
+    let client = TerminalClient::start(program, "desk", model, &command).await;
     let refuses = async || {
-        seat.terminal.shows(DIALOG).await;
+        client.terminal.shows(DIALOG).await;
         // Codex sometimes ignores every Escape until another key has come.
-        seat.presses(&["Down", "Escape"], || !seat.terminal.screen().contains(DIALOG)).await;
+        client
+            .press_until(&["Down", "Escape"], || !client.terminal.screen().contains(DIALOG))
+            .await;
         session(&desk, "desk", false).await
     };
-    seat.says("present").await;
+    client.prompt("present").await;
     refuses().await;
 
     let _ended = desk.nexus(&["agents", "away"]).await.success();
-    seat.says("absent").await;
+    client.prompt("absent").await;
     answer(&desk, &asked(&desk, "Bash").await, &["yes"]).await;
-    reached(folder, "one", &[&seat]).await;
+    wait_for_marker(folder, "one", &[&client]).await;
     session(&desk, "desk", false).await;
-    seat.says("returned").await;
+    client.prompt("returned").await;
     asked(&desk, "Bash").await;
-    wait::until("the dialog after a key", CLIENT, async || {
-        seat.terminal.press(&["End"]);
+    wait::until("the dialog after a key", CLIENT_TIMEOUT, async || {
+        client.terminal.press(&["End"]);
         let list = desk.http().get("/api/coding/approvals").await.unwrap();
-        if list["approvals"] == json!([]) { Ok(()) } else { Err(&seat) }
+        if list["approvals"] == json!([]) { Ok(()) } else { Err(&client) }
     })
     .await;
     let id = text(&refuses().await["id"]);
 
     // A turn that is stopped uses no tool any more; closed there, the session goes on elsewhere.
-    seat.types("halted", || folder.join("thinks").exists()).await;
+    client.type_until("halted", || folder.join("thinks").exists()).await;
     assert_eq!(desk.nexus(&["runs", "stop", &id]).await.success().stdout.trim(), "stopped");
     std::fs::write(folder.join("late"), "").unwrap();
-    reached(folder, "two", &[&seat]).await;
+    wait_for_marker(folder, "two", &[&client]).await;
     let made = ["present", "absent", "returned", "halted"].map(|name| folder.join(name).exists());
     assert_eq!(made, [false, true, false, false]);
     assert_eq!(session(&desk, "desk", false).await["open"], true);
     let _ended = desk.nexus(&["runs", "stop", &id, "--close"]).await.success();
-    let order = json!({"agent": "codex", "text": "from the sofa", "session_id": id, "wait": true});
-    let run = desk.http().post("/api/coding/send", &order).await.unwrap();
+    let prompt = json!({"agent": "codex", "text": "from the sofa", "session_id": id, "wait": true});
+    let run = desk.http().post("/api/coding/send", &prompt).await.unwrap();
     assert_eq!((&run["output"], &run["resumed"]), (&json!("done: three"), &json!(true)), "{run}");
 }

@@ -10,9 +10,9 @@ use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::agents::seat::{CLIENT, Program, Seat, reached};
-use crate::agents::steered::{WORK, last_run, machine, says, session, works};
-use crate::agents::{answers, clients, is_seen};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, wait_for_marker};
+use crate::agents::steered::{WORK, busy_step, last_run, machine, says, session};
+use crate::agents::{answers, clients, wait_for_status};
 
 /// What Claude Code runs in the background of a home; it ends with this.
 struct Background(Command);
@@ -31,25 +31,26 @@ async fn claude_code_is_reached_by_its_name_in_the_background() {
     let folder = folder.path();
     let node = Node::bootstrap("sole").await;
     let answering = ("answering", answers(Program::Claude, folder));
-    let answering = Seat::take(&clients, Program::Claude, answering, &node, folder).await;
-    reached(folder, "named", &[&answering]).await;
-    let before = is_seen(&node, "answerer", "listening").await;
+    let answering =
+        TerminalClient::launch(&clients, Program::Claude, answering, &node, folder).await;
+    wait_for_marker(folder, "named", &[&answering]).await;
+    let before = wait_for_status(&node, "answerer", "listening").await;
 
     let home = Home::new(folder, "answering");
     let _background = Background(clients.stop_background(&home));
     // The program in the terminal ends then.
-    answering.types("/background", || answering.terminal.has_ended()).await;
+    answering.type_until("/background", || answering.terminal.has_ended()).await;
     let writer = Caller::Codex("writer".to_owned());
-    let known = is_seen(&node, "answerer", "listening").await;
+    let known = wait_for_status(&node, "answerer", "listening").await;
     assert_eq!(known["id"], before["id"]);
     let ping = json!({"to": "answerer", "text": "ping"});
     node.http().call_as(&writer, "send", ping, None).await.unwrap();
-    wait::until("the answer", CLIENT, async || {
+    wait::until("the answer", CLIENT_TIMEOUT, async || {
         let read = node.http().call_as(&writer, "read", json!({}), None).await.unwrap();
         if read["messages"][0]["text"] == "pong" { Ok(()) } else { Err(format!("{answering}")) }
     })
     .await;
-    answering.has_read_once("ping");
+    answering.assert_read_once("ping");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -58,29 +59,30 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let (folder, program) = (folder.path(), Program::Claude);
     let steps =
-        json!([{"text": "ready"}, says("last line", folder, "one"), works(program, folder)]);
+        json!([{"text": "ready"}, says("last line", folder, "one"), busy_step(program, folder)]);
     let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
-    let seat = Seat::sit(&clients, program, "desk", (&home, model), &desk).await;
+    let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), &desk).await;
     let id = text(&session(&desk, "desk", false).await["id"]);
     let _background = Background(clients.stop_background(&home));
     // It goes on under another id, which nobody has seen yet.
-    seat.types("/background", || seat.terminal.has_ended()).await;
-    wait::until("its start in the background", CLIENT, async || {
+    client.type_until("/background", || client.terminal.has_ended()).await;
+    wait::until("its start in the background", CLIENT_TIMEOUT, async || {
         let files = std::fs::read_dir(home.path().join(".claude/sessions")).unwrap().flatten();
         let all: String =
             files.filter_map(|file| std::fs::read_to_string(file.path()).ok()).collect();
         if all.contains("jobId") && all.contains("\"shell\"") { Ok(()) } else { Err(all) }
     })
     .await;
-    let order = async |words: &str, freedom: &str| {
-        let order = json!({"agent": "claude", "text": words, "session_id": id, "freedom": freedom});
-        desk.http().post("/api/coding/send", &order).await.unwrap()
+    let prompt = async |words: &str, freedom: &str| {
+        let prompt =
+            json!({"agent": "claude", "text": words, "session_id": id, "freedom": freedom});
+        desk.http().post("/api/coding/send", &prompt).await.unwrap()
     };
 
     let words = format!("one\n\n  two ü\n{}\nthe last line \\", "long ".repeat(300).trim());
-    order(&words, "edit").await;
+    prompt(&words, "edit").await;
     let run = last_run(&desk).await;
     assert_eq!((&run["status"], &run["output"]), (&json!("done"), &json!("done: one")), "{run}");
     assert_ne!(run["session_id"], id);
@@ -107,13 +109,13 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
     assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
     for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "reading")] {
-        order(words, freedom).await;
+        prompt(words, freedom).await;
         let run = last_run(&desk).await;
         assert!(text(&run["error"]).contains(why), "{run}");
     }
 
-    order(WORK, "edit").await;
-    reached(folder, "busy", &[]).await;
+    prompt(WORK, "edit").await;
+    wait_for_marker(folder, "busy", &[]).await;
     let _ended = desk.nexus(&["runs", "stop", &id]).await.success();
     assert_eq!(last_run(&desk).await["status"], "stopped");
     for is_there in [true, false] {

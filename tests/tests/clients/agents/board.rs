@@ -12,9 +12,9 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::phone::Phone;
-use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
 use crate::agents::steered::machine;
-use crate::agents::{clients, is_seen};
+use crate::agents::{clients, wait_for_status};
 
 /// The agents that are started: for the first task, its rework, and the third.
 fn started(of: Program, folder: &Path) -> Value {
@@ -30,7 +30,7 @@ fn started(of: Program, folder: &Path) -> Value {
 }
 
 /// The conversation: it judges the first task, and does the second.
-fn seated(of: Program, folder: &Path) -> Value {
+fn reviewer_script(of: Program, folder: &Path) -> Value {
     let woken = |by: &str| step(of.tool("read", json!({})), json!({"after": by}));
     let judge = |action: &str, why: &str, seen: &str| {
         let input = json!({"action": action, "taskId": "1", "text": why});
@@ -67,18 +67,18 @@ async fn work(new: Program, there: Program) {
     // That writes the program's settings.
     drop(new.command(&clients, &home, &model));
     let desk = machine("desk", &clients, &home, &model);
-    let (other, judge) = (Home::new(folder, "lap"), seated(there, folder));
+    let (other, judge) = (Home::new(folder, "lap"), reviewer_script(there, folder));
     let judge = Model::start(folder, "lap", &judge).await;
     let lap = machine("lap", &clients, &other, &judge);
     let [mut leader, desk, lap] = start_voters([Node::new("leader"), desk, lap]).await;
     let Some(mut phone) = Phone::at(&lap).await else { return };
     new.connect(&desk, &home).await;
-    let seat = Seat::sit(&clients, there, "lap", (&other, judge), &lap).await;
-    is_seen(&lap, "judge", "listening").await;
-    let offer = ["task", "offer", shop.to_str().unwrap(), "--agent", new.word(), "--full"];
+    let client = TerminalClient::launch_in(&clients, there, "lap", (&other, judge), &lap).await;
+    wait_for_status(&lap, "judge", "listening").await;
+    let offer = ["task", "offer", shop.to_str().unwrap(), "--agent", new.name(), "--full"];
     let _ended = desk.nexus(&offer).await.success();
 
-    phone.opens("/tasks");
+    phone.open("/tasks");
     let fields = ["title", "criteria", "project", "assignee", "approver", "depends_on"];
     for task in [
         ["A cart", "it has a cart", "shop", "", "judge", ""],
@@ -86,19 +86,19 @@ async fn work(new: Program, there: Program) {
         ["A shop", "it has both", "shop", "", "", "2"],
     ] {
         for (name, words) in fields.into_iter().zip(task) {
-            phone.fills(&format!("#new [name={name}]"), words);
+            phone.fill(&format!("#new [name={name}]"), words);
         }
-        phone.taps("#new button");
+        phone.tap("#new button");
         phone.shows(task[0]);
     }
-    reached(folder, "begun", &[&seat]).await;
+    wait_for_marker(folder, "begun", &[&client]).await;
     phone.shows("in progress · an agent on desk");
     leader.kill();
     std::fs::write(folder.join("killed"), "").unwrap();
-    reached(folder, "second", &[&seat]).await;
+    wait_for_marker(folder, "second", &[&client]).await;
     phone.shows("waiting for #2");
     for id in [2, 3] {
-        phone.taps(&format!("[data-column=review] #task-{id} [value=accept]"));
+        phone.tap(&format!("[data-column=review] #task-{id} [value=accept]"));
     }
     phone.shows("Done 3");
 
@@ -106,7 +106,7 @@ async fn work(new: Program, there: Program) {
     let result = git(&shop, &["show", &format!("{}:shop.txt", branch.trim())]).await;
     assert_eq!(result, "cart\nwheels\ntill\n");
     assert_eq!(desk.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 3);
-    phone.opens("/tasks/1");
+    phone.open("/tasks/1");
     phone.shows("Accepted by judge: it rolls. Returned before: 1.");
     let costs = lap.nexus(&["usage", "--by", "task", "--json"]).await.json();
     assert!((0..3).all(|row| costs["rows"][row]["sum"].as_u64() > Some(0)), "{costs}");
@@ -114,7 +114,7 @@ async fn work(new: Program, there: Program) {
 
 /// Waits until the first task is handed in with a line, and returns what the board shows of it.
 async fn handed_in(node: &Node, line: &str) -> Value {
-    wait::until(line, CLIENT, async || {
+    wait::until(line, CLIENT_TIMEOUT, async || {
         let shown = node.nexus(&["task", "show", "1", "--json"]).await.json();
         if shown["evidence"]["diff"].to_string().contains(line) { Ok(shown) } else { Err(shown) }
     })
@@ -146,7 +146,7 @@ async fn moves(of: Program) {
     let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.success());
     let offers = async |node: &Node| {
         let shop = folder.join(node.name()).join("shop");
-        types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.word(), "--full"])
+        types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.name(), "--full"])
             .await;
     };
     for node in [&desk, &lap] {
@@ -154,8 +154,8 @@ async fn moves(of: Program) {
     }
     offers(&desk).await;
     types(&desk, &["task", "add", "A cart", "-a", "it rolls"]).await;
-    reached(folder, "begun", &[]).await;
-    let id = wait::until("its owner", CLIENT, async || {
+    wait_for_marker(folder, "begun", &[]).await;
+    let id = wait::until("its owner", CLIENT_TIMEOUT, async || {
         let shown = desk.nexus(&["task", "show", "1", "--json"]).await.json();
         let owner = shown["task"]["board"]["owner"]["id"].as_str().unwrap_or_default();
         owner.split_once(':').map(|(_, id)| id.to_owned()).ok_or(shown)
@@ -182,7 +182,7 @@ async fn claude_code_takes_its_task_along() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_takes_its_task_along() {
-    moves(Program::CodexOfServer).await;
+    moves(Program::CodexWithServer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -192,5 +192,5 @@ async fn claude_code_is_started_for_tasks_and_codex_judges() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_is_started_for_tasks_and_claude_code_judges() {
-    work(Program::CodexOfServer, Program::Claude).await;
+    work(Program::CodexWithServer, Program::Claude).await;
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, Seat, step};
-use crate::agents::{Mishap, converse, is_seen};
+use crate::agents::seat::{Program, TerminalClient, step};
+use crate::agents::{Fault, converse, wait_for_status};
 
 /// What the user types, and the model works on.
 const WORK: &str = "count the stars";
@@ -18,7 +18,7 @@ const LATE: &str = "late";
 
 /// What ends a turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum Interruption {
     /// Esc, while the model answers.
     Answer,
     /// Esc, while a command runs.
@@ -27,7 +27,7 @@ pub(crate) enum Cut {
     Refusal,
 }
 
-impl Cut {
+impl Interruption {
     /// Returns what the model does in that turn.
     pub(crate) fn step(self, of: Program, folder: &Path) -> Value {
         let busy = folder.join(BUSY);
@@ -50,47 +50,49 @@ impl Cut {
     }
 
     /// Has a turn begin, and end like this; another node sees both.
-    pub(crate) async fn happens(self, seat: &Seat, node: &Node, folder: &Path) {
-        seat.types(WORK, || folder.join(BUSY).exists()).await;
-        is_seen(node, "answerer", "working").await;
+    pub(crate) async fn trigger(self, client: &TerminalClient, node: &Node, folder: &Path) {
+        client.type_until(WORK, || folder.join(BUSY).exists()).await;
+        wait_for_status(node, "answerer", "working").await;
         let late = || std::fs::write(folder.join(LATE), "").unwrap();
         if self == Self::Refusal {
             late();
-            seat.terminal.shows("the script refuses this").await;
+            client.terminal.shows("the script refuses this").await;
         } else {
-            seat.terminal.press(&["Escape"]);
+            client.terminal.press(&["Escape"]);
         }
-        is_seen(node, "answerer", "listening").await;
+        wait_for_status(node, "answerer", "listening").await;
         late();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_wakes_though_its_answer_was_interrupted() {
-    converse(Program::Codex, Program::Claude, Mishap::CutShort(Cut::Answer)).await;
+    converse(Program::Codex, Program::Claude, Fault::Interrupted(Interruption::Answer)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_wakes_though_its_command_was_interrupted() {
-    converse(Program::Claude, Program::Claude, Mishap::CutShort(Cut::Command)).await;
+    converse(Program::Claude, Program::Claude, Fault::Interrupted(Interruption::Command)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_wakes_after_an_error_of_its_model() {
-    converse(Program::Claude, Program::Claude, Mishap::CutShort(Cut::Refusal)).await;
+    converse(Program::Claude, Program::Claude, Fault::Interrupted(Interruption::Refusal)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_wakes_though_its_answer_was_interrupted() {
-    converse(Program::Claude, Program::CodexOfServer, Mishap::CutShort(Cut::Answer)).await;
+    converse(Program::Claude, Program::CodexWithServer, Fault::Interrupted(Interruption::Answer))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_wakes_though_its_command_was_interrupted() {
-    converse(Program::Claude, Program::CodexOfServer, Mishap::CutShort(Cut::Command)).await;
+    converse(Program::Claude, Program::CodexWithServer, Fault::Interrupted(Interruption::Command))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_wakes_after_an_error_of_its_model() {
-    converse(Program::Claude, Program::Codex, Mishap::CutShort(Cut::Refusal)).await;
+    converse(Program::Claude, Program::Codex, Fault::Interrupted(Interruption::Refusal)).await;
 }

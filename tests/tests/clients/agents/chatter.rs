@@ -11,13 +11,13 @@ use nexus_tests::command;
 use nexus_tests::process::{text, three_voters};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, Seat};
-use crate::agents::{clients, is_seen};
+use crate::agents::seat::{Program, TerminalClient};
+use crate::agents::{clients, wait_for_status};
 
 /// How often the person says something.
 const ROUND: u64 = 60;
 
-fn chatters(of: Program, name: &str) -> Value {
+fn reply_script(of: Program, name: &str) -> Value {
     let mut steps = vec![
         of.tool("set_profile", json!({"name": name})),
         of.tool("room", json!({"action": "join", "name": "dev", "wake": true})),
@@ -38,13 +38,22 @@ async fn agents_that_ignore_all_advice_come_to_rest() {
     let seconds: u64 = seconds.map_or(600, |given| given.to_str().unwrap().parse().unwrap());
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let nodes = three_voters(["desk", "lap", "box"]).await;
-    let mut seats = Vec::new();
+    let mut terminals = Vec::new();
     let all = [("one", Program::Claude), ("two", Program::Codex), ("three", Program::Claude)];
     for ((name, of), node) in all.into_iter().zip(&nodes) {
-        seats.push(Seat::take(&clients, of, (name, chatters(of, name)), node, folder.path()).await);
-        is_seen(node, name, "listening").await;
+        terminals.push(
+            TerminalClient::launch(
+                &clients,
+                of,
+                (name, reply_script(of, name)),
+                node,
+                folder.path(),
+            )
+            .await,
+        );
+        wait_for_status(node, name, "listening").await;
     }
-    let steps = || seats.iter().map(|seat| seat.model.steps().len()).sum::<usize>();
+    let steps = || terminals.iter().map(|client| client.model.steps().len()).sum::<usize>();
     for round in 0..seconds.div_ceil(ROUND) {
         let before = steps();
         let _ended = nodes[0].nexus(&["chat", "--room", "dev", "what now?"]).await.success();

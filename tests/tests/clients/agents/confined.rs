@@ -10,15 +10,15 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program};
-use crate::agents::steered::{machine, permits};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program};
+use crate::agents::steered::{machine, set_permissions};
 
 /// Sends a prompt and denies every approval; returns the run and the text of `nexus agents`.
 async fn run(desk: &Node, sofa: &Node, order: &Value) -> (Value, String) {
     let begun = sofa.http().post("/api/coding/send", order).await.unwrap();
     let path = format!("/api/coding/runs/{}", text(&begun["id"]));
     let mut shown = String::new();
-    let run = wait::until("the end of a run", CLIENT, async || {
+    let run = wait::until("the end of a run", CLIENT_TIMEOUT, async || {
         let asked = desk.http().get("/api/coding/approvals").await.unwrap();
         if let Some(id) = asked["approvals"][0].get("id") {
             shown.push_str(&desk.nexus(&["agents"]).await.stdout);
@@ -35,7 +35,7 @@ async fn run(desk: &Node, sofa: &Node, order: &Value) -> (Value, String) {
 
 /// Allows everything in the owner's settings, and adds a hook to the folder's.
 fn allow_everything(home: &Home, shop: &Path) {
-    permits(home, &json!({"allow": ["Bash", "Read", "Write", "Edit"]}));
+    set_permissions(home, &json!({"allow": ["Bash", "Read", "Write", "Edit"]}));
     let rules = home.path().join(".codex/rules");
     fs::create_dir_all(&rules).unwrap();
     let rule = r#"prefix_rule(pattern=[["touch", "cat"]], decision="allow")"#;
@@ -94,7 +94,7 @@ async fn keeps_to_its_permissions(program: Program) {
     let _ended = desk.nexus(&["agents", "allow", "sofa", "send"]).await.success();
     let prompt = format!("see @{}", desk.data().join("token").display());
     let mut order =
-        json!({"agent": program.word(), "text": prompt, "device": "desk", "workspace": shop});
+        json!({"agent": program.name(), "text": prompt, "device": "desk", "workspace": shop});
     let (first, shown) = run(&desk, &sofa, &order).await;
     assert!(shown.contains("ls | xargs rm"), "{shown}");
     assert!(first["steps"].to_string().contains("ls | xargs rm"), "{first}");
@@ -125,5 +125,5 @@ async fn claude_code_keeps_to_a_guests_permissions_and_cannot_read_the_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_keeps_to_a_guests_permissions_and_cannot_read_the_token() {
-    keeps_to_its_permissions(Program::CodexThatAsks).await;
+    keeps_to_its_permissions(Program::CodexWithApprovals).await;
 }

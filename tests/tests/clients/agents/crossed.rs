@@ -6,8 +6,8 @@ use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, Seat, reached, step};
-use crate::agents::{clients, is_seen};
+use crate::agents::seat::{Program, TerminalClient, step, wait_for_marker};
+use crate::agents::{clients, wait_for_status};
 
 /// How many messages each of them sends.
 const MESSAGES: usize = 100;
@@ -68,27 +68,29 @@ async fn two_in_one_folder_get_each_message_of_the_other_once_and_in_order() {
     let folder = folder.path();
     let node = Node::bootstrap("desk").await;
     let home = Home::new(folder, "home");
-    let mut seats = Vec::new();
+    let mut terminals = Vec::new();
     for (own, other) in [("left", "right"), ("right", "left")] {
         let model = Model::start(folder, own, &steps(own, other, folder)).await;
         let command = Program::Claude.command(&clients, &home, &model);
-        if seats.is_empty() {
+        if terminals.is_empty() {
             Program::Claude.connect(&node, &home).await;
         }
-        let seat = Seat::start(Program::Claude, own, model, &command).await;
-        seat.says("hello").await;
-        reached(folder, &format!("{own}-named"), &[&seat]).await;
-        seats.push(seat);
+        let client = TerminalClient::start(Program::Claude, own, model, &command).await;
+        client.prompt("hello").await;
+        wait_for_marker(folder, &format!("{own}-named"), &[&client]).await;
+        terminals.push(client);
     }
-    let [left, right] = seats.as_slice() else { panic!("two were started") };
-    let ids =
-        [is_seen(&node, "left", "listening").await, is_seen(&node, "right", "listening").await];
+    let [left, right] = terminals.as_slice() else { panic!("two were started") };
+    let ids = [
+        wait_for_status(&node, "left", "listening").await,
+        wait_for_status(&node, "right", "listening").await,
+    ];
     assert_ne!(ids[0]["id"], ids[1]["id"]);
     let line = "write to the other one";
-    tokio::join!(left.says(line), right.says(line));
-    for (seat, own, other) in [(left, "left", "right"), (right, "right", "left")] {
-        reached(folder, &format!("{own}-done"), &[seat]).await;
+    tokio::join!(left.prompt(line), right.prompt(line));
+    for (client, own, other) in [(left, "left", "right"), (right, "right", "left")] {
+        wait_for_marker(folder, &format!("{own}-done"), &[client]).await;
         let sent = (1..=MESSAGES).map(|number| (other.to_owned(), message(other, number)));
-        assert_eq!(read(&seat.model), sent.collect::<Vec<_>>(), "{own}");
+        assert_eq!(read(&client.model), sent.collect::<Vec<_>>(), "{own}");
     }
 }

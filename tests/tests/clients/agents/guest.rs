@@ -7,14 +7,14 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program};
-use crate::agents::steered::{machine, permits};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program};
+use crate::agents::steered::{machine, set_permissions};
 
 /// Has an agent on the desk do something, whose owner allows whatever it asks; returns the run.
-async fn run(desk: &Node, sofa: &Node, order: &Value) -> Value {
-    let begun = sofa.http().post("/api/coding/send", order).await.unwrap();
+async fn run(desk: &Node, sofa: &Node, prompt: &Value) -> Value {
+    let begun = sofa.http().post("/api/coding/send", prompt).await.unwrap();
     let path = format!("/api/coding/runs/{}", text(&begun["id"]));
-    wait::until("the end of a run", CLIENT, async || {
+    wait::until("the end of a run", CLIENT_TIMEOUT, async || {
         let asked = desk.http().get("/api/coding/approvals").await.unwrap();
         if let Some(id) = asked["approvals"][0].get("id") {
             let answer = json!({"id": id, "allow": true});
@@ -36,7 +36,7 @@ async fn works_for_a_guest(program: Program) {
         looks, {"text": "refused", "expect": "uses no others"},
         looks, {"text": "listed", "expect": "session_id"},
     ]);
-    permits(&home, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
+    set_permissions(&home, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
     let model = Model::start(folder.path(), "desk", &steps).await;
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
@@ -48,14 +48,14 @@ async fn works_for_a_guest(program: Program) {
 
     let allow = ["agents", "allow", "sofa", "send", "--folder", shop.to_str().unwrap()];
     let _ended = desk.nexus(&allow).await.success();
-    let mut order = json!({"agent": program.word(), "text": "look around", "device": "desk"});
-    let first = run(&desk, &sofa, &order).await;
+    let mut prompt = json!({"agent": program.name(), "text": "look around", "device": "desk"});
+    let first = run(&desk, &sofa, &prompt).await;
     assert_eq!((&first["status"], &first["output"]), (&json!("done"), &json!("refused")));
     assert_eq!(first["workspace"], json!(shop.canonicalize().unwrap()));
 
     let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
-    order["session_id"] = first["session_id"].clone();
-    let second = run(&desk, &sofa, &order).await;
+    prompt["session_id"] = first["session_id"].clone();
+    let second = run(&desk, &sofa, &prompt).await;
     assert_eq!((&second["resumed"], &second["output"]), (&json!(true), &json!("listed")));
 }
 
@@ -66,5 +66,5 @@ async fn claude_code_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for_it() {
-    works_for_a_guest(Program::CodexThatAsks).await;
+    works_for_a_guest(Program::CodexWithApprovals).await;
 }

@@ -7,7 +7,7 @@ use nexus_tests::wait;
 use serde_json::json;
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program};
 use crate::agents::steered::machine;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,14 +20,14 @@ async fn a_codex_session_of_eighteen_mebibytes_is_continued() {
     let model = Model::start(folder.path(), "desk", &steps).await;
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
-    drop(Program::CodexThatAsks.command(&clients, &home, &model));
+    drop(Program::CodexWithApprovals.command(&clients, &home, &model));
 
     let mut prompt = json!({"agent": "codex", "text": "continue", "workspace": folder.path()});
     let mut output = String::new();
     for _turn in 0..4 {
         let started = desk.http().post("/api/coding/send", &prompt).await.unwrap();
         let path = format!("/api/coding/runs/{}", text(&started["id"]));
-        let run = wait::until("the end of a run", CLIENT, async || {
+        let run = wait::until("the end of a run", CLIENT_TIMEOUT, async || {
             let run = desk.http().get(&path).await.unwrap()["run"].take();
             if run["ended_at"].is_number() { Ok(run) } else { Err(run["status"].clone()) }
         })

@@ -12,16 +12,18 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT, Program, Seat, step};
-use crate::agents::steered::{WORK, answered, machine, permits, says, session, works};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step};
+use crate::agents::steered::{
+    WORK, busy_step, machine, response_count, says, session, set_permissions,
+};
 
 /// How the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Scenario {
     /// Somebody moves it while it works.
     Moved,
     /// The power goes; another machine has a copy.
-    Cut,
+    PowerLoss,
 }
 
 fn git(folder: &Path, arguments: &[&str]) {
@@ -48,7 +50,7 @@ fn scripts(program: Program, folder: &Path) -> (Value, Value) {
         program.tool("set_profile", json!({"name": "counter"})), {"text": "ready"},
         step(program.shell("echo three >> stars.txt"), json!({"after": "add one"})),
         says("", folder, "added"),
-        works(program, folder),
+        busy_step(program, folder),
         step(program.shell("touch returned"), json!({"after": "back again"})),
         says("", folder, "back"),
     ]);
@@ -61,14 +63,14 @@ fn scripts(program: Program, folder: &Path) -> (Value, Value) {
 }
 
 /// Gives the session a message on a machine.
-async fn order(node: &Node, moved: &Value, words: &str) -> Value {
-    let order = json!({"agent": moved["agent"], "text": words, "session_id": moved["session_id"]});
-    node.http().post("/api/coding/send", &order).await.unwrap()
+async fn prompt(node: &Node, moved: &Value, words: &str) -> Value {
+    let prompt = json!({"agent": moved["agent"], "text": words, "session_id": moved["session_id"]});
+    node.http().post("/api/coding/send", &prompt).await.unwrap()
 }
 
 /// Waits until a run on a machine has said something, and has ended.
 async fn answers(node: &Node, words: &str) {
-    let run = wait::until(words, CLIENT, async || {
+    let run = wait::until(words, CLIENT_TIMEOUT, async || {
         let mut view = node.http().get("/api/coding").await.unwrap_or_default();
         if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
     });
@@ -98,7 +100,7 @@ async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
     for (place, (machine, model)) in models.into_iter().enumerate() {
         let row = &used["rows"][place];
         assert_eq!(row["name"], machine, "{used}");
-        assert_eq!(row["usage"]["input_tokens"], answered(model), "{used}");
+        assert_eq!(row["usage"]["input_tokens"], response_count(model), "{used}");
         assert!(row["duration_ms"].as_u64() > Some(0), "{used}");
     }
     let whole = node.nexus(&["usage", "--json"]).await.json();
@@ -107,18 +109,22 @@ async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
 
 /// Waits until the desk's session has the tokens of all responses, if the test checks them later.
 /// Codex may start a command before it has recorded the tokens of that response.
-async fn recorded(desk: &Node, model: &Model, way: Way) {
-    if way == Way::Cut {
+async fn recorded(desk: &Node, model: &Model, scenario: Scenario) {
+    if scenario == Scenario::PowerLoss {
         return;
     }
     wait::until("the tokens of the last response", TIMEOUT, async || {
         let used = desk.nexus(&["usage", "--on", "desk", "--json"]).await.json();
-        if used["total"]["usage"]["input_tokens"] == answered(model) { Ok(()) } else { Err(used) }
+        if used["total"]["usage"]["input_tokens"] == response_count(model) {
+            Ok(())
+        } else {
+            Err(used)
+        }
     })
     .await;
 }
 
-async fn goes_on(program: Program, way: Way) {
+async fn check_move(program: Program, scenario: Scenario) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
@@ -136,76 +142,82 @@ async fn goes_on(program: Program, way: Way) {
     // What its user on the sofa has set up, without a session yet.
     let _command = program.command(&clients, &there, &model_there);
     program.connect(&sofa, &there).await;
-    permits(&there, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
-    let seat = Seat::sit(&clients, program, "desk", (&here, model), &desk).await;
-    seat.terminal.shows("ready").await;
+    set_permissions(&there, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
+    let client = TerminalClient::launch_in(&clients, program, "desk", (&here, model), &desk).await;
+    client.terminal.shows("ready").await;
     let id = text(&session(&sofa, "desk", false).await["id"]);
-    if way == Way::Cut {
+    if scenario == Scenario::PowerLoss {
         let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.success();
     }
-    seat.types("add one", || folder.join("added").exists()).await;
+    client.type_until("add one", || folder.join("added").exists()).await;
     session(&sofa, "desk", false).await;
-    if way == Way::Cut {
-        copied(&sofa, &format!("{}-{id}", program.word()), "done: added").await;
+    if scenario == Scenario::PowerLoss {
+        copied(&sofa, &format!("{}-{id}", program.name()), "done: added").await;
     }
-    seat.types(WORK, || folder.join("busy").exists()).await;
-    recorded(&desk, &seat.model, way).await;
+    client.type_until(WORK, || folder.join("busy").exists()).await;
+    recorded(&desk, &client.model, scenario).await;
     let (writer, ping) =
         (Caller::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
-    if way == Way::Cut {
+    if scenario == Scenario::PowerLoss {
         desk.kill();
     }
     let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.success().json();
     third.http().call_as(&writer, "send", ping, None).await.unwrap();
     std::fs::write(folder.join("mailed"), "").unwrap();
-    assert_eq!(moved["as_of"].is_string(), way == Way::Cut, "{moved}");
-    if way == Way::Cut {
+    assert_eq!(moved["as_of"].is_string(), scenario == Scenario::PowerLoss, "{moved}");
+    if scenario == Scenario::PowerLoss {
         // Its file still names the folder at the desk.
         assert_eq!(session(&sofa, "sofa", false).await["workspace"], moved["workspace"]);
-        order(&sofa, &moved, "look at what is done already").await;
+        prompt(&sofa, &moved, "look at what is done already").await;
     }
     answers(&sofa, "I went on").await;
     let stars = std::fs::read_to_string(there.path().join("project/stars.txt"));
     assert_eq!(stars.unwrap(), "two\nthree\n");
     // The model was shown what was said at the desk, where nothing has happened since.
     let input = json!(model_there.requests()).to_string();
-    assert!(input.contains("done: added") && (input.contains(WORK) || way == Way::Cut), "{input}");
-    if way == Way::Moved {
+    assert!(
+        input.contains("done: added") && (input.contains(WORK) || scenario == Scenario::PowerLoss),
+        "{input}"
+    );
+    if scenario == Scenario::Moved {
         assert!(!is_running(&folder.join("late")).await, "the command goes on at the desk");
-        let told = || seat.terminal.screen().matches("has moved to sofa").count();
+        let told = || client.terminal.screen().matches("has moved to sofa").count();
         let before = told();
-        seat.types("are you there", || told() > before).await;
+        client.type_until("are you there", || told() > before).await;
     }
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
-    assert!(way == Way::Cut || !seat.model.requests().iter().any(went_on), "{seat}");
+    assert!(
+        scenario == Scenario::PowerLoss || !client.model.requests().iter().any(went_on),
+        "{client}"
+    );
     std::fs::write(folder.join("late"), "").unwrap();
-    if way == Way::Moved {
+    if scenario == Scenario::Moved {
         // It comes back, though its old terminal is still open.
         let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.success();
-        order(&desk, &moved, "back again").await;
+        prompt(&desk, &moved, "back again").await;
         answers(&desk, "done: back").await;
-        assert!(json!(seat.model.requests()).to_string().contains("I went on"));
+        assert!(json!(client.model.requests()).to_string().contains("I went on"));
         assert!(here.path().join("project/returned").exists());
-        is_counted_once(&sofa, [("desk", &seat.model), ("sofa", &model_there)]).await;
+        is_counted_once(&sofa, [("desk", &client.model), ("sofa", &model_there)]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_goes_on_on_another_machine_in_the_middle_of_a_task() {
-    goes_on(Program::Claude, Way::Moved).await;
+    check_move(Program::Claude, Scenario::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_goes_on_on_another_machine_in_the_middle_of_a_task() {
-    goes_on(Program::CodexOfServer, Way::Moved).await;
+    check_move(Program::CodexWithServer, Scenario::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_goes_on_from_a_copy_when_the_power_is_cut() {
-    goes_on(Program::Claude, Way::Cut).await;
+    check_move(Program::Claude, Scenario::PowerLoss).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_goes_on_from_a_copy_when_the_power_is_cut() {
-    goes_on(Program::CodexOfServer, Way::Cut).await;
+    check_move(Program::CodexWithServer, Scenario::PowerLoss).await;
 }

@@ -23,7 +23,7 @@ impl Phone {
         Some(Self { browser, url: node.http().url().to_owned() })
     }
 
-    pub(crate) fn opens(&mut self, path: &str) {
+    pub(crate) fn open(&mut self, path: &str) {
         self.browser.open(&format!("{}{path}", self.url));
     }
 
@@ -41,25 +41,25 @@ impl Phone {
     }
 
     /// Taps something as soon as it is there.
-    pub(crate) fn taps(&mut self, selector: &str) {
+    pub(crate) fn tap(&mut self, selector: &str) {
         let element = format!("document.querySelector({})", json!(selector));
         self.browser.wait_for(&element);
         self.browser.run(&format!("{element}.click()"));
     }
 
     /// Types into a field.
-    pub(crate) fn fills(&mut self, selector: &str, words: &str) {
+    pub(crate) fn fill(&mut self, selector: &str, words: &str) {
         let field = format!("document.querySelector({})", json!(selector));
         self.browser.wait_for(&format!("{field}?.value === ''"));
         self.browser.run(&format!("{field}.value = {}", json!(words)));
     }
 
     /// Writes the next message of a session, and sends it with one of the buttons.
-    pub(crate) fn writes(&mut self, words: &str, button: &str) {
+    pub(crate) fn send(&mut self, words: &str, button: &str) {
         let button = format!("#say button[value={button}]");
         self.browser.wait_for(&format!("document.querySelector('{button}')"));
         self.browser
             .run(&format!("document.querySelector('#say textarea').value = {}", json!(words)));
-        self.taps(&button);
+        self.tap(&button);
     }
 }

@@ -8,8 +8,8 @@ use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::agents::seat::{Program, Seat};
-use crate::agents::{clients, is_seen};
+use crate::agents::seat::{Program, TerminalClient};
+use crate::agents::{clients, wait_for_status};
 
 const SECRET: &str = "hunter2";
 
@@ -34,16 +34,16 @@ async fn keeps_prompts_private(program: Program) {
     let model = Model::start(folder.path(), "private", &steps).await;
     let command = program.command(&clients, &home, &model);
     program.connect(&desk, &home).await;
-    let seat = Seat::start(program, "private", model, &command).await;
+    let client = TerminalClient::start(program, "private", model, &command).await;
 
-    seat.says(&format!("use the password {SECRET} to migrate")).await;
-    is_seen(&other, "first", "listening").await;
+    client.prompt(&format!("use the password {SECRET} to migrate")).await;
+    wait_for_status(&other, "first", "listening").await;
     if program == Program::Claude {
         // The branch is named after the first prompt.
-        seat.types("/branch", || seat.terminal.screen().contains("Branched")).await;
+        client.type_until("/branch", || client.terminal.screen().contains("Branched")).await;
     }
-    seat.says(&format!("{SECRET} again")).await;
-    is_seen(&other, "second", "listening").await;
+    client.prompt(&format!("{SECRET} again")).await;
+    wait_for_status(&other, "second", "listening").await;
 
     converge(&[&desk, &other], TIMEOUT).await;
     let found = Command::new("grep").args(["-rlF", SECRET]).arg(other.data()).output().unwrap();
@@ -52,8 +52,10 @@ async fn keeps_prompts_private(program: Program) {
     assert!(!peers.contains(SECRET), "{peers}");
 
     if program == Program::Claude {
-        seat.types("/rename Migration", || seat.terminal.screen().contains("renamed")).await;
-        seat.terminal.enter("go on").await;
+        client
+            .type_until("/rename Migration", || client.terminal.screen().contains("renamed"))
+            .await;
+        client.terminal.enter("go on").await;
         has_title(&other, "Migration").await;
     }
 }

@@ -10,8 +10,8 @@ use nexus_tests::scripted::Home;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, Seat, reached, step};
-use crate::agents::{answers, clients, is_seen};
+use crate::agents::seat::{Program, TerminalClient, step, wait_for_marker};
+use crate::agents::{answers, clients, wait_for_status};
 
 const DAY_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -36,7 +36,7 @@ fn asks(of: Program, folder: &Path) -> Value {
     ])
 }
 
-async fn is_resumed(answerer: Program) {
+async fn check_resume(answerer: Program) {
     let Some(clients) = clients() else { return };
     let binary = match command::conformance_binary() {
         Ok(binary) => Some(binary),
@@ -51,28 +51,28 @@ async fn is_resumed(answerer: Program) {
     node.start(&[]).await;
 
     let answering = ("answering", answers(answerer, folder));
-    let answering = Seat::take(&clients, answerer, answering, &node, folder).await;
+    let answering = TerminalClient::launch(&clients, answerer, answering, &node, folder).await;
     let asking = ("asking", asks(Program::Claude, folder));
-    let asking = Seat::take(&clients, Program::Claude, asking, &node, folder).await;
-    reached(folder, "named", &[&asking, &answering]).await;
-    let id = text(&is_seen(&node, "answerer", "listening").await["id"]);
-    let model = answering.closes();
-    is_seen(&node, "answerer", "offline").await;
-    asking.says("ask the other one").await;
-    reached(folder, "sent", &[&asking]).await;
+    let asking = TerminalClient::launch(&clients, Program::Claude, asking, &node, folder).await;
+    wait_for_marker(folder, "named", &[&asking, &answering]).await;
+    let id = text(&wait_for_status(&node, "answerer", "listening").await["id"]);
+    let model = answering.close();
+    wait_for_status(&node, "answerer", "offline").await;
+    asking.prompt("ask the other one").await;
+    wait_for_marker(folder, "sent", &[&asking]).await;
 
     std::fs::write(node.data().join("clock-ahead"), DAY_MILLIS.to_string()).unwrap();
     let home = Home::new(folder, "answering");
     let mut resume = answerer.command(&clients, &home, &model);
     let (_, session) = id.split_once(':').unwrap();
     resume.args([if answerer == Program::Claude { "--resume" } else { "resume" }, session]);
-    let answering = Seat::start(answerer, "answering", model, &resume).await;
+    let answering = TerminalClient::start(answerer, "answering", model, &resume).await;
     // The hooks of Codex say nothing before its user does.
     if answerer == Program::Codex {
-        answering.says("good morning").await;
+        answering.prompt("good morning").await;
     }
-    reached(folder, "thanks", &[&asking, &answering]).await;
-    let (ping, pong) = (answering.has_read_once("ping"), asking.has_read_once("pong"));
+    wait_for_marker(folder, "thanks", &[&asking, &answering]).await;
+    let (ping, pong) = (answering.assert_read_once("ping"), asking.assert_read_once("pong"));
     // A day lies between them.
     let day = |message: &Value| text(&message["createdAt"])[..10].to_owned();
     assert!(day(&ping) < day(&pong), "{ping} {pong}");
@@ -80,10 +80,10 @@ async fn is_resumed(answerer: Program) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_reads_a_message_when_it_is_resumed_a_day_later() {
-    is_resumed(Program::Claude).await;
+    check_resume(Program::Claude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_reads_a_message_when_it_is_resumed_a_day_later() {
-    is_resumed(Program::Codex).await;
+    check_resume(Program::Codex).await;
 }

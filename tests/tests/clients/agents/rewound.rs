@@ -11,7 +11,7 @@ use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::CLIENT;
+use crate::agents::seat::CLIENT_TIMEOUT;
 use crate::agents::steered::machine;
 
 /// The prompts of these tests, in the order in which they are sent.
@@ -49,7 +49,9 @@ impl Agent {
     }
 
     fn until(&self, is_it: impl Fn(&Value) -> bool) -> Value {
-        std::iter::repeat_with(|| self.lines.recv_timeout(CLIENT).unwrap()).find(is_it).unwrap()
+        std::iter::repeat_with(|| self.lines.recv_timeout(CLIENT_TIMEOUT).unwrap())
+            .find(is_it)
+            .unwrap()
     }
 
     fn call(&mut self, method: &str, params: &Value) -> Value {
@@ -76,7 +78,7 @@ impl Agent {
     /// Closes the input, and waits until the agent has written its files and ended.
     fn finish(mut self) {
         drop(self.child.stdin.take());
-        while self.lines.recv_timeout(CLIENT).is_ok() {}
+        while self.lines.recv_timeout(CLIENT_TIMEOUT).is_ok() {}
     }
 }
 

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// How long a client may take from one point of the script to the next.
-pub(crate) const CLIENT: Duration = Duration::from_secs(90);
+pub(crate) const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long a key may have no effect before it is pressed again.
-const PRESS_AGAIN: Duration = Duration::from_secs(3);
+const KEY_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// What the clients are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,13 +24,13 @@ pub(crate) enum Program {
     Claude,
     Codex,
     /// Codex, whose terminals share a server.
-    CodexOfServer,
+    CodexWithServer,
     /// The same, and it asks before a command leaves its sandbox.
-    CodexThatAsks,
+    CodexWithApprovals,
 }
 
 impl Program {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         if self == Self::Claude { "claude" } else { "codex" }
     }
 
@@ -45,7 +45,7 @@ impl Program {
             Self::Claude => {
                 json!({"tool": format!("mcp__plugin_nexus_n2n-nexus__{tool}"), "input": input})
             }
-            Self::Codex | Self::CodexOfServer | Self::CodexThatAsks => {
+            Self::Codex | Self::CodexWithServer | Self::CodexWithApprovals => {
                 json!({"tool": tool, "namespace": "mcp__n2n_nexus", "input": input})
             }
         }
@@ -55,7 +55,7 @@ impl Program {
     pub(crate) fn shell(self, command: &str) -> Value {
         match self {
             Self::Claude => json!({"tool": "Bash", "input": {"command": command}}),
-            Self::Codex | Self::CodexOfServer | Self::CodexThatAsks => {
+            Self::Codex | Self::CodexWithServer | Self::CodexWithApprovals => {
                 json!({"tool": "exec_command", "input": {"cmd": command}})
             }
         }
@@ -72,7 +72,7 @@ impl Program {
     }
 
     fn has_server(self) -> bool {
-        matches!(self, Self::CodexOfServer | Self::CodexThatAsks)
+        matches!(self, Self::CodexWithServer | Self::CodexWithApprovals)
     }
 
     /// Returns the command that a person types in the project folder of a home.
@@ -80,8 +80,8 @@ impl Program {
         match self {
             Self::Claude => clients.interactive_claude(home, model),
             Self::Codex => clients.interactive_codex(home, model),
-            Self::CodexOfServer | Self::CodexThatAsks => {
-                clients.codex_with_server(home, model, self == Self::CodexThatAsks)
+            Self::CodexWithServer | Self::CodexWithApprovals => {
+                clients.codex_with_server(home, model, self == Self::CodexWithApprovals)
             }
         }
     }
@@ -89,7 +89,7 @@ impl Program {
     /// Connects it with a node, as its user would.
     pub(crate) async fn connect(self, node: &Node, home: &Home) {
         let mut install = Command::new(command::binary());
-        install.args(["install", self.word()]).env("NEXUS_ROOT", node.data());
+        install.args(["install", self.name()]).env("NEXUS_ROOT", node.data());
         install.env("HOME", home.path()).env_remove("CLAUDE_CONFIG_DIR").env_remove("CODEX_HOME");
         let _connected = command::run(install).await.success();
     }
@@ -102,7 +102,7 @@ pub(crate) fn step(mut step: Value, extra: Value) -> Value {
 }
 
 /// A client in a terminal, with its model.
-pub(crate) struct Seat {
+pub(crate) struct TerminalClient {
     pub(crate) terminal: Terminal,
     pub(crate) model: Model,
     name: &'static str,
@@ -110,9 +110,9 @@ pub(crate) struct Seat {
     _server: Option<Running>,
 }
 
-impl Seat {
+impl TerminalClient {
     /// Connects a client with a node, starts it in a home of its own and says hello.
-    pub(crate) async fn take(
+    pub(crate) async fn launch(
         clients: &Clients,
         program: Program,
         (name, steps): (&'static str, Value),
@@ -120,11 +120,11 @@ impl Seat {
         folder: &Path,
     ) -> Self {
         let model = Model::start(folder, name, &steps).await;
-        Self::sit(clients, program, name, (&Home::new(folder, name), model), node).await
+        Self::launch_in(clients, program, name, (&Home::new(folder, name), model), node).await
     }
 
-    /// As [`Self::take`], in a home and with a model that are there already.
-    pub(crate) async fn sit(
+    /// As [`Self::launch`], in a home and with a model that are there already.
+    pub(crate) async fn launch_in(
         clients: &Clients,
         program: Program,
         name: &'static str,
@@ -135,9 +135,9 @@ impl Seat {
         program.connect(node, home).await;
         let server =
             if program.has_server() { Some(clients.codex_server(home).await) } else { None };
-        let seat = Self { _server: server, ..Self::start(program, name, model, &command).await };
-        seat.says("hello").await;
-        seat
+        let client = Self { _server: server, ..Self::start(program, name, model, &command).await };
+        client.prompt("hello").await;
+        client
     }
 
     /// Starts a client, and waits until its user can type.
@@ -152,12 +152,12 @@ impl Seat {
             terminal.shows("2. Trust all and continue").await;
             // A key that comes too early is lost.
             let mut pressed: Option<Instant> = None;
-            wait::until("trust in the hooks", CLIENT, async || {
+            wait::until("trust in the hooks", CLIENT_TIMEOUT, async || {
                 let screen = terminal.screen();
                 if screen.contains("› 2. Trust all and continue") {
                     return Ok(());
                 }
-                let is_lost = pressed.is_none_or(|pressed| pressed.elapsed() > PRESS_AGAIN);
+                let is_lost = pressed.is_none_or(|pressed| pressed.elapsed() > KEY_RETRY_DELAY);
                 if is_lost && screen.contains("› 1. ") {
                     terminal.press(&["Down"]);
                     pressed = Some(Instant::now());
@@ -173,31 +173,31 @@ impl Seat {
     }
 
     /// Types a line, and waits until the model has answered to it.
-    pub(crate) async fn says(&self, line: &str) {
+    pub(crate) async fn prompt(&self, line: &str) {
         let before = self.model.steps().len();
-        self.types(line, || self.model.steps().len() > before).await;
+        self.type_until(line, || self.model.steps().len() > before).await;
     }
 
     /// Types a line, and waits for what it leads to. Keys that come as fast as these can be taken
     /// for a paste, in which Enter only ends a line: then it is pressed again.
-    pub(crate) async fn types(&self, line: &str, is_done: impl Fn() -> bool) {
+    pub(crate) async fn type_until(&self, line: &str, is_done: impl Fn() -> bool) {
         self.terminal.enter(line).await;
-        self.repeats(&["Enter"], line, is_done).await;
+        self.repeat_keys(&["Enter"], line, is_done).await;
     }
 
     /// Presses keys in a dialog, and waits for their effect. Keys that come too early are lost.
-    pub(crate) async fn presses(&self, keys: &[&str], is_done: impl Fn() -> bool) {
+    pub(crate) async fn press_until(&self, keys: &[&str], is_done: impl Fn() -> bool) {
         self.terminal.press(keys);
-        self.repeats(keys, &format!("an answer to {keys:?}"), is_done).await;
+        self.repeat_keys(keys, &format!("an answer to {keys:?}"), is_done).await;
     }
 
-    async fn repeats(&self, keys: &[&str], what: &str, is_done: impl Fn() -> bool) {
+    async fn repeat_keys(&self, keys: &[&str], what: &str, is_done: impl Fn() -> bool) {
         let mut pressed = Instant::now();
-        wait::until(what, CLIENT, async || {
+        wait::until(what, CLIENT_TIMEOUT, async || {
             if is_done() {
                 return Ok(());
             }
-            if pressed.elapsed() > PRESS_AGAIN {
+            if pressed.elapsed() > KEY_RETRY_DELAY {
                 self.terminal.press(keys);
                 pressed = Instant::now();
             }
@@ -213,12 +213,12 @@ impl Seat {
     }
 
     /// Its user closes the terminal. The model stays, for whoever goes on with the conversation.
-    pub(crate) fn closes(self) -> Model {
+    pub(crate) fn close(self) -> Model {
         self.model
     }
 
     /// Checks that its model was given a message once, and returns it.
-    pub(crate) fn has_read_once(&self, message: &str) -> Value {
+    pub(crate) fn assert_read_once(&self, message: &str) -> Value {
         let steps = self.model.steps();
         let results = steps.iter().filter_map(|(_, result)| result.as_str());
         // Codex says more than the result.
@@ -231,7 +231,7 @@ impl Seat {
     }
 }
 
-impl fmt::Display for Seat {
+impl fmt::Display for TerminalClient {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let steps = json!(self.model.steps());
         write!(out, "{}: {steps:#}\n{}", self.name, self.terminal.screen())
@@ -239,19 +239,19 @@ impl fmt::Display for Seat {
 }
 
 /// All who take part, to be shown if they do not come to a point of the script.
-struct All<'a>(&'a [&'a Seat]);
+struct All<'a>(&'a [&'a TerminalClient]);
 
 impl fmt::Display for All<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|seat| writeln!(out, "{seat}"))
+        self.0.iter().try_for_each(|client| writeln!(out, "{client}"))
     }
 }
 
 /// Waits for a point of the script.
-pub(crate) async fn reached(folder: &Path, point: &str, seats: &[&Seat]) {
-    wait::until(point, CLIENT, async || {
-        seats.iter().for_each(|seat| seat.check());
-        if folder.join(point).exists() { Ok(()) } else { Err(All(seats)) }
+pub(crate) async fn wait_for_marker(folder: &Path, point: &str, terminals: &[&TerminalClient]) {
+    wait::until(point, CLIENT_TIMEOUT, async || {
+        terminals.iter().for_each(|client| client.check());
+        if folder.join(point).exists() { Ok(()) } else { Err(All(terminals)) }
     })
     .await;
 }

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use crate::agents::asked::asked;
 use crate::agents::clients;
 use crate::agents::phone::Phone;
-use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
 
 /// What the user types, and the agent works on.
 pub(crate) const WORK: &str = "count the stars";
 
 /// Returns a step that runs a command until its turn is ended.
-pub(crate) fn works(of: Program, folder: &Path) -> Value {
+pub(crate) fn busy_step(of: Program, folder: &Path) -> Value {
     let (busy, late) = (folder.join("busy"), folder.join("late"));
     // Codex only looks away from a command that is interrupted: this one ends then.
     let command = format!(
@@ -26,7 +26,8 @@ pub(crate) fn works(of: Program, folder: &Path) -> Value {
         busy.display(),
         late.display()
     );
-    let runs = if of == Program::CodexThatAsks { of.asking(&command) } else { of.shell(&command) };
+    let runs =
+        if of == Program::CodexWithApprovals { of.asking(&command) } else { of.shell(&command) };
     step(runs, json!({"after": WORK}))
 }
 
@@ -44,19 +45,23 @@ pub(crate) fn machine(name: &str, clients: &Clients, home: &Home, model: &Model)
 
 /// Waits until another machine sees the session at the desk like this.
 pub(crate) async fn session(node: &Node, device: &str, is_working: bool) -> Value {
-    wait::until(&format!("a session on {device}, at work: {is_working}"), CLIENT, async || {
-        let path = format!("/api/coding/sessions?device={device}");
-        let list = node.http().get(&path).await.unwrap_or_default();
-        let found = list["sessions"].as_array().cloned().unwrap_or_default();
-        let is_it = |session: &Value| (session["status"] == "running") == is_working;
-        found.into_iter().find(is_it).ok_or(list)
-    })
+    wait::until(
+        &format!("a session on {device}, at work: {is_working}"),
+        CLIENT_TIMEOUT,
+        async || {
+            let path = format!("/api/coding/sessions?device={device}");
+            let list = node.http().get(&path).await.unwrap_or_default();
+            let found = list["sessions"].as_array().cloned().unwrap_or_default();
+            let is_it = |session: &Value| (session["status"] == "running") == is_working;
+            found.into_iter().find(is_it).ok_or(list)
+        },
+    )
     .await
 }
 
 /// Waits until the last run on the desk has ended, and returns it.
 pub(crate) async fn last_run(node: &Node) -> Value {
-    wait::until("the end of a run", CLIENT, async || {
+    wait::until("the end of a run", CLIENT_TIMEOUT, async || {
         let mut view = node.http().get("/api/coding?device=desk").await.unwrap_or_default();
         if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
     })
@@ -64,14 +69,14 @@ pub(crate) async fn last_run(node: &Node) -> Value {
 }
 
 /// Returns a step that asks whether it may make a folder of the name that the user types.
-pub(crate) fn asks_for(of: Program, folder: &Path, name: &str) -> Value {
+pub(crate) fn approval_step(of: Program, folder: &Path, name: &str) -> Value {
     step(of.asking(&format!("mkdir '{}'", folder.join(name).display())), json!({"after": name}))
 }
 
 /// Has the agent ask twice, with its dialog on the screen: once it may, once not.
-async fn is_answered(
+async fn answer_approvals(
     program: Program,
-    seat: &Seat,
+    client: &TerminalClient,
     (sofa, phone): (&Node, &mut Phone),
     folder: &Path,
 ) {
@@ -80,95 +85,95 @@ async fn is_answered(
         false => ("shell", "run the following"),
     };
     for (line, button, point) in [("allowed", "allow", "one"), ("denied", "deny", "two")] {
-        seat.types(line, || seat.terminal.screen().contains(dialog)).await;
+        client.type_until(line, || client.terminal.screen().contains(dialog)).await;
         assert_eq!(asked(sofa, tool).await["device"], "desk");
         phone.shows("mkdir");
-        phone.taps(&format!("#to-approve button[value={button}]"));
-        reached(folder, point, &[seat]).await;
-        phone.shows(&format!("{line}, {} on desk, by anna", program.word()));
-        seat.terminal.shows(&format!("done: {point}")).await;
+        phone.tap(&format!("#to-approve button[value={button}]"));
+        wait_for_marker(folder, point, &[client]).await;
+        phone.shows(&format!("{line}, {} on desk, by anna", program.name()));
+        client.terminal.shows(&format!("done: {point}")).await;
     }
     assert!(folder.join("allowed").exists() && !folder.join("denied").exists());
-    seat.terminal.shows("anna has answered this").await;
+    client.terminal.shows("anna has answered this").await;
 }
 
-async fn is_steered(program: Program) {
+async fn check_remote_control(program: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
     let steps = json!([
         {"text": "ready"},
-        asks_for(program, folder, "allowed"), says("", folder, "one"),
-        asks_for(program, folder, "denied"), says("", folder, "two"),
-        works(program, folder),
+        approval_step(program, folder, "allowed"), says("", folder, "one"),
+        approval_step(program, folder, "denied"), says("", folder, "two"),
+        busy_step(program, folder),
         says("go on", folder, "here"),
         says("from the sofa", folder, "there"),
     ]);
     let home = Home::new(folder, "desk");
-    permits(&home, &json!({"ask": ["Bash(mkdir:*)", "Bash(touch:*)"]}));
+    set_permissions(&home, &json!({"ask": ["Bash(mkdir:*)", "Bash(touch:*)"]}));
     let model = Model::start(folder, "desk", &steps).await;
     let desk = machine("desk", &clients, &home, &model);
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
     let (desk, sofa) = (&nodes[1], &nodes[2]);
     let Some(mut phone) = Phone::at(sofa).await else { return };
     let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
-    let seat = Seat::sit(&clients, program, "desk", (&home, model), desk).await;
-    is_answered(program, &seat, (sofa, &mut phone), folder).await;
+    let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;
+    answer_approvals(program, &client, (sofa, &mut phone), folder).await;
 
     // What it asks now is answered at the keyboard, and the page says so while the command runs.
-    seat.types(WORK, || folder.join("busy").exists()).await;
+    client.type_until(WORK, || folder.join("busy").exists()).await;
     phone.shows("answered at the keyboard");
     let id = text(&session(sofa, "desk", true).await["id"]);
-    phone.opens("/agents");
+    phone.open("/agents");
     phone.shows("at work");
-    phone.taps(&format!("a.title[href*='{id}']"));
+    phone.tap(&format!("a.title[href*='{id}']"));
     phone.shows(WORK);
-    phone.taps("button[value=interrupt]");
+    phone.tap("button[value=interrupt]");
     session(sofa, "desk", false).await;
     std::fs::write(folder.join("late"), "").unwrap();
     // Whoever sits there goes on as after a key of their own.
-    seat.types("go on", || folder.join("here").exists()).await;
+    client.type_until("go on", || folder.join("here").exists()).await;
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
-    assert!(!seat.model.requests().iter().any(went_on), "{seat}");
+    assert!(!client.model.requests().iter().any(went_on), "{client}");
     phone.shows("done: here");
     phone.shows("tokens: 1 in, 1 out");
     // Only its command was ended: mail still wakes it.
     if program == Program::Claude {
         let hooks = desk.http().get("/api/hook").await.unwrap();
         assert_eq!(hooks["conversations"][0]["waits"], "monitor", "{hooks}");
-        phone.writes("are you awake", "write");
-        seat.terminal.shows("waiting").await;
-        phone.opens(&format!("/agents/claude:{id}@desk"));
+        phone.send("are you awake", "write");
+        client.terminal.shows("waiting").await;
+        phone.open(&format!("/agents/claude:{id}@desk"));
         phone.shows("are you awake");
         phone.shows("waiting");
     }
     session(sofa, "desk", false).await;
 
-    phone.writes("from the sofa", if program == Program::Claude { "take" } else { "send" });
+    phone.send("from the sofa", if program == Program::Claude { "take" } else { "send" });
     let run = last_run(sofa).await;
     assert_eq!((&run["status"], &run["resumed"]), (&json!("done"), &json!(true)), "{run}");
     assert_eq!(run["output"], "done: there", "{run}");
     phone.shows("tokens: 1 in, 1 out");
     if program == Program::Claude {
-        wait::until("its end", CLIENT, async || {
-            seat.terminal.has_ended().then_some(()).ok_or(&seat)
+        wait::until("its end", CLIENT_TIMEOUT, async || {
+            client.terminal.has_ended().then_some(()).ok_or(&client)
         })
         .await;
     } else {
-        seat.terminal.shows("done: there").await;
+        client.terminal.shows("done: there").await;
     }
-    phone.opens("/agents/usage?per=machine");
-    phone.shows(&format!("desk\n{0}\n{0}\n0", answered(&seat.model)));
+    phone.open("/agents/usage?per=machine");
+    phone.shows(&format!("desk\n{0}\n{0}\n0", response_count(&client.model)));
     phone.shows("leader has not let you see");
 }
 
 /// Returns how often a model has answered in a conversation: each time with a token in and one out.
-pub(crate) fn answered(model: &Model) -> usize {
+pub(crate) fn response_count(model: &Model) -> usize {
     model.requests().iter().filter(|request| request["tools"] != json!([])).count()
 }
 
 /// Writes what Claude Code may do in a home, and what it asks for.
-pub(crate) fn permits(home: &Home, permissions: &Value) {
+pub(crate) fn set_permissions(home: &Home, permissions: &Value) {
     let (folder, settings) = (home.path().join(".claude"), json!({"permissions": permissions}));
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("settings.json"), settings.to_string()).unwrap();
@@ -176,10 +181,10 @@ pub(crate) fn permits(home: &Home, permissions: &Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_in_a_terminal_is_steered_from_another_machine() {
-    is_steered(Program::Claude).await;
+    check_remote_control(Program::Claude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_in_a_terminal_is_steered_from_another_machine() {
-    is_steered(Program::CodexThatAsks).await;
+    check_remote_control(Program::CodexWithApprovals).await;
 }

@@ -9,7 +9,7 @@ use nexus_tests::command::{self, Output};
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
 
-use super::{nexus, typed};
+use super::{nexus, nexus_command};
 
 /// Returns the finding that has these words in it, and checks that the exit code fits all of them.
 fn finding(ended: &Output, words: &str) -> (String, String) {
@@ -22,8 +22,8 @@ fn finding(ended: &Output, words: &str) -> (String, String) {
     (text(&found["grade"]), found["cure"].as_str().unwrap_or_default().to_owned())
 }
 
-fn says(grade: &str, cure: &str) -> (String, String) {
-    (grade.to_owned(), cure.to_owned())
+fn says(grade: &str, fix: &str) -> (String, String) {
+    (grade.to_owned(), fix.to_owned())
 }
 
 /// Has Codex remember that its user trusts all hooks, as it writes that itself.
@@ -58,29 +58,29 @@ async fn what_is_wrong_is_named_with_its_cure_until_all_is_well() {
     let ended = doctor().await;
     assert_eq!(finding(&ended, "the node desk answers"), says("ok", ""));
     assert_eq!(finding(&ended, "the clock of this machine agrees"), says("ok", ""));
-    let cure = says("wrong", "nexus install codex");
-    assert_eq!(finding(&ended, "Codex does not have nexus yet"), cure);
+    let fix = says("wrong", "nexus install codex");
+    assert_eq!(finding(&ended, "Codex does not have nexus yet"), fix);
 
     let _installed = nexus(home, &["install", "codex", "--data", &data]).await.success();
     let ended = doctor().await;
     assert_eq!(finding(&ended, "the MCP server that Codex starts answers"), says("ok", ""));
-    let (grade, cure) = finding(&ended, "Codex runs 8 of the hooks of nexus only after");
-    assert!(grade == "wrong" && cure.contains("Trust all and continue"), "{ended}");
+    let (grade, fix) = finding(&ended, "Codex runs 8 of the hooks of nexus only after");
+    assert!(grade == "wrong" && fix.contains("Trust all and continue"), "{ended}");
     trust(&home.join(".codex"));
     let well = doctor().await.success();
     assert!(!well.stdout.contains("trusted"), "{well}");
 
     // Installed for one folder of Claude Code, and started with another one.
     let _installed = nexus(home, &["install", "claude", "--data", &data]).await.success();
-    let mut elsewhere = typed(home, &["doctor", "claude", "--json", "--data", &data]);
+    let mut elsewhere = nexus_command(home, &["doctor", "claude", "--json", "--data", &data]);
     elsewhere.env("CLAUDE_CONFIG_DIR", home.join("office"));
     let ended = command::run(elsewhere).await;
-    let cure = says("wrong", "nexus install claude");
-    assert_eq!(finding(&ended, "Claude Code does not have nexus yet, in "), cure);
+    let fix = says("wrong", "nexus install claude");
+    assert_eq!(finding(&ended, "Claude Code does not have nexus yet, in "), fix);
 
     std::fs::remove_dir_all(home.join(".claude/skills/nexus/hooks")).unwrap();
     let ended = doctor().await;
-    assert_eq!(finding(&ended, "Claude Code has only a part of nexus"), cure);
+    assert_eq!(finding(&ended, "Claude Code has only a part of nexus"), fix);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,7 +90,7 @@ async fn tools_that_a_conversation_has_twice_are_named_with_their_cure() {
     let project = home.join("src/shop/web");
     std::fs::create_dir_all(&project).unwrap();
     let run = async |arguments: &[&str]| {
-        let mut command = typed(home, arguments);
+        let mut command = nexus_command(home, arguments);
         command.current_dir(&project);
         command::run(command).await
     };
@@ -121,10 +121,10 @@ async fn tools_that_a_conversation_has_twice_are_named_with_their_cure() {
     for (client, title) in [("claude", "Claude Code"), ("codex", "Codex"), ("cursor", "Cursor")] {
         let twice = format!("{title} has the tools of nexus twice, because of the server");
         let ended = doctor(client).await;
-        let cure = format!("nexus install {client}");
-        assert_eq!(finding(&ended, &format!("{twice} mine in ")), says("wrong", &cure));
-        let (grade, cure) = finding(&ended, &format!("{twice} shop in "));
-        assert!(grade == "warning" && cure.starts_with("take it out there, or "), "{ended}");
+        let fix = format!("nexus install {client}");
+        assert_eq!(finding(&ended, &format!("{twice} mine in ")), says("wrong", &fix));
+        let (grade, fix) = finding(&ended, &format!("{twice} shop in "));
+        assert!(grade == "warning" && fix.starts_with("take it out there, or "), "{ended}");
 
         let installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.success();
         assert!(installed.stderr.contains(&format!("{twice} shop in ")), "{installed}");
@@ -163,7 +163,7 @@ async fn a_clock_that_is_wrong_is_named_with_its_cure() {
     }
     let own = answers["/api/cluster"]["members"][0].clone();
     assert_eq!(own["clockAheadMillis"], 0, "{own}");
-    for (name, ahead, grade, cure) in [
+    for (name, ahead, grade, fix) in [
         ("desk", 7_200_000, "wrong", "timedatectl set-ntp true"),
         ("lap", -7_200_000, "warning", "timedatectl set-ntp true there"),
     ] {
@@ -177,7 +177,7 @@ async fn a_clock_that_is_wrong_is_named_with_its_cure() {
         answers.get_mut("/api/cluster").unwrap()["members"] = json!(members);
         let endpoint = replay(answers);
         let ended = nexus(folder.path(), &["doctor", "--json", "--endpoint", &endpoint]).await;
-        assert_eq!(finding(&ended, "2 hours"), says(grade, cure), "{ended}");
+        assert_eq!(finding(&ended, "2 hours"), says(grade, fix), "{ended}");
     }
 }
 
@@ -196,12 +196,12 @@ async fn the_cure_of_a_conversation_that_nothing_wakes_is_not_what_was_done_alre
         [("claude", "claude --continue"), ("codex", "codex app-server daemon start")]
     {
         let nothing = format!("nothing wakes {client}:1");
-        let cure = format!("nexus install {client}, then start it anew");
-        assert_eq!(finding(&doctor().await, &nothing), says("warning", &cure));
+        let fix = format!("nexus install {client}, then start it anew");
+        assert_eq!(finding(&doctor().await, &nothing), says("warning", &fix));
         let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.success();
-        let (grade, cure) = finding(&doctor().await, &nothing);
-        assert!(grade == "warning" && cure.starts_with("type something there"), "{cure}");
-        assert!(cure.contains(words) && !cure.contains("nexus install"), "{cure}");
+        let (grade, fix) = finding(&doctor().await, &nothing);
+        assert!(grade == "warning" && fix.starts_with("type something there"), "{fix}");
+        assert!(fix.contains(words) && !fix.contains("nexus install"), "{fix}");
     }
 }
 
@@ -221,7 +221,8 @@ async fn doctor_names_leftovers_of_n2n_nexus() {
         std::fs::write(home.join(path), text).unwrap();
     }
     let run = async |verb: &str| {
-        let mut command = typed(home, &[verb, "claude", "--json", "--endpoint", "127.0.0.1:1"]);
+        let mut command =
+            nexus_command(home, &[verb, "claude", "--json", "--endpoint", "127.0.0.1:1"]);
         command.current_dir(home.join("shop"));
         command::run(command).await
     };

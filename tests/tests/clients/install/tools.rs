@@ -11,14 +11,14 @@ use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::skip;
 use serde_json::{Value, json};
 
-use super::{CLIENT, nexus};
+use super::{CLIENT_TIMEOUT, nexus};
 
 /// Returns the names of all tools that the client offers, after `nexus install` in a home with this
 /// file.
 async fn offered(
     client: &str,
     (file, text): (&str, &str),
-    way: impl Fn(&Clients, &Home, &Model) -> Command,
+    launch: impl Fn(&Clients, &Home, &Model) -> Command,
 ) -> Option<Vec<String>> {
     let clients = match Clients::find() {
         Ok(clients) => clients,
@@ -40,9 +40,9 @@ async fn offered(
     std::fs::create_dir(&on_path).unwrap();
     symlink(command::binary(), on_path.join("nexus")).unwrap();
     let model = Model::start(folder.path(), client, &json!([{"text": "all is seen"}])).await;
-    let mut started = way(&clients, &home, &model);
+    let mut started = launch(&clients, &home, &model);
     started.env("PATH", format!("{}:/usr/bin:/bin", on_path.display()));
-    let ended = Running::start(started).wait(CLIENT).await;
+    let ended = Running::start(started).wait(CLIENT_TIMEOUT).await;
     assert!(ended.status.success() && ended.stdout.contains("all is seen"), "{ended}");
     let requests = model.requests();
     let step = requests.iter().find(|request| !request["step"].is_null()).unwrap();
@@ -106,7 +106,7 @@ async fn claude_code_asks_nobody_once_the_named_rule_is_in_its_settings() {
         std::fs::write(home.path().join(".claude/settings.json"), settings).unwrap();
         let script = json!([call, {"text": "all is seen", "expect": answer}]);
         let model = Model::start(folder.path(), name, &script).await;
-        let ended = Running::start(asking(&clients, &home, &model)).wait(CLIENT).await;
+        let ended = Running::start(asking(&clients, &home, &model)).wait(CLIENT_TIMEOUT).await;
         assert_eq!(model.mismatch(), None, "{name}: {ended}");
     }
     let again = nexus(home.path(), &["uninstall", "claude"]).await.success();
