@@ -2,17 +2,17 @@
 #![expect(clippy::print_stderr, reason = "all of this file is a test")]
 
 mod agents;
+mod chat;
+mod coverage;
 mod documents;
 mod hook;
 mod http;
-mod kinds;
+mod large_bodies;
 mod mail;
 mod maintenance;
 mod meetings;
 mod projects;
-mod rest;
 mod table;
-mod talk;
 mod tasks;
 mod team;
 
@@ -30,7 +30,7 @@ use crate::node::Node;
 const FAMILIES: [&[&str]; 9] = [
     team::TOOLS,
     agents::TOOLS,
-    talk::TOOLS,
+    chat::TOOLS,
     mail::TOOLS,
     meetings::TOOLS,
     tasks::TOOLS,

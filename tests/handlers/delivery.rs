@@ -1,5 +1,5 @@
 //! What conversations are told: by the answers of their hooks, and by programs that wait for news.
-//! The tests call nodes as hooks do; `tests/tests/clients/hook_program.rs` runs `nexus hook`.
+//! The tests call nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
 
 mod events;
 mod turns;

@@ -205,7 +205,7 @@ impl Fixture {
         let tables: Vec<Table> = tables.into_iter().map(Table::with_schema_rows).collect();
         let held: BTreeSet<&str> = tables.iter().map(|table| table.spec.name).collect();
         assert_eq!(held, tools.iter().copied().collect(), "tables and tools are not the same");
-        let missing: Vec<String> = tables.iter().flat_map(kinds::missing).collect();
+        let missing: Vec<String> = tables.iter().flat_map(coverage::missing).collect();
         assert!(missing.is_empty(), "kinds of bad input that no row has: {missing:#?}");
         let all: Vec<&Node> = self.nodes.iter().collect();
         self.content = converge(&all, TIMEOUT).await;

@@ -1,15 +1,15 @@
 //! Coding agents of several machines: who sees and steers them, runs, what survives a crash, and
 //! the page. The agent is a script that prints what Claude Code prints.
 
-mod faces;
-mod guests;
+mod approvals;
 mod inbox;
+mod interfaces;
 mod lists;
 mod measure;
 mod moves;
+mod permissions;
 mod remote;
 mod revocation;
-mod rights;
 mod tokenless;
 mod web_sessions;
 

@@ -5,8 +5,8 @@ mod board;
 mod life_cycle;
 mod measure;
 mod rooms;
-mod started;
 mod timers;
+mod workers;
 
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};

@@ -4,24 +4,24 @@
 //! Their models answer only to what they are told, so a step that is taken shows what woke it.
 //! Skipped, with a line that says why, where the clients or tmux are not installed.
 
-mod added;
-mod asked;
+mod approvals;
 mod away;
 mod background;
 mod board;
-mod broken_off;
-mod chatter;
-mod confined;
-mod crossed;
+mod concurrent_mail;
+mod custom_models;
 mod guest;
+mod interrupted;
 mod long_session;
-mod moved;
+mod moves;
 mod phone;
-mod private;
+mod privacy;
+mod remote_control;
+mod reply_loops;
 mod resumed;
 mod rewound;
-mod seat;
-mod steered;
+mod sandbox;
+mod terminal_client;
 
 use std::path::Path;
 
@@ -32,8 +32,8 @@ use nexus_tests::wait;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
-use broken_off::Interruption;
-use seat::{Program, TerminalClient, step, wait_for_marker};
+use interrupted::Interruption;
+use terminal_client::{Program, TerminalClient, step, wait_for_marker};
 
 /// The one that writes first, and is woken by the answer.
 fn asks(of: Program, folder: &Path) -> Value {

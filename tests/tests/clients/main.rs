@@ -3,7 +3,7 @@
 
 mod agents;
 mod conformance;
-mod hook_program;
+mod hook_command;
 mod hooks;
 mod install;
 mod mcp_stdio;

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod benchmarks;
+mod chaos;
 mod claims;
 mod closed_output;
 mod exit_codes;
@@ -21,4 +22,3 @@ mod service;
 mod sleep;
 mod unusual_networks;
 mod upgrade;
-mod working_day;

@@ -7,10 +7,12 @@ use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::agents::asked::{answer, asked};
+use crate::agents::approvals::{answer, asked};
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
-use crate::agents::steered::{approval_step, machine, says, session};
+use crate::agents::remote_control::{approval_step, machine, says, session};
+use crate::agents::terminal_client::{
+    CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
+};
 
 const DIALOG: &str = "run the following";
 

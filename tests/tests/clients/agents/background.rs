@@ -10,8 +10,8 @@ use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, wait_for_marker};
-use crate::agents::steered::{WORK, busy_step, last_run, machine, says, session};
+use crate::agents::remote_control::{WORK, busy_step, last_run, machine, says, session};
+use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program, TerminalClient, wait_for_marker};
 use crate::agents::{answers, clients, wait_for_status};
 
 /// What Claude Code runs in the background of a home; it ends with this.

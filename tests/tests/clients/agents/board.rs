@@ -12,8 +12,10 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::phone::Phone;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
-use crate::agents::steered::machine;
+use crate::agents::remote_control::machine;
+use crate::agents::terminal_client::{
+    CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
+};
 use crate::agents::{clients, wait_for_status};
 
 /// The agents that are started: for the first task, its rework, and the third.

@@ -7,8 +7,8 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program};
-use crate::agents::steered::{machine, set_permissions};
+use crate::agents::remote_control::{machine, set_permissions};
+use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program};
 
 /// Has an agent on the desk do something, whose owner allows whatever it asks; returns the run.
 async fn run(desk: &Node, sofa: &Node, prompt: &Value) -> Value {

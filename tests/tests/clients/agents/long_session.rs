@@ -7,8 +7,8 @@ use nexus_tests::wait;
 use serde_json::json;
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program};
-use crate::agents::steered::machine;
+use crate::agents::remote_control::machine;
+use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_codex_session_of_eighteen_mebibytes_is_continued() {

@@ -10,7 +10,7 @@ use nexus_tests::scripted::Home;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, TerminalClient, step, wait_for_marker};
+use crate::agents::terminal_client::{Program, TerminalClient, step, wait_for_marker};
 use crate::agents::{answers, clients, wait_for_status};
 
 const DAY_MILLIS: u64 = 24 * 60 * 60 * 1_000;

@@ -11,8 +11,8 @@ use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::CLIENT_TIMEOUT;
-use crate::agents::steered::machine;
+use crate::agents::remote_control::machine;
+use crate::agents::terminal_client::CLIENT_TIMEOUT;
 
 /// The prompts of these tests, in the order in which they are sent.
 const PROMPTS: [&str; 7] =

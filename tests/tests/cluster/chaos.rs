@@ -203,7 +203,7 @@ async fn a_working_day_loses_nothing_and_doubles_nothing() {
     let (mut rng, seed) = Rng::seeded();
     eprintln!(
         "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_ROUNDS={rounds} NEXUS_TEST_NODES={all} cargo \
-         test -p nexus-tests --test cluster working_day"
+         test -p nexus-tests --test cluster chaos"
     );
     let proxy = UdpProxy::new(all);
     let mut nodes: Vec<Node> = Vec::new();

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use crate::agents::clients;
 use crate::agents::phone::Phone;
-use crate::agents::seat::{Program, step};
-use crate::agents::steered::machine;
+use crate::agents::remote_control::machine;
+use crate::agents::terminal_client::{Program, step};
 
 const KEY: &str = "sk-of-the-kiln";
 

@@ -8,7 +8,7 @@ use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::agents::seat::{Program, TerminalClient};
+use crate::agents::terminal_client::{Program, TerminalClient};
 use crate::agents::{clients, wait_for_status};
 
 const SECRET: &str = "hunter2";

@@ -9,10 +9,12 @@ use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::agents::asked::asked;
+use crate::agents::approvals::asked;
 use crate::agents::clients;
 use crate::agents::phone::Phone;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
+use crate::agents::terminal_client::{
+    CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
+};
 
 /// What the user types, and the agent works on.
 pub(crate) const WORK: &str = "count the stars";

@@ -10,8 +10,8 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program};
-use crate::agents::steered::{machine, set_permissions};
+use crate::agents::remote_control::{machine, set_permissions};
+use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program};
 
 /// Sends a prompt and denies every approval; returns the run and the text of `nexus agents`.
 async fn run(desk: &Node, sofa: &Node, order: &Value) -> (Value, String) {

@@ -7,7 +7,9 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker};
+use crate::agents::terminal_client::{
+    CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
+};
 
 /// Waits until a machine shows what an agent asks with a tool.
 pub(crate) async fn asked(node: &Node, tool: &str) -> Value {

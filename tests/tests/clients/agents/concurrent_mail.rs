@@ -6,7 +6,7 @@ use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, TerminalClient, step, wait_for_marker};
+use crate::agents::terminal_client::{Program, TerminalClient, step, wait_for_marker};
 use crate::agents::{clients, wait_for_status};
 
 /// How many messages each of them sends.

@@ -2,7 +2,7 @@
 //! takes `NEXUS_TEST_SECONDS`, ten minutes without that:
 //!
 //! ```text
-//! cargo test -p nexus-tests --test clients -- --ignored --nocapture chatter
+//! cargo test -p nexus-tests --test clients -- --ignored --nocapture reply_loops
 //! ```
 
 use std::time::Duration;
@@ -11,7 +11,7 @@ use nexus_tests::command;
 use nexus_tests::process::{text, three_voters};
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, TerminalClient};
+use crate::agents::terminal_client::{Program, TerminalClient};
 use crate::agents::{clients, wait_for_status};
 
 /// How often the person says something.

@@ -12,10 +12,10 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::seat::{CLIENT_TIMEOUT, Program, TerminalClient, step};
-use crate::agents::steered::{
+use crate::agents::remote_control::{
     WORK, busy_step, machine, response_count, says, session, set_permissions,
 };
+use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program, TerminalClient, step};
 
 /// How the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::path::Path;
 use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
-use crate::agents::seat::{Program, TerminalClient, step};
+use crate::agents::terminal_client::{Program, TerminalClient, step};
 use crate::agents::{Fault, converse, wait_for_status};
 
 /// What the user types, and the model works on.
