@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, converge, every_role};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_tool_gives_the_same_from_every_role() {
+async fn every_tool_returns_the_same_on_every_role() {
     let nodes = every_role(["node-one", "node-two", "node-three", "node-four"]).await;
     let mut scenarios: Vec<Scenario<'_>> = Vec::new();
     for (node, tag) in nodes.iter().zip(["qa1", "qa2", "qa3", "qa4"]) {
@@ -37,7 +37,7 @@ async fn every_tool_gives_the_same_from_every_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_says_which_contract_it_serves() {
+async fn node_reports_its_contract_version() {
     let node = Node::bootstrap("sole").await;
     let listed = node.http().get("/api/tools").await.unwrap();
     assert_eq!(listed, json!(ToolList::own()));

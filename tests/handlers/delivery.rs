@@ -71,7 +71,7 @@ async fn messages_are_announced_once_by_their_first_lines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_goes_on_once_for_a_message_that_may_wake() {
+async fn waking_message_extends_a_turn_once() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;
@@ -93,7 +93,7 @@ async fn a_turn_goes_on_once_for_a_message_that_may_wake() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_hooks_at_once_tell_a_message_once() {
+async fn concurrent_hooks_announce_a_message_once() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     for round in 0..20 {
@@ -129,7 +129,7 @@ async fn a_wait_wakes_an_idle_conversation_on_any_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_that_does_not_end_by_itself_leaves_somebody_who_waits() {
+async fn aborted_turn_can_still_be_woken() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     let record = tempfile::NamedTempFile::new().unwrap();
@@ -168,7 +168,7 @@ async fn a_turn_that_does_not_end_by_itself_leaves_somebody_who_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_could_not_be_shown_is_told_again() {
+async fn failed_notification_is_repeated() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.hook_text("Stop").await;
@@ -203,7 +203,7 @@ async fn a_new_wait_ends_the_old_one_and_a_prompt_ends_both() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn beside_a_monitor_hooks_are_silent_about_mail() {
+async fn hooks_do_not_announce_mail_while_a_monitor_runs() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.event("UserPromptSubmit", json!({"automatic": false, "process": "pid:[1]/7/9"})).await;
@@ -237,7 +237,7 @@ async fn beside_a_monitor_hooks_are_silent_about_mail() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_closing_client_did_not_show_its_successor_does() {
+async fn new_monitor_gets_what_the_old_one_did_not_show() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.hook_text("Stop").await;
@@ -258,7 +258,7 @@ async fn what_a_closing_client_did_not_show_its_successor_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_that_listens_holds_its_turn() {
+async fn listening_conversation_keeps_its_turn_open() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;

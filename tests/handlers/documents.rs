@@ -13,7 +13,7 @@ use crate::node::{Node, converge, every_role, three_voters};
 const CHUNK: usize = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
+async fn documents_of_every_length_round_trip_on_every_role() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
     let lengths =
         [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK, TEXT_BYTES_MAX - 1, TEXT_BYTES_MAX];
@@ -61,7 +61,7 @@ async fn texts_of_every_length_come_back_as_they_were_from_every_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_written_is_no_error_and_an_empty_document_is_one() {
+async fn unset_strategy_and_empty_documents_are_readable() {
     let node = Node::bootstrap("sole").await;
     let by = instance("writer");
     let nothing = call(&node, &Caller::Anonymous, "get_global_strategy", json!({})).await;
@@ -76,7 +76,7 @@ async fn nothing_written_is_no_error_and_an_empty_document_is_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_signs_documents_itself_whatever_instance_it_is_in() {
+async fn document_author_is_the_conversation_not_the_instance() {
     let node = Node::bootstrap("sole").await;
     let conversation = Caller::Codex("a".to_owned());
     for (tool, args) in [
@@ -100,7 +100,7 @@ async fn a_conversation_signs_documents_itself_whatever_instance_it_is_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_go_on_where_they_stopped() {
+async fn document_list_is_paginated() {
     let node = Node::bootstrap("sole").await;
     let by = instance("writer");
     for number in 0..1_002 {
@@ -121,7 +121,7 @@ async fn lists_go_on_where_they_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_text_under_one_request_id_is_written_once_from_wherever_it_is_repeated() {
+async fn long_document_retried_on_any_node_is_written_once() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let by = instance("writer");
     let written = long_text(5 * CHUNK + 7);
@@ -156,7 +156,7 @@ async fn a_long_text_under_one_request_id_is_written_once_from_wherever_it_is_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_a_text_is_read_as_it_was_and_not_written() {
+async fn without_quorum_documents_are_stale_and_read_only() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let by = instance("writer");
     let written = long_text(2 * CHUNK);

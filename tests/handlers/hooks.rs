@@ -19,7 +19,7 @@ async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_tell_every_node_what_a_conversation_does() {
+async fn hook_events_update_status_on_every_node() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
     let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
     for (at, node) in nodes.iter().enumerate() {
@@ -60,7 +60,7 @@ async fn events_tell_every_node_what_a_conversation_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_names_itself_and_its_hooks_say_what_it_does() {
+async fn codex_identifies_itself_and_hooks_set_its_status() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let told = async |event: &str| {
         let input = json!({
@@ -127,7 +127,7 @@ async fn conversations_of_one_mcp_server_are_kept_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
+async fn unbound_call_does_not_fall_back_to_its_instance() {
     let node = Node::bootstrap("sole").await;
     // Before any hook told of it the instance speaks for itself.
     let unknown = claude("toolu_unknown");
@@ -168,7 +168,7 @@ async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
 /// The client died with the answer in its hands; it names no process, but its hook says that it
 /// begins again.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_one_run_was_handed_and_never_showed_comes_again_in_the_next() {
+async fn unconfirmed_messages_are_redelivered_after_resume() {
     let node = Node::bootstrap("sole").await;
     start(&node, "b").await;
     for (tool, args) in [
@@ -190,7 +190,7 @@ async fn what_one_run_was_handed_and_never_showed_comes_again_in_the_next() {
 
 /// Names are free when their conversation is gone, and `senderName` is what `send` takes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_somebody_else_has_now_is_not_shown_for_its_former_owner() {
+async fn reused_name_is_not_shown_for_its_former_owner() {
     let node = Node::bootstrap("sole").await;
     call(&node, "a", "send_message", json!({"message": "from a"})).await;
     hook(&node, "a", "SessionEnd", json!({"reason": "other"})).await;
@@ -202,7 +202,7 @@ async fn a_name_that_somebody_else_has_now_is_not_shown_for_its_former_owner() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_is_at_home_where_its_last_event_came() {
+async fn conversation_belongs_to_the_node_of_its_last_event() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
     call(&nodes[0], "a", "set_profile", json!({"name": "roamer"})).await;
@@ -223,7 +223,7 @@ async fn a_conversation_is_at_home_where_its_last_event_came() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hooks_have_a_budget_of_their_own() {
+async fn hooks_have_a_separate_rate_limit() {
     let settings = json!({"timing": "wired", "rateLimit": 1, "rateBurst": 3});
     let node = Node::with_settings("strict", &settings).await;
     let event = json!({"hook_event_name": "Stop", "session_id": "a"});

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_sent_after_a_resume_is_not_earlier() {
+async fn mail_sent_after_resume_is_not_marked_earlier() {
     let node = Node::bootstrap("sole").await;
     let writer = Caller::Codex("writer".to_owned());
     let process = |name: &str| Caller::Process("reader".to_owned(), name.to_owned());
@@ -32,7 +32,7 @@ async fn what_is_sent_after_a_resume_is_not_earlier() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_without_hooks_is_told_with_its_answers() {
+async fn client_without_hooks_is_notified_in_tool_results() {
     let node = Node::bootstrap("sole").await;
     let writer = Caller::Codex("writer".to_owned());
     let reader = Caller::Other("opencode:ses_1".to_owned());

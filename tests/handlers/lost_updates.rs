@@ -43,7 +43,7 @@ async fn file(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_who_write_a_text_back_the_second_one_notices() {
+async fn concurrent_overwrite_is_detected() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     let document = |text: &str| json!({"docId": "plan", "title": "Plan", "content": text});
@@ -90,7 +90,7 @@ async fn of_two_who_write_a_text_back_the_second_one_notices() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_is_replaced_under_the_conditions_of_http() {
+async fn file_writes_honour_http_preconditions() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");
     call(&node, &a, "sync_project_assets", project("web_shop", "")).await;
@@ -120,7 +120,7 @@ async fn a_file_is_replaced_under_the_conditions_of_http() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_that_only_look_alike_stay_apart_and_those_that_look_the_same_are_one() {
+async fn file_name_collisions_fail_and_unicode_is_normalized() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");
     call(&node, &a, "sync_project_assets", project("web_shop", "")).await;
@@ -152,7 +152,7 @@ async fn names_that_only_look_alike_stay_apart_and_those_that_look_the_same_are_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removed_unread_messages_are_told_once() {
+async fn removed_unread_messages_are_reported_once() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     call(&node, &b, "read_messages", json!({})).await;
@@ -169,7 +169,7 @@ async fn removed_unread_messages_are_told_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_open_meeting_is_the_room_of_those_who_joined_it() {
+async fn active_meeting_is_the_default_only_for_its_members() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     call(&node, &a, "read_messages", json!({})).await;
@@ -197,7 +197,7 @@ async fn an_open_meeting_is_the_room_of_those_who_joined_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stance_that_does_not_count_says_why_and_what_to_do() {
+async fn uncounted_stance_explains_the_reason_and_the_fix() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (instance("a"), instance("b"));
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);

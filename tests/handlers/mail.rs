@@ -93,7 +93,7 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_comes_to_one_conversation_once() {
+async fn message_is_delivered_once_to_its_recipient_only() {
     let nodes = three_voters(["one", "two", "three"]).await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));
     for (node, (by, name)) in nodes.iter().zip([(&a, "a"), (&b, "b"), (&c, "c")]) {
@@ -130,7 +130,7 @@ async fn a_message_comes_to_one_conversation_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_process_lost_comes_again_and_what_was_meant_for_it_is_history() {
+async fn new_process_gets_unconfirmed_mail_marked_earlier() {
     let node = Node::bootstrap("sole").await;
     let writer = codex("w");
     let process = |name: &str| Caller::Process("r".to_owned(), name.to_owned());
@@ -216,7 +216,7 @@ async fn without_a_majority_mail_is_shown_and_stays_unread() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn receipts_are_asked_for_in_words_that_are_known() {
+async fn receipts_route_validates_its_query() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     register(&node, &a, "a").await;
@@ -277,7 +277,7 @@ async fn drain(node: &Node, by: &Caller) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_calls_several_nodes_at_once_is_refused_by_none() {
+async fn one_caller_can_use_several_nodes_concurrently() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let reader = codex("reader");
     register(&one, &reader, "reader").await;

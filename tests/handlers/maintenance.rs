@@ -23,7 +23,7 @@ async fn history(node: &Node) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_oldest_go_for_everybody_and_numbers_go_on() {
+async fn prune_removes_the_oldest_and_ids_keep_increasing() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
     let reader = instance("reader");
     // The first look begins at the newest; the place is kept from there.
@@ -84,7 +84,7 @@ async fn the_oldest_go_for_everybody_and_numbers_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_than_there_is_is_all_and_a_repeated_call_removes_nothing_more() {
+async fn prune_is_idempotent_and_caps_its_count() {
     let node = Node::bootstrap("sole").await;
     say(&node, 5).await;
     let by = instance("janitor");

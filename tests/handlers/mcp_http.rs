@@ -20,7 +20,7 @@ fn with_header(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_use_of_a_tool_is_its_conversations_on_the_node_that_a_hook_told() {
+async fn tool_use_is_bound_only_on_the_node_of_its_hook() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
     for wire in PROTOCOLS {
@@ -55,7 +55,7 @@ async fn a_use_of_a_tool_is_its_conversations_on_the_node_that_a_hook_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_team_keeps_is_there_as_resources() {
+async fn documents_projects_and_meetings_are_resources() {
     let [leader, follower, _third] = three_voters(["lead", "follow", "third"]).await;
     let list = async |client: &Client<'_>| {
         let listed = client.ask("resources/list", json!({})).await;
@@ -158,7 +158,7 @@ async fn meetings(other: &Client<'_>, client: &Client<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_ask_is_told_so() {
+async fn bad_host_origin_token_and_method_are_rejected() {
     let node = Node::bootstrap("guarded").await;
     let client = Client::new(&node, PROTOCOLS[1]);
     let list = || client.request("tools/list", json!({}));
@@ -190,7 +190,7 @@ async fn who_may_not_ask_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_standard_input_has_no_words_for_has_some() {
+async fn http_specific_errors_have_clear_messages() {
     let node = Node::bootstrap("strict").await;
     let client = Client::new(&node, PROTOCOLS[0]);
     let stateless = Client::new(&node, PROTOCOLS[1]);
@@ -221,7 +221,7 @@ async fn what_standard_input_has_no_words_for_has_some() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_with_an_id_has_one_effect() {
+async fn call_with_an_idempotency_key_has_one_effect() {
     let node = Node::bootstrap("once").await;
     for (wire, at) in PROTOCOLS.into_iter().zip([1, 3]) {
         let client = Client::new(&node, wire);

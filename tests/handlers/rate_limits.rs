@@ -22,7 +22,7 @@ async fn call(node: &Node, caller: &Caller) -> (u16, Option<String>, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_caller_is_refused_for_itself_and_told_how_long() {
+async fn rate_limit_is_per_caller_and_sets_retry_after() {
     let node = Node::with_settings("limited", &json!({"rateLimit": 1, "rateBurst": 3})).await;
     let callers = [
         Caller::Instance("a".to_owned()),
@@ -58,7 +58,7 @@ async fn each_caller_is_refused_for_itself_and_told_how_long() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rate_of_zero_refuses_nobody() {
+async fn rate_limit_of_zero_is_unlimited() {
     let node = Node::with_settings("limited", &json!({"rateLimit": 0, "rateBurst": 1})).await;
     for _ in 0..CALLS_MAX {
         assert_eq!(call(&node, &Caller::Anonymous).await.0, 200);

@@ -96,7 +96,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_all_that_claim_a_task_one_wins_and_is_named_to_the_others() {
+async fn concurrent_claims_have_one_winner_named_in_conflicts() {
     const ROUNDS: usize = 50;
     let nodes = every_role(["one", "two", "three", "four"]).await;
     let workers = ["a", "b", "c", "d"].map(codex);
@@ -142,7 +142,7 @@ async fn of_all_that_claim_a_task_one_wins_and_is_named_to_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
+async fn lists_are_paginated_and_limited_in_bytes() {
     let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     for number in 1..=7 {
@@ -194,7 +194,7 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_with_a_time_to_live_fails_by_itself() {
+async fn task_fails_when_its_ttl_expires() {
     let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     let made = call(&node, &by, "create_task", json!({"ttl": 1})).await;
@@ -215,7 +215,7 @@ async fn a_task_with_a_time_to_live_fails_by_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_target_is_told_and_the_same_call_makes_one_task() {
+async fn duplicate_target_is_reported_and_retry_is_idempotent() {
     let node = Node::bootstrap("sole").await;
     let by = instance("worker");
     let args = json!({"metadata": {"target": "issue 7"}});
@@ -245,7 +245,7 @@ async fn the_same_target_is_told_and_the_same_call_makes_one_task() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_tasks_are_read_as_they_were_and_not_changed() {
+async fn without_quorum_tasks_are_stale_and_read_only() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let by = instance("worker");
     call(&one, &by, "create_task", json!({})).await;

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_first_value_ends_the_wait() {
+    async fn wait_returns_the_first_value() {
         let mut looks = 0;
         let value = until("three looks", Duration::from_secs(20), async || {
             looks += 1;

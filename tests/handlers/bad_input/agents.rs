@@ -9,7 +9,7 @@ use super::table::{Fixture, Table};
 pub(crate) const TOOLS: &[&str] = &["coding_agents"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn coding_agents_are_refused_in_words() {
+async fn coding_agents_rejects_bad_input() {
     let mut fixture = Fixture::new().await;
     let known = json!({"action": "session", "agent": "claude", "session_id": "../../x"});
     let elsewhere = json!({"action": "stop", "run_id": "run_1", "device": "nowhere"});

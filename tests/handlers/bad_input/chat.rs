@@ -11,7 +11,7 @@ pub(crate) const TOOLS: &[&str] =
     &["peers", "set_profile", "send_message", "read_messages", "list_events"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn talk_is_refused_in_words() {
+async fn chat_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     let nowhere = &["meetingId: no meeting is active; start one (start_meeting) or name one"];
     let [active, closed, archived] = in_every_state(&fixture).await;

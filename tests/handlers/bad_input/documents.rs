@@ -20,7 +20,7 @@ fn long() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn documents_are_refused_in_words() {
+async fn document_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     let rules = json!({"docId": "rules", "title": "Rules", "content": "# Rules\n"});
     fixture.call("sync_global_doc", rules).await;

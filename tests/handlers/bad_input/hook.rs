@@ -119,7 +119,7 @@ fn inputs() -> Vec<(String, Value, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hooks_are_refused_by_the_field_that_is_wrong() {
+async fn hook_errors_name_the_invalid_field() {
     let mut intact = CheckedNode::new().await;
     for (name, input, says) in inputs() {
         let answer = intact.node.http().hook("claude", &input).await;
@@ -139,7 +139,7 @@ async fn hooks_are_refused_by_the_field_that_is_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_that_this_version_does_not_know_do_nothing() {
+async fn unknown_hook_events_are_ignored() {
     let mut intact = CheckedNode::new().await;
     for event in ["SubagentStop", "Notification", "stop", "", "\u{7}", &"x".repeat(9_000)] {
         let input = json!({

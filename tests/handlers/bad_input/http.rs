@@ -421,7 +421,7 @@ const CALLERS: &[Case] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_are_refused_in_words_and_change_nothing() {
+async fn bad_requests_get_clear_errors_and_change_nothing() {
     let mut intact = CheckedNode::new().await;
     for case in BODIES.iter().chain(ARGUMENTS).chain(CALLERS).chain(HOOKS) {
         let http = intact.node.http();
@@ -448,7 +448,7 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_that_are_no_http_leave_the_node_alone() {
+async fn non_http_bytes_do_not_affect_the_node() {
     let mut intact = CheckedNode::new().await;
     let address = intact.node.http().url().strip_prefix("http://").unwrap().to_owned();
     for (name, bytes) in [

@@ -81,7 +81,7 @@ fn answer(stream: &TcpStream) -> (u16, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_still_writes_hears_the_refusal() {
+async fn client_still_sending_its_body_gets_the_error() {
     let mut intact = CheckedNode::new().await;
     let http = intact.node.http();
     for (name, line, has_token, status, code) in CASES {
@@ -98,7 +98,7 @@ async fn who_still_writes_hears_the_refusal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_never_ends_is_left_alone() {
+async fn endless_body_is_not_read_to_the_end() {
     let mut intact = CheckedNode::new().await;
     let http = intact.node.http();
     let mut stream = connect(http);

@@ -15,7 +15,7 @@ const UNKNOWN: [&str; 7] =
     ["12", "dm-12", "dm-000000000099", "..", "a#b", "dm-00000000001a", "dm-0000000000001"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mail_is_refused_in_words() {
+async fn mail_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     // One message between two that are not the table's own, and one to each of those.
     let writer = Caller::Codex("writer".to_owned());

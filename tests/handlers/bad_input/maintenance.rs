@@ -9,7 +9,7 @@ use super::table::{Fixture, Table};
 pub(crate) const TOOLS: &[&str] = &["host_maintenance"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn maintenance_is_refused_in_words() {
+async fn maintenance_rejects_bad_input() {
     let mut fixture = Fixture::new().await;
     let missing = &["count: is missing; give an integer, at least 1, to prune"];
     let nothing = &["count: is 0; give an integer, at least 1, to prune"];

@@ -52,7 +52,7 @@ pub(crate) async fn in_every_state(fixture: &Fixture) -> [String; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn meetings_are_refused_in_words() {
+async fn meeting_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     let [active, closed, archived] = in_every_state(&fixture).await;
     let (active, closed, archived) = (

@@ -27,7 +27,7 @@ const MISSING: &[&str] =
 const FOLDER: &[&str] = &["A-Z a-z 0-9 . _ -"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn projects_are_refused_in_words() {
+async fn project_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     for id in ["web_shop", "lib_money"] {
         fixture.call("sync_project_assets", json!({"manifest": of(id), "internalDocs": ""})).await;

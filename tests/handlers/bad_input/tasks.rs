@@ -24,7 +24,7 @@ const INVALID_TIME: &[&str] =
 const OLD_TIME: &str = "2026-01-02T03:04:05.678Z";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tasks_are_refused_in_words() {
+async fn task_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     let running = text(&fixture.call("create_task", json!({})).await["task_id"]);
     let claim = json!({"taskId": running, "status": "running", "expected_status": "pending"});

@@ -11,7 +11,7 @@ pub(crate) const TOOLS: &[&str] = &["board", "room", "decide", "remind", "princi
 const UNKNOWN: [&str; 3] = ["99", "..", "a#b"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_tools_of_a_team_are_refused_in_words() {
+async fn team_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     // Its risk keeps it from being handed out.
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "risk": "high"});

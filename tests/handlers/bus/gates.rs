@@ -20,7 +20,7 @@ async fn round(agents: &[Agent], passing: usize, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn agents_have_a_message_each_and_six_after_a_person() {
+async fn agents_get_one_message_each_and_six_after_a_person() {
     let (node, bus) = single_node().await;
     for (count, room) in [(1, "one"), (2, "two"), (3, "three")] {
         let mut agents = Vec::new();
@@ -35,7 +35,7 @@ async fn agents_have_a_message_each_and_six_after_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn repeating_hurrying_and_not_reading_are_held() {
+async fn repeats_floods_and_stale_broadcasts_are_held() {
     let (node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     ok_body(ann.say("first").await);

@@ -7,7 +7,7 @@ use super::single_node;
 use crate::log;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
+async fn bus_agents_are_peers_and_heartbeats_write_nothing() {
     let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let agents = ok_body(bus.get("/agents").await);
@@ -71,7 +71,7 @@ async fn channels_of_any_name_are_rooms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
+async fn envelopes_arrive_unchanged_once_and_within_their_channel() {
     let (_node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     let eve = bus.connect("eve", "other").await;

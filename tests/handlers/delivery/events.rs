@@ -14,7 +14,7 @@ async fn started(conversation: &Conversation<'_>, source: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_introduction_names_five_others_who_are_there() {
+async fn introduction_lists_five_online_peers() {
     let node = Node::bootstrap("desk").await;
     let mut others = Vec::new();
     for session in ["gone", "a", "b", "c", "d", "e", "hears"] {
@@ -80,7 +80,7 @@ impl News {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn prompts_tools_and_ends_bring_mail_notices_and_meetings_once() {
+async fn hooks_announce_mail_notices_and_meetings_once() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
@@ -104,7 +104,7 @@ async fn prompts_tools_and_ends_bring_mail_notices_and_meetings_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_takes_part_in_a_meeting_by_the_way_is_not_woken_by_it() {
+async fn async_member_is_not_woken_by_a_meeting() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
@@ -123,7 +123,7 @@ async fn who_takes_part_in_a_meeting_by_the_way_is_not_woken_by_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_to_wake_waits_for_the_next_prompt() {
+async fn non_waking_message_waits_for_the_next_prompt() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.hook_text("Stop").await;
@@ -135,7 +135,7 @@ async fn what_is_not_to_wake_waits_for_the_next_prompt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_woken_turn_begins_with_what_came_after_the_wake() {
+async fn woken_turn_starts_with_newer_messages_only() {
     let node = Node::bootstrap("desk").await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.hook_text("Stop").await;

@@ -14,7 +14,7 @@ async fn limited(turns: u32) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn turns_that_are_held_woken_or_listened_for_count() {
+async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
     let node = limited(3).await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;

@@ -64,7 +64,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_who_are_required_endorse_and_it_is_decided() {
+async fn draft_is_decided_when_all_required_approvers_endorse() {
     let fixture = Fixture::new().await;
     let Fixture { node, meeting, a, b, c } = &fixture;
     let args = json!({"message": "So be it: ü", "draft": true, "category": "PROPOSAL"});
@@ -130,7 +130,7 @@ async fn all_who_are_required_endorse_and_it_is_decided() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_has_one_stance_and_an_objection_blocks() {
+async fn latest_stance_counts_and_an_objection_blocks() {
     let fixture = Fixture::new().await;
     let Fixture { node, meeting, a, b, c } = &fixture;
     let name = async |by: &Caller| {
@@ -200,7 +200,7 @@ async fn instances_object_and_never_approve() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fewer_than_two_who_are_required_agree_on_nothing() {
+async fn consensus_needs_two_required_approvers() {
     let node = Node::bootstrap("sole").await;
     let (a, tool) = (codex("a"), instance("tool"));
     let meeting = start(&node, &a, "plan").await;
@@ -254,7 +254,7 @@ async fn the_draft_is_the_latest_and_a_plain_proposal_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_list_of_approvers_changes_where_somebody_leaves_or_changes_its_part() {
+async fn approvers_change_on_leave_or_role_change() {
     let fixture = Fixture::new().await;
     let Fixture { node, meeting, a, b, c } = &fixture;
     let name = |at: usize| {
@@ -302,7 +302,7 @@ async fn the_list_of_approvers_changes_where_somebody_leaves_or_changes_its_part
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leaving_may_complete_the_set() {
+async fn leaving_can_complete_a_consensus() {
     let fixture = Fixture::new().await;
     let Fixture { node, meeting, a, b, c } = &fixture;
     let number = fixture.draft(a, "one").await;

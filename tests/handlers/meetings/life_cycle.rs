@@ -73,7 +73,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_ended_is_read_and_not_written() {
+async fn ended_meeting_is_read_only() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), instance("b"));
     let id = start(&node, &a, "plan").await;
@@ -156,7 +156,7 @@ async fn the_default_meeting_is_the_one_started_or_reopened_last() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_call_has_one_effect_and_one_answer() {
+async fn retried_meeting_calls_are_idempotent() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let again = async |tool: &str, args: Value, request: &str| {

@@ -20,7 +20,7 @@ async fn list(node: &Node, args: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
+async fn lists_are_paginated_and_limited_in_bytes() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let mut all = Vec::new();
@@ -82,7 +82,7 @@ async fn lists_go_on_where_they_stopped_and_are_bounded_in_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_read_of_a_room_is_bounded_in_bytes() {
+async fn message_reads_are_limited_in_bytes() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), instance("b"));
     let id = start(&node, &a, "plan").await;
@@ -119,7 +119,7 @@ async fn what_is_read_of_a_room_is_bounded_in_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
+async fn without_quorum_meetings_are_stale_and_read_only() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));
     let id = start(&one, &a, "plan").await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_joined_and_participants_spoke() {
+async fn members_are_joiners_and_participants_are_speakers() {
     let node = Node::bootstrap("sole").await;
     let (a, b, guest, tool) = (codex("a"), codex("b"), codex("guest"), instance("tool"));
     let profile = json!({"name": "anna", "title": "the plan"});
@@ -50,7 +50,7 @@ async fn members_joined_and_participants_spoke() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joining_says_how_news_reach_whom() {
+async fn join_reports_the_delivery_mode() {
     let node = Node::bootstrap("sole").await;
     let (a, b, tool) = (codex("a"), codex("b"), instance("tool"));
     let id = start(&node, &a, "plan").await;
@@ -97,7 +97,7 @@ async fn joining_says_how_news_reach_whom() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_reads_from_where_it_said() {
+async fn join_sets_the_read_cursor_from_since() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");
     let id = start(&node, &a, "plan").await;
@@ -132,7 +132,7 @@ async fn a_member_reads_from_where_it_said() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_joins_again_goes_on_and_who_left_begins_at_the_newest() {
+async fn rejoin_keeps_the_cursor_unless_the_member_left() {
     let node = Node::bootstrap("sole").await;
     let (a, b) = (codex("a"), codex("b"));
     let id = start(&node, &a, "plan").await;

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::node::{Node, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_id_stores_once_wherever_it_is_sent() {
+async fn upload_with_one_request_id_is_stored_once() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let (file, other) = (bytes(500_000, 8), bytes(500_000, 9));
@@ -34,7 +34,7 @@ async fn a_request_id_stores_once_wherever_it_is_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_than_two_files_at_once_wait_for_a_place() {
+async fn uploads_beyond_the_concurrency_limit_wait() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let nodes = [&one, &two, &three, &two, &three];

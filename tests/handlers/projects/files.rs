@@ -152,7 +152,7 @@ fn cases() -> Vec<Case> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_are_refused_in_words_and_change_nothing() {
+async fn bad_requests_get_clear_errors_and_change_nothing() {
     let node = Node::bootstrap("one").await;
     create_project(&node, &manifest("web_shop")).await;
     // Whoever is refused is registered by then.

@@ -144,7 +144,7 @@ fn strip_times(value: &mut Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_field_of_a_manifest_comes_back_and_changes_alone() {
+async fn each_manifest_field_round_trips_and_can_be_patched() {
     let node = Node::bootstrap("one").await;
     let mut expected = manifest("web_shop");
     create_project(&node, &expected).await;
@@ -180,7 +180,7 @@ async fn every_field_of_a_manifest_comes_back_and_changes_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_notes_are_one_change_however_often_they_are_sent() {
+async fn retried_long_notes_are_written_once() {
     let [one, two, _three] = three_voters(["one", "two", "three"]).await;
     // Characters lie across the borders of chunks, and all of it is as long as it may be.
     let docs = format!("x{}", "ü€".repeat((1024 * 1024 - 1) / 5));

@@ -23,7 +23,7 @@ fn lines(edges: &Value) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn circles_selves_and_targets_that_are_not_there() {
+async fn topology_handles_cycles_self_edges_and_dangling_edges() {
     let [one, _two, three] = three_voters(["one", "two", "three"]).await;
     relate(&one, "web_a", &[("web_b", "dependency"), ("web_a", "related"), ("x", "child")]).await;
     relate(&one, "web_b", &[("web_c", "dependency")]).await;
@@ -70,7 +70,7 @@ async fn circles_selves_and_targets_that_are_not_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_long_descriptions_are_cut_alike_and_it_is_said() {
+async fn long_summaries_are_truncated_equally_with_a_note() {
     let node = Node::bootstrap("one").await;
     let mut long = manifest("web_0");
     long["relations"] = json!([]);

@@ -85,7 +85,7 @@ async fn wait_for_run(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> V
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_machines_may_do_what_somebody_there_allows() {
+async fn remote_access_follows_granted_permissions() {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     let list = sofa.nexus(&["sessions", "--json"]).await.json();
@@ -160,7 +160,7 @@ async fn other_machines_may_do_what_somebody_there_allows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
+async fn runs_queue_per_session_and_stop_when_the_node_dies() {
     let mut desk = Desk::start().await;
     let prompt = |text: &str| json!({"agent": "claude", "text": text, "session_id": KNOWN});
     let post = async |node: &Node, path: &str, body: Value| node.http().post(path, &body).await;
@@ -195,7 +195,7 @@ async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
+async fn bad_coding_requests_return_the_documented_codes() {
     let desk = Desk::start().await;
     let sessions = "/api/coding/sessions";
     for (path, status, code) in [

@@ -85,7 +85,7 @@ async fn any_request_may_go_to_any_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_read_is_answered_as_over_standard_input() {
+async fn malformed_requests_get_the_same_errors_as_over_stdio() {
     let node = Node::bootstrap("strict").await;
     let completion = json!({
         "jsonrpc": "2.0", "id": 11, "method": "completion/complete",
@@ -156,7 +156,7 @@ async fn what_cannot_be_read_is_answered_as_over_standard_input() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_next_identical_call_takes_over_what_was_lost() {
+async fn identical_retry_after_a_lost_response_has_one_effect() {
     let [leader, second, third] = three_voters(["lead", "second", "third"]).await;
     let client = Client::named(&leader, PROTOCOLS[0]);
     assert_eq!(client.say("first", json!({})).await, 1);

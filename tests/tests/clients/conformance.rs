@@ -16,7 +16,7 @@ use nexus_tests::skip;
 const SUITE_TIMEOUT: Duration = Duration::from_secs(240);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_conformance_suite_passes_but_for_what_is_listed() {
+async fn conformance_suite_passes_except_for_listed_failures() {
     let found = Sdks::find().and_then(|sdks| Ok((sdks, command::conformance_binary()?)));
     let (sdks, binary) = match found {
         Ok(found) => found,

@@ -72,7 +72,7 @@ async fn wait_announced(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_is_told_in_its_own_words_and_woken() {
+async fn hook_prints_the_clients_format_and_wakes_it() {
     let node = Node::bootstrap("desk").await;
     let client = client();
     let tell = async |name: &str| {
@@ -103,7 +103,7 @@ async fn a_client_is_told_in_its_own_words_and_woken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_monitor_prints_a_line_for_each_news_and_ends_with_its_client() {
+async fn monitor_prints_a_line_per_message_and_exits_with_its_client() {
     let mut node = Node::bootstrap("desk").await;
     let client = client();
     let started = event("SessionStart", "c").to_string();
@@ -132,7 +132,7 @@ async fn a_monitor_prints_a_line_for_each_news_and_ends_with_its_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_node_and_with_any_input_the_client_goes_on() {
+async fn hook_succeeds_silently_on_bad_input_or_without_a_node() {
     let mut node = Node::bootstrap("desk").await;
     let client = client();
     let long = format!(
@@ -173,7 +173,7 @@ async fn without_a_node_and_with_any_input_the_client_goes_on() {
 
 /// `claude -p` and `codex exec` end only when their hooks have.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_without_a_user_ends_though_mail_waits() {
+async fn unattended_run_ends_despite_unread_mail() {
     let node = Node::bootstrap("desk").await;
     let client = client();
     let home = tempfile::tempdir().unwrap();
@@ -205,7 +205,7 @@ async fn a_run_without_a_user_ends_though_mail_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_that_listens_goes_on_with_what_comes() {
+async fn listening_turn_continues_with_the_next_message() {
     let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
     let by = Caller::Codex("x".to_owned());
@@ -228,7 +228,7 @@ printf '%s' "$*" >"$0.$at/new" && mv "$0.$at/new" "$0.$at/said"
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_codex_did_not_take_is_given_to_it_again() {
+async fn failed_codex_queue_command_is_retried() {
     let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
     let codex = home.path().join("codex");
@@ -267,7 +267,7 @@ async fn what_codex_did_not_take_is_given_to_it_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_waits_for_a_codex_that_has_ended() {
+async fn waiting_hook_exits_with_codex() {
     let node = Node::bootstrap("desk").await;
     let home = tempfile::tempdir().unwrap();
     let stop = home.path().join("stop.json");

@@ -128,7 +128,7 @@ async fn codex_has_the_tools_and_runs_the_hooks_in_an_empty_home() {
 }
 
 #[tokio::test]
-async fn clients_are_found_and_let_go_of() {
+async fn install_and_uninstall_detect_clients() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let none = nexus(home, &["install"]).await;
@@ -153,7 +153,7 @@ async fn clients_are_found_and_let_go_of() {
 }
 
 #[tokio::test]
-async fn one_client_that_cannot_be_connected_does_not_keep_the_others_from_it() {
+async fn one_failing_client_does_not_block_the_others() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     for (file, text) in [(".codex/config.toml", "a = \n"), (".cursor/mcp.json", "{}")] {
@@ -177,7 +177,7 @@ async fn one_client_that_cannot_be_connected_does_not_keep_the_others_from_it() 
 }
 
 #[tokio::test]
-async fn words_and_folders_that_users_of_n2n_nexus_know_are_taken() {
+async fn install_accepts_the_flags_of_n2n_nexus() {
     let folder = tempfile::tempdir().unwrap();
     let (one, other) = (folder.path().join("work"), folder.path().join("own"));
     let endpoint = "http://127.0.0.1:5688";
@@ -205,7 +205,7 @@ async fn discover_means_the_default() {
 }
 
 #[tokio::test]
-async fn what_was_installed_into_other_folders_is_found_again() {
+async fn installs_in_custom_folders_are_remembered() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     std::fs::create_dir(home.join(".claude")).unwrap();
@@ -306,7 +306,7 @@ fn assert_keeps_lines(what: &str, before: &str, after: &str) {
 }
 
 #[tokio::test]
-async fn ten_homes_are_byte_for_byte_as_before_when_nexus_has_gone() {
+async fn uninstall_restores_ten_sample_homes_byte_for_byte() {
     for sample in homes::HOMES {
         let (name, folder) = (sample.name, tempfile::tempdir().unwrap());
         let home = folder.path();
@@ -340,7 +340,7 @@ async fn ten_homes_are_byte_for_byte_as_before_when_nexus_has_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_codex_that_is_started_again_takes_its_name_again() {
+async fn restarted_codex_can_reuse_its_name() {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => return skip("Codex that starts again", why),

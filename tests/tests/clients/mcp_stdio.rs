@@ -195,7 +195,7 @@ async fn tools_are_listed_before_any_node_was_started() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_node_a_call_says_so_in_the_end() {
+async fn call_without_a_node_fails_as_unreachable() {
     let node = Node::new("never");
     let mut mcp = Mcp::ready(&node, false).await;
     let result = mcp.call("send_message", json!({"message": "x"})).await;
@@ -207,7 +207,7 @@ async fn without_a_node_a_call_says_so_in_the_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_goes_on_over_a_restart_of_its_node() {
+async fn mcp_session_survives_a_node_restart() {
     for_both_protocols(async |stateless| {
         let mut node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
@@ -239,7 +239,7 @@ async fn a_conversation_goes_on_over_a_restart_of_its_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
+async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;

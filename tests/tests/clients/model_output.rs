@@ -196,12 +196,12 @@ fn sees_nexus_from_the_start(client: Client, model: &Model) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_model_of_claude_code_sees_nexus_and_all_that_is_for_it() {
+async fn claude_code_model_sees_nexus_and_untruncated_results() {
     reads_everything(Client::Claude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_model_of_codex_sees_all_that_is_for_it() {
+async fn codex_model_sees_untruncated_results() {
     reads_everything(Client::Codex).await;
 }
 

@@ -257,7 +257,7 @@ async fn a_conversation_outlives_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_goes_on_when_the_node_beside_it_is_back() {
+async fn conversation_continues_after_its_node_restarts() {
     converse(Transport::Stdio, Victim::BesideClaude).await;
 }
 
@@ -267,6 +267,6 @@ async fn over_http_a_conversation_outlives_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn over_http_the_clients_know_nothing_of_a_restart() {
+async fn node_restart_is_transparent_to_http_clients() {
     converse(Transport::Http, Victim::BesideClaude).await;
 }

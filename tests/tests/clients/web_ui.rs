@@ -102,7 +102,7 @@ fn axe() -> Result<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_is_clean_in_every_size_and_colour() {
+async fn every_page_is_accessible_in_every_size_and_theme() {
     let (mut browser, axe) = match (Browser::start().await, axe()) {
         (Ok(browser), Ok(axe)) => (browser, axe),
         (Err(why), _) | (_, Err(why)) => return skip("the look of the pages", why),
@@ -242,7 +242,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_somebody_types_outlives_the_changes_of_others() {
+async fn form_input_survives_live_updates() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("typing on the pages", why),
@@ -295,7 +295,7 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_is_for_those_who_were_let_in() {
+async fn pages_require_a_signed_in_browser() {
     let node = Node::bootstrap("desk").await;
     let client =
         nexus_rt::http::plain_client().redirect(reqwest::redirect::Policy::none()).build().unwrap();
@@ -349,7 +349,7 @@ async fn a_page_is_for_those_who_were_let_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
+async fn phone_is_served_over_tls_until_revoked() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("a phone", why),
@@ -416,7 +416,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_who_write_one_document_lose_nothing() {
+async fn concurrent_document_edits_lose_nothing() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("writing on the pages", why),

@@ -27,7 +27,7 @@ fn left(folder: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn scale_asks_both_nodes_for_as_much() {
+async fn scale_compares_responses_of_equal_size() {
     let report = bench("scale --messages 1000 --rounds 1 --calls 1 --idle 0").await;
     let calls = report["calls"].as_array().unwrap();
     assert!(calls.len() > 25, "{report}");
@@ -59,7 +59,7 @@ async fn hooks_wakes_and_idle_conversations_are_measured() {
 }
 
 #[tokio::test]
-async fn a_file_goes_and_comes_beside_a_chat_on_three_nodes() {
+async fn file_benchmark_runs_on_three_nodes() {
     let report = bench("file --mib 2 --seconds 1 --three").await;
     let stretches = report["stretches"].as_array().unwrap();
     let names: Vec<_> = stretches.iter().map(|one| one["name"].as_str().unwrap()).collect();

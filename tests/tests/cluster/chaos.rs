@@ -197,7 +197,7 @@ async fn inject_fault(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_working_day_loses_nothing_and_doubles_nothing() {
+async fn random_faults_neither_lose_nor_duplicate_messages() {
     let rounds = env_number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
     let all = usize::try_from(env_number("NEXUS_TEST_NODES").unwrap_or(NODES)).unwrap();
     let (mut rng, seed) = Rng::seeded();

@@ -134,7 +134,7 @@ async fn round(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_claim_wins_whatever_the_network_does() {
+async fn one_claim_wins_under_network_partitions() {
     let rounds = env_number("NEXUS_TEST_CLAIMS").unwrap_or(ROUNDS);
     let (mut rng, seed) = Rng::seeded();
     eprintln!(

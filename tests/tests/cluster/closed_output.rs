@@ -63,7 +63,7 @@ async fn works(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_outlives_the_reader_of_its_first_line() {
+async fn node_survives_a_closed_output_pipe() {
     let node = Node::new("piped");
     let (reader, writer) = std::io::pipe().unwrap();
     let mut started = ChildGuard::new(&mut up(&node, writer));
@@ -79,7 +79,7 @@ async fn a_node_outlives_the_reader_of_its_first_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_works_and_ends_while_its_terminal_stands_still() {
+async fn node_serves_and_stops_with_a_full_output_pipe() {
     let node = Node::new("still");
     let (reader, writer) = full_pipe();
     let mut started = ChildGuard::new(&mut up(&node, writer));
@@ -90,7 +90,7 @@ async fn a_node_works_and_ends_while_its_terminal_stands_still() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_reads_again_gets_every_line_to_the_last() {
+async fn no_output_is_lost_when_a_full_pipe_drains() {
     let node = Node::new("again");
     let (mut reader, writer) = full_pipe();
     let mut started = ChildGuard::new(&mut up(&node, writer));
@@ -108,7 +108,7 @@ async fn whoever_reads_again_gets_every_line_to_the_last() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
+async fn node_stops_on_sighup_unless_it_is_ignored() {
     let node = Node::new("hangup");
     let (_reader, writer) = full_pipe();
     let plain = up(&node, writer.try_clone().unwrap());

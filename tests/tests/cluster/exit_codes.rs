@@ -43,7 +43,7 @@ async fn run_in_shell(node: &Node, line: &str) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_line_of_the_table_ends_as_it_says() {
+async fn documented_commands_have_the_documented_exit_codes() {
     let node = Node::bootstrap("typed").await;
     let rows = rows();
     for code in 0..=3 {
@@ -62,7 +62,7 @@ async fn every_line_of_the_table_ends_as_it_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_else_answers_is_no_node() {
+async fn foreign_server_is_reported_as_unreachable() {
     let node = Node::new("nowhere");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();

@@ -182,7 +182,7 @@ async fn wait_for_acks(ledger: &Ledger, enough: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_is_answered_is_there_once_everywhere_in_one_order() {
+async fn acknowledged_writes_survive_kills_once_and_in_order() {
     let rounds = env_number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
     let (mut rng, seed) = Rng::seeded();
     eprintln!(

@@ -87,7 +87,7 @@ fn texts(read: &Value) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn machines_join_by_code_alone_and_a_cable_is_pulled() {
+async fn machines_join_by_code_and_survive_partitions() {
     let mut lan = match Lan::new() {
         Ok(lan) => lan,
         Err(why) => {

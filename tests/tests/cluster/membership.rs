@@ -33,7 +33,7 @@ async fn wait_ready(node: &Node) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_one_serves_at_once_and_again() {
+async fn single_node_serves_after_start_and_after_a_crash() {
     let mut node = Node::new("sole");
     let first = node.start(&[]).await;
     let served = wait_ready(&node).await;
@@ -64,7 +64,7 @@ async fn a_cluster_of_one_serves_at_once_and_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_stops_in_order_and_says_so() {
+async fn node_shuts_down_cleanly_and_commands_report_it() {
     let mut node = Node::bootstrap("sole").await;
     say(&node, "kept").await;
     let address = node.http().url().to_owned();
@@ -117,7 +117,7 @@ async fn write(http: Http, stop: Arc<AtomicBool>, longest: Arc<std::sync::Mutex<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_told_to_stop_hands_over() {
+async fn stopping_leader_hands_over_leadership() {
     let [mut one, two, three] = three_voters(["one", "two", "three"]).await;
     let jobs = Jobs::new();
     let stop = Arc::new(AtomicBool::new(false));
@@ -154,7 +154,7 @@ async fn wait_for_messages(node: &Node, messages: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_without_an_answer_is_asked_for_again_by_its_id() {
+async fn write_with_unknown_outcome_is_retried_by_request_id() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     assert_eq!(say(&one, "first").await, 1);
     for given in [None, Some("mine")] {
@@ -213,7 +213,7 @@ async fn a_write_without_an_answer_is_asked_for_again_by_its_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_gone_is_removed_and_its_id_never_comes_back() {
+async fn removed_member_rejoins_with_a_new_id() {
     let [one, mut two, three] = three_voters(["one", "two", "three"]).await;
     let id = member(&one.status().await, "two").unwrap()["id"].clone();
     say(&one, "with two").await;
@@ -279,7 +279,7 @@ async fn hang_in_calls(node: &Node, front: TcpListener) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names() {
+async fn call_to_a_hung_node_is_retried_with_the_reported_id() {
     let node = Node::bootstrap("sole").await;
     wait_ready(&node).await;
     let args = r#"{"message": "once"}"#;
@@ -333,7 +333,7 @@ async fn wait_unready(node: &Node, code: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_quorum_is_not_ready_and_says_of_when_it_knows() {
+async fn node_without_quorum_is_unready_and_reports_staleness() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     for node in [&one, &two, &three] {
         wait_ready(node).await;
@@ -393,7 +393,7 @@ fn member<'a>(status: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_return_after_all_died_and_at_other_addresses() {
+async fn nodes_recover_from_a_full_outage_and_address_changes() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     say(&two, "before").await;
     for node in [&mut one, &mut two, &mut three] {
@@ -441,7 +441,7 @@ async fn members_that_both_moved_meet_at_a_seed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn words_of_n2n_nexus_work_or_name_the_new_one() {
+async fn n2n_nexus_commands_work_or_name_their_replacement() {
     let node = Node::bootstrap("sole").await;
     for word in ["discover", " Discover"] {
         let _status = node.nexus(&["status", "--endpoint", word]).await.success();

@@ -35,7 +35,7 @@ impl Host {
         let mut child = Command::new("ip")
             .args(["netns", "exec", namespace])
             .arg(std::env::current_exe().unwrap())
-            .args(["--ignored", "--exact", "multicast::desk", "--nocapture"])
+            .args(["--ignored", "--exact", "multicast::host_process", "--nocapture"])
             .env(HOST_VARIABLE, "1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -150,8 +150,8 @@ fn switch(letter: char) -> Option<Network> {
 }
 
 #[test]
-#[ignore = "a desk of the test above, which runs it inside a namespace"]
-fn desk() {
+#[ignore = "the tests above run this inside a namespace"]
+fn host_process() {
     if std::env::var_os(HOST_VARIABLE).is_none() {
         return;
     }

@@ -92,7 +92,7 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lid_that_closes_without_a_word_costs_no_message() {
+async fn sleep_without_notice_loses_no_message() {
     let one = Node::bootstrap("one").await;
     let two = Node::join("two", &one, &["--voter"]).await;
     let (a, b) = (codex("a"), codex("b"));
@@ -113,7 +113,7 @@ async fn a_lid_that_closes_without_a_word_costs_no_message() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_wait_is_refused_as_before() {
+async fn calls_that_cannot_be_queued_fail_without_quorum() {
     let mut one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     let a = codex("a");
@@ -140,7 +140,7 @@ async fn what_cannot_wait_is_refused_as_before() {
 
 /// A script writes more in a day than the log keeps request ids for.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_no_request_ids_left_is_not_forgotten() {
+async fn outbox_drains_when_the_caller_is_out_of_request_ids() {
     let one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     let a = codex("a");
@@ -170,7 +170,7 @@ async fn who_has_no_request_ids_left_is_not_forgotten() {
 
 /// A day without a majority: what was never tried ends, and its sender hears of it.
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_day_a_message_ends_and_its_sender_is_told() {
+async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
     let binary = match command::conformance_binary() {
         Ok(binary) => Some(binary),
         Err(why) => return skip("a clock that can be set forward", why),

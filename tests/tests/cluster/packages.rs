@@ -57,7 +57,7 @@ fn only(folder: &Path, end: &str) -> PathBuf {
 }
 
 #[tokio::test]
-async fn each_package_installs_runs_and_goes_again() {
+async fn each_package_installs_runs_and_uninstalls() {
     let packages = tempfile::tempdir_in(scratch()).unwrap();
     let mut pack = Command::new(clients().join("../../ops/package"));
     pack.arg("--from").arg(binary().parent().unwrap()).arg("--to").arg(packages.path());
@@ -146,7 +146,7 @@ async fn paste(home: &Path, before: &str, line: &str) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pasted_line_brings_a_machine_that_has_nothing() {
+async fn invite_command_installs_nexus_and_joins() {
     let can = Command::new("unshare").args(["--mount", "true"]).output();
     if !can.is_ok_and(|ended| ended.status.success()) {
         skip("the pasted line", "a mount namespace needs root");

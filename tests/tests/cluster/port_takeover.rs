@@ -32,7 +32,7 @@ fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
+async fn process_on_a_crashed_nodes_port_gets_no_secrets() {
     let mut node = Node::bootstrap("crashed").await;
     let (url, token) = (node.http().url().to_owned(), node.http().token());
     node.kill();

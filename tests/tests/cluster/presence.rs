@@ -49,7 +49,7 @@ async fn quiet(node: &Node, span: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_goes_takes_its_conversations_along_and_brings_them_back() {
+async fn conversations_go_offline_and_return_with_their_machine() {
     let [one, mut two, three, four] = every_role(["one", "two", "three", "four"]).await;
     let (stays, goes) = (codex("stays"), codex("goes"));
     call(&one, &stays, "set_profile", json!({"name": "stays"})).await;

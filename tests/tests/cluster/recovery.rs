@@ -32,7 +32,7 @@ async fn rejoin(node: &mut Node, to: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_under_load_is_everything_for_a_new_cluster() {
+async fn backup_under_load_restores_into_a_new_cluster() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let mut before = BTreeSet::new();
     for number in 0..50 {
@@ -94,7 +94,7 @@ async fn a_backup_under_load_is_everything_for_a_new_cluster() {
 
 /// A backup that was made when there first were any.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_backups_can_be_restored_for_ever() {
+async fn format_1_backups_can_be_restored() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let file = folder.path().join("backup.tar");
     std::fs::write(&file, include_bytes!("../../golden/backup-1.tar")).unwrap();
@@ -192,7 +192,7 @@ async fn an_export_has_everything_in_plain_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_machines_the_one_that_is_left_goes_on_with_every_answered_message() {
+async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
     let mut one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     wait::until("a second copy", TIMEOUT, async || {

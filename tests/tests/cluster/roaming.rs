@@ -62,7 +62,7 @@ async fn sees(node: &Node, name: &str, address: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_roams_keeps_nobody_waiting() {
+async fn address_change_causes_no_failed_write_or_election() {
     let mut network = match Network::new('r') {
         Ok(network) => network,
         Err(why) => {

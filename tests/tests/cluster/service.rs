@@ -64,7 +64,7 @@ echo "all is as said"
 "#;
 
 #[tokio::test]
-async fn systemd_starts_the_node_again_unless_it_was_told_to_stop() {
+async fn systemd_restarts_the_node_unless_it_was_stopped() {
     let home = tempfile::tempdir_in(scratch()).unwrap();
     let namespaces = ["--mount", "--pid", "--fork", "--mount-proc"];
     let can = Command::new("unshare").args(namespaces).arg("true").output();

@@ -150,7 +150,7 @@ async fn shows(node: &Node, name: &str, state: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn either_of_two_lids_closes_and_the_other_machine_goes_on() {
+async fn either_of_two_machines_can_sleep() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let Some(one) = node("one", &folder.path().join("one"), None).await else {
         return skip("machines that sleep", "dbus-daemon is missing");
@@ -272,7 +272,7 @@ async fn message_counts(node: &Node) -> BTreeMap<String, usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
+async fn two_machines_lose_nothing_to_sleep_or_a_lost_disk() {
     let mut network = match Network::new('z') {
         Ok(network) => network,
         Err(why) => return skip("network namespaces, which need root and ip", why),

@@ -54,7 +54,7 @@ async fn by_code(namespaces: Vec<String>) -> Vec<Node> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn machines_that_speak_ipv6_only_are_a_cluster() {
+async fn ipv6_only_machines_form_a_cluster() {
     let Some(mut network) = network('v') else { return };
     let hosts = [1, 2, 3].map(|number| network.ipv6_host(number).unwrap()).to_vec();
     let nodes = by_code(hosts).await;
@@ -67,7 +67,7 @@ async fn machines_that_speak_ipv6_only_are_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn machines_without_a_router_are_a_cluster() {
+async fn link_local_machines_form_a_cluster() {
     let Some(mut network) = network('w') else { return };
     let hosts = [1, 2, 3].map(|number| network.bare_host(number).unwrap()).to_vec();
     let mut nodes = by_code(hosts).await;

@@ -40,7 +40,7 @@ async fn version(program: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_takes_the_newer_program_of_another_one() {
+async fn upgrade_installs_the_newer_binary_of_another_machine() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let (old, new) = (folder.path().join("old"), folder.path().join("new"));
     let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };

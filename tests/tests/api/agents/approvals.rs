@@ -16,7 +16,7 @@ async fn can_read(node: &Node) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_it() {
+async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
     assert!(desk.node.nexus(&["agents"]).await.stderr.contains("sofa, which is no machine"));
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
@@ -55,7 +55,7 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves() {
+async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("approving on the page", why),
@@ -84,7 +84,7 @@ async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings_say_so() {
+async fn confirm_orders_requires_approval_to_send_and_stop() {
     let desk = Desk::with(json!({"confirmOrders": true})).await;
     wait_upgraded(&desk.node).await;
     let caller = Caller::Codex("other".to_owned());
@@ -131,7 +131,7 @@ async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_owner_says_always_or_no_on_their_own_page() {
+async fn owner_grants_or_denies_access_in_the_web_ui() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("letting in on the page", why),

@@ -51,7 +51,7 @@ fn next(socket: &mut WebSocket<TcpStream>) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_routes_have_their_records_and_bounds_behind_the_token() {
+async fn coding_routes_need_the_token_and_limit_their_results() {
     let desk = Desk::start().await;
     let (node, http) = (&desk.node, desk.node.http());
     for path in ["", "/sessions", "/sessions/claude/x", "/audit"] {
@@ -109,7 +109,7 @@ async fn the_routes_have_their_records_and_bounds_behind_the_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
+async fn websocket_streams_runs_after_authentication() {
     let mut desk = Desk::start().await;
     let token = desk.node.http().token();
     for first in [json!({"kind": "auth", "token": "wrong"}), json!({"kind": "x", "token": token})] {
@@ -147,7 +147,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() {
+async fn remote_run_is_listed_locally_and_survives_an_outage() {
     let (desk, sofa) = pair().await;
     let listed = async |is: &dyn Fn(&Value) -> bool| {
         wait::until("the run where it was ordered", TIMEOUT, async || {
@@ -189,7 +189,7 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn machines_that_share_a_home_mark_its_sessions_and_never_both_go_on_with_one() {
+async fn machines_sharing_a_home_never_both_resume_a_session() {
     let desk = Desk::start().await;
     let mut twin = Node::with("twin", desk.home.setup());
     twin.join_via(&desk.node, &["--learner"]).await;
@@ -262,7 +262,7 @@ async fn a_session_of_seventy_mebibytes_is_read_in_far_less_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_that_cannot_be_read_are_a_warning_and_an_empty_list() {
+async fn unreadable_runs_file_gives_a_warning_and_an_empty_list() {
     let mut desk = Desk::start().await;
     desk.node.kill();
     std::fs::create_dir_all(desk.node.data().join("coding")).unwrap();

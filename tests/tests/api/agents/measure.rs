@@ -21,7 +21,7 @@ const AGES: &str = "new Promise((done) => { const ages = []; let last = Date.now
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, by hand"]
-async fn measure_the_way_of_a_word() {
+async fn measure_streaming_latency() {
     let (desk, sofa) = pair().await;
     let mut browser = Browser::start().await.unwrap();
     browser.open(&text(&sofa.nexus(&["open", "--json"]).await.json()["url"]));

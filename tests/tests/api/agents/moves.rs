@@ -83,7 +83,7 @@ async fn prompt_hook(node: &Node) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_goes_on_on_another_machine_and_comes_back() {
+async fn session_moves_to_another_machine_and_back() {
     let mut team = Team::start().await;
     let (desk, sofa) = (&team.desk, &team.sofa);
     assert_eq!(prompt_hook(desk).await["decision"], Value::Null);
@@ -127,7 +127,7 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
+async fn session_resumes_from_a_copy_after_a_crash() {
     let mut team = Team::start().await;
     let keep = ["move", "5f0c", "--keep-copy", "on", "sofa", "--json"];
     let useless = team.desk.nexus(&["move", "5f0c", "--keep-copy", "third"]).await;
@@ -178,7 +178,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
+async fn web_ui_resumes_a_copy_in_the_given_folder() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("a copy on the page", why),
@@ -231,7 +231,7 @@ async fn begin_move(desk: &Node) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
+async fn queued_prompts_survive_any_failure_during_a_move() {
     let mut team = Team::start().await;
     // The target: the session is given back.
     start_and_queue(&team.desk, "one").await;

@@ -42,7 +42,7 @@ fn folder(desk: &Desk, name: &str) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_right_allows_its_own_thing_and_no_other() {
+async fn each_permission_allows_only_its_own_actions() {
     let (desk, sofa) = pair().await;
     let (mut own, mut path) = start_run(&desk.node).await;
     // Reading, sending, with full freedom, stopping another's run, ending a turn, moving.
@@ -109,7 +109,7 @@ async fn each_right_allows_its_own_thing_and_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rights_hold_only_for_their_agents_and_folders() {
+async fn permissions_apply_only_to_their_agents_and_folders() {
     let (desk, sofa) = pair().await;
     let (shop, private) = (folder(&desk, "shop"), folder(&desk, "private"));
     std::os::unix::fs::symlink(&private, shop.join("out")).unwrap();
@@ -184,7 +184,7 @@ async fn rights_hold_only_for_their_agents_and_folders() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() {
+async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     let (mut desk, sofa) = pair().await;
     allow(&desk, &["read,send,stop"]).await;
     let (_, path) = start_run(&sofa).await;
@@ -246,7 +246,7 @@ async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_right_for_a_while_ends_with_its_runs_and_the_old_one_comes_back() {
+async fn expired_grant_stops_its_runs_and_restores_the_old_one() {
     let (desk, sofa) = pair().await;
     allow(&desk, &["read", "--agent", "claude"]).await;
     allow(&desk, &["steer", "--for", "1h"]).await;
@@ -287,7 +287,7 @@ async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
+async fn both_machines_audit_requests_but_not_answers() {
     let (mut desk, sofa) = pair().await;
     let long = format!("{}, and a secret end", "mend ".repeat(20));
     let send = prompt(json!({"text": long, "session_id": SESSION, "by": "person:anna"}));
@@ -340,7 +340,7 @@ async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn single_rights_are_given_and_taken_back_on_a_phone() {
+async fn permissions_are_granted_and_revoked_on_a_phone() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
         Err(why) => return skip("rights on a phone", why),

@@ -25,7 +25,7 @@ pub(crate) async fn start_run(node: &Node) -> (String, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
+async fn remote_run_is_streamed_and_stopped_by_its_requester() {
     let (desk, sofa) = pair().await;
     let http = sofa.http();
     let events = || http.client().get(format!("{}/api/coding/events", http.url())).timeout(TIMEOUT);
@@ -53,7 +53,7 @@ async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_what_was_known() {
+async fn revoking_stops_runs_and_offline_machine_shows_cached_list() {
     let (mut desk, sofa) = pair().await;
     let ((own, own_path), (_, foreign)) = (start_run(&desk.node).await, start_run(&sofa).await);
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
@@ -77,7 +77,7 @@ async fn a_right_that_is_taken_back_ends_its_runs_and_a_silent_machine_shows_wha
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_reads_searches_and_orders_once_within_its_limits() {
+async fn agent_reads_searches_and_sends_within_its_limits() {
     let (desk, sofa) = pair().await;
     let caller = Caller::Codex("other".to_owned());
     let call = async |mut input: Value, request| {

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{CheckedNode, refused};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verbs_say_what_is_wrong_on_standard_error() {
+async fn commands_print_errors_to_stderr() {
     let mut intact = CheckedNode::new().await;
     for (arguments, code, words) in [
         (&["call", "send_message", "{"][..], 2, &["argument is not JSON", "give an object"][..]),

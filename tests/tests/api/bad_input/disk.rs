@@ -92,7 +92,7 @@ async fn folders_that_cannot_be_written_are_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_fills_up_loses_nothing_that_was_answered() {
+async fn full_disk_loses_no_acknowledged_write() {
     let Some(disk) = disk("size=96m") else { return };
     let setup = Setup { data: Some(disk.path().join("data")), ..Setup::default() };
     let mut node = Node::with("cramped", setup);
@@ -142,7 +142,7 @@ async fn a_disk_that_fills_up_loses_nothing_that_was_answered() {
 /// One machine of three whose disk is full stops, and says why; the others go on without it, and
 /// with room it comes back to what they have.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_of_one_stops_that_one_alone() {
+async fn full_disk_stops_only_its_own_node() {
     let Some(disk) = disk("size=96m") else { return };
     let setup = Setup { data: Some(disk.path().join("data")), ..Setup::default() };
     // First the leader, and once it is back a follower.

@@ -31,7 +31,7 @@ async fn invite(node: &Node, more: &[&str]) -> (String, String, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codes_that_are_no_good_let_nobody_in() {
+async fn invalid_invite_codes_are_rejected() {
     let mut intact = CheckedNode::new().await;
     let other = Node::bootstrap("other").await;
     let (foreign, _, _) = invite(&other, &["--voter"]).await;
@@ -93,7 +93,7 @@ async fn codes_that_are_no_good_let_nobody_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_code_that_wrong_secrets_closed_says_so() {
+async fn invite_is_closed_after_too_many_wrong_secrets() {
     let mut intact = CheckedNode::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
     let (other, other_id, _) = invite(&intact.node, &[]).await;
@@ -123,7 +123,7 @@ async fn a_code_that_wrong_secrets_closed_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_says_where_it_looks_and_when_it_cannot() {
+async fn join_reports_missing_and_unresolvable_seeds() {
     let mut intact = CheckedNode::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     // The tests' nodes have --no-mdns: without a seed there is nowhere to look.
@@ -156,7 +156,7 @@ async fn a_join_says_where_it_looks_and_when_it_cannot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn seeds_are_looked_at_before_they_are_needed() {
+async fn seeds_are_checked_at_startup() {
     let setup = Setup {
         settings: json!({"timing": "wired", "seeds": ["nobody.invalid:7"]}),
         ..Setup::default()
@@ -174,7 +174,7 @@ async fn seeds_are_looked_at_before_they_are_needed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_takes_another_name_or_is_told_why_not() {
+async fn node_is_renamed_and_gets_a_suffix_on_conflict() {
     let mut first = Node::bootstrap("desk").await;
     let second = Node::join("box", &first, &[]).await;
     let named = async |names: [&str; 2]| {
@@ -261,7 +261,7 @@ async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
+async fn interrupted_join_restores_the_data_folder() {
     let mut intact = CheckedNode::new().await;
     let (code, _, seed) = invite(&intact.node, &["--voter"]).await;
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -289,7 +289,7 @@ async fn a_join_that_is_told_to_stop_leaves_the_folder_as_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_that_a_member_heard_of_stays_open_when_it_is_told_to_stop() {
+async fn interrupted_join_stays_pending_once_a_member_saw_it() {
     let mut first = Node::bootstrap("first").await;
     let second = Node::join("second", &first, &["--learner"]).await;
     let (code, _, _) = invite(&first, &["--learner"]).await;
@@ -383,7 +383,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_start_on_one_folder_says_who_has_it() {
+async fn second_start_names_the_process_that_uses_the_folder() {
     let mut intact = CheckedNode::new().await;
     let arguments = ["up", "--http", "127.0.0.1:0", "--cluster", "127.0.0.1:0"];
     let ended = intact.node.nexus(&arguments).await;
@@ -432,7 +432,7 @@ async fn ports_that_are_taken_are_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settings_that_are_wrong_are_named_key_by_key() {
+async fn invalid_settings_are_reported_by_key() {
     for (settings, words) in [
         ("{", &["settings.json", "not JSON"][..]),
         ("[]", &["settings.json", "not a JSON object"]),

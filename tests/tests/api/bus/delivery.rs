@@ -25,7 +25,7 @@ async fn poll_unread(bus: &Bus) -> TcpStream {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_that_was_not_read_comes_again() {
+async fn unread_poll_response_is_redelivered() {
     let (mut node, bus) = single_node().await;
     let (ann, _bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
     let message = ann.envelope("event", "bob", json!("precious"));

@@ -30,7 +30,7 @@ async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quota_that_is_none_is_refused_in_words() {
+async fn invalid_quota_is_rejected() {
     let one = Node::bootstrap("one").await;
     let before = one.http().get("/api/quota").await.unwrap();
     for (size, code, words) in [

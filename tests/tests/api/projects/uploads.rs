@@ -38,7 +38,7 @@ async fn hang_up(node: &Node, name: &str, file: &[u8], entries: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_hangs_up_takes_neither_place_nor_room() {
+async fn aborted_upload_frees_its_slot_and_quota() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let long = bytes(LONG, 5);
@@ -84,7 +84,7 @@ fn member(status: &Value, name: &str) -> (String, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_up_and_slow_is_waited_for() {
+async fn upload_waits_for_a_slow_member() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LONG, 11);
@@ -119,7 +119,7 @@ async fn a_member_that_is_up_and_slow_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_dies_under_an_upload_costs_nothing() {
+async fn upload_survives_a_leader_crash() {
     let [mut one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LONG, 12);

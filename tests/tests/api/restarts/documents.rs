@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_text_goes_on_where_its_node_died() {
+async fn long_document_upload_is_retried_after_its_node_dies() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let by = instance("writer");
     let written = long_text(TEXT_BYTES_MAX);

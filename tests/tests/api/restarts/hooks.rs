@@ -28,7 +28,7 @@ async fn a_restart_of_the_node_loses_no_conversation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hook_is_answered_at_once_without_a_majority_too() {
+async fn hooks_respond_promptly_without_quorum() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
     start(&one, "known").await;
     wait_for_field(&[&one], "known", "status", "idle").await;

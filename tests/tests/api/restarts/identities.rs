@@ -15,7 +15,7 @@ async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Valu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_sent_to_the_background_keeps_its_name_and_inbox() {
+async fn backgrounded_session_keeps_its_name_and_inbox() {
     let mut node = Node::bootstrap("sole").await;
     let writer = Caller::Codex("writer".to_owned());
     hook(&node, "front", "SessionStart", json!({"source": "startup"})).await;

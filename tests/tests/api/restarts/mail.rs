@@ -34,7 +34,7 @@ async fn mail_and_its_receipts_outlive_the_senders_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mail_to_a_machine_that_does_not_answer_says_so() {
+async fn send_reports_an_offline_recipient_machine() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let (asks, away) = (codex("asks"), codex("away"));
     register(&nodes[0], &asks, "asker").await;

@@ -182,7 +182,7 @@ async fn check_meeting(nodes: &[Node; 3], talk: &Meeting) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_members_on_three_nodes_agree_whoever_dies() {
+async fn meeting_reaches_consensus_when_the_leader_dies_at_any_step() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let mut meetings = vec![run_meeting(&mut nodes, None).await];
     for (at, step) in STEPS.iter().enumerate() {
@@ -206,7 +206,7 @@ async fn statuses(node: &Node, meeting: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_away_stays_required_and_whoever_moves_reads_on() {
+async fn offline_approver_stays_required_and_keeps_its_cursor() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));
     let meeting = start(&nodes[0], &a, "plan").await;

@@ -52,7 +52,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tools_renew_a_lease_and_silence_passes_it_on() {
+async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let node = desk().await;
     let (one, two) = (Agent::start(&node, "one").await, Agent::start(&node, "two").await);
     two.call("listen", json!({"on": true})).await;

@@ -39,7 +39,7 @@ async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_held_message_says_what_was_missed_and_passes_then() {
+async fn held_message_shows_unread_ones_and_passes_on_retry() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     one.join(false).await;
@@ -62,7 +62,7 @@ async fn a_held_message_says_what_was_missed_and_passes_then() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_mention_reaches_who_is_at_work_and_the_rest_comes_afterwards() {
+async fn busy_agent_gets_only_mentions_until_it_submits() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     one.join(true).await;

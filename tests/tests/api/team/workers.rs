@@ -22,7 +22,7 @@ async fn wait_for_run(node: &Node, task: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
+async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     let home = Home::new();
     let shop = home.path().join("shop");
     let mut node = Node::with("desk", home.setup());
@@ -70,7 +70,7 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_and_a_day_end_at_their_limits() {
+async fn token_limits_apply_per_task_and_per_day() {
     let home = Home::new();
     let shop = home.path().join("shop");
     repository(&shop).await;

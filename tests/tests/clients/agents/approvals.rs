@@ -37,7 +37,7 @@ pub(crate) async fn answer(node: &Node, approval: &Value, words: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_claude_code_asks_is_answered_on_another_machine() {
+async fn claude_code_approvals_are_answered_on_another_machine() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();

@@ -178,21 +178,21 @@ async fn moves(of: Program) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_takes_its_task_along() {
+async fn claude_code_keeps_its_task_when_moved() {
     moves(Program::Claude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_takes_its_task_along() {
+async fn codex_keeps_its_task_when_moved() {
     moves(Program::CodexWithServer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_is_started_for_tasks_and_codex_judges() {
+async fn claude_code_works_on_tasks_and_codex_reviews() {
     work(Program::Claude, Program::Codex).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_is_started_for_tasks_and_claude_code_judges() {
+async fn codex_works_on_tasks_and_claude_code_reviews() {
     work(Program::CodexWithServer, Program::Claude).await;
 }

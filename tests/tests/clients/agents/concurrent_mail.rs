@@ -62,7 +62,7 @@ fn read(model: &Model) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_in_one_folder_get_each_message_of_the_other_once_and_in_order() {
+async fn two_agents_in_one_folder_get_messages_once_and_in_order() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();

@@ -35,7 +35,7 @@ fn files_with_key(folders: [&Path; 3]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
+async fn custom_model_uses_codex_tools_through_either_api() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let (folder, codex) = (folder.path(), Program::CodexWithServer);

@@ -60,11 +60,11 @@ async fn works_for_a_guest(program: Program) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for_it() {
+async fn claude_code_guest_run_cannot_read_other_agents() {
     works_for_a_guest(Program::Claude).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for_it() {
+async fn codex_guest_run_cannot_read_other_agents() {
     works_for_a_guest(Program::CodexWithApprovals).await;
 }

@@ -203,21 +203,21 @@ async fn check_move(program: Program, scenario: Scenario) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_goes_on_on_another_machine_in_the_middle_of_a_task() {
+async fn claude_code_moves_to_another_machine_mid_task() {
     check_move(Program::Claude, Scenario::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_goes_on_on_another_machine_in_the_middle_of_a_task() {
+async fn codex_moves_to_another_machine_mid_task() {
     check_move(Program::CodexWithServer, Scenario::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_goes_on_from_a_copy_when_the_power_is_cut() {
+async fn claude_code_resumes_from_a_copy_after_power_loss() {
     check_move(Program::Claude, Scenario::PowerLoss).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn codex_goes_on_from_a_copy_when_the_power_is_cut() {
+async fn codex_resumes_from_a_copy_after_power_loss() {
     check_move(Program::CodexWithServer, Scenario::PowerLoss).await;
 }

@@ -32,7 +32,7 @@ fn reply_script(of: Program, name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes ten minutes"]
-async fn agents_that_ignore_all_advice_come_to_rest() {
+async fn endless_reply_loops_are_stopped() {
     let Some(clients) = clients() else { return };
     let seconds = std::env::var_os("NEXUS_TEST_SECONDS");
     let seconds: u64 = seconds.map_or(600, |given| given.to_str().unwrap().parse().unwrap());

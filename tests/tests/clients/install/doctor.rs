@@ -44,7 +44,7 @@ fn trust(codex: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_is_named_with_its_cure_until_all_is_well() {
+async fn doctor_suggests_a_fix_for_each_problem() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     std::fs::create_dir(home.join(".codex")).unwrap();
@@ -84,7 +84,7 @@ async fn what_is_wrong_is_named_with_its_cure_until_all_is_well() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tools_that_a_conversation_has_twice_are_named_with_their_cure() {
+async fn doctor_reports_duplicate_mcp_servers() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let project = home.join("src/shop/web");
@@ -154,7 +154,7 @@ fn replay(answers: BTreeMap<&'static str, Value>) -> String {
 
 /// No test can set the clock of a machine: the node's own words are changed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_clock_that_is_wrong_is_named_with_its_cure() {
+async fn doctor_reports_clock_skew() {
     let node = Node::bootstrap("desk").await;
     let folder = tempfile::tempdir().unwrap();
     let mut answers = BTreeMap::new();
@@ -184,7 +184,7 @@ async fn a_clock_that_is_wrong_is_named_with_its_cure() {
 /// What the node says of conversations that nothing wakes, as after Esc in Codex without its shared
 /// server.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cure_of_a_conversation_that_nothing_wakes_is_not_what_was_done_already() {
+async fn doctor_does_not_suggest_reinstalling_an_installed_client() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let conversations = ["claude", "codex"].map(|client| {

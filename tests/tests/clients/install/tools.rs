@@ -86,7 +86,7 @@ fn asking(clients: &Clients, home: &Home, model: &Model) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claude_code_asks_nobody_once_the_named_rule_is_in_its_settings() {
+async fn suggested_allow_rule_stops_claude_code_prompts() {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => return skip("a rule of the real Claude Code", why),
