@@ -93,7 +93,7 @@ impl<'a> Conversation<'a> {
 
     /// Waits until the conversation is listed with this status.
     pub async fn wait_for_status(&self, status: &str) {
-        wait::wait_for_status(&format!("{} {status}", self.session), TIMEOUT, async || {
+        wait::until(&format!("{} {status}", self.session), TIMEOUT, async || {
             let list = self.node.http().get("/api/peers?includeOffline=true").await.unwrap();
             let id = format!("codex:{}", self.session);
             let all = list["peers"].as_array().unwrap();
