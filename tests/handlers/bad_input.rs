@@ -1,4 +1,4 @@
-//! Bad calls and requests: a clear error, nothing changed, no panic, and the node serves on.
+//! Bad calls and requests get a clear error, change nothing, and leave the node serving.
 #![expect(clippy::print_stderr, reason = "all of this file is a test")]
 
 mod agents;
@@ -26,7 +26,7 @@ use serde_json::json;
 use crate::log;
 use crate::node::Node;
 
-/// The tools that the tables hold, by family.
+/// The tools that the tables cover, by family.
 const FAMILIES: [&[&str]; 9] = [
     team::TOOLS,
     agents::TOOLS,

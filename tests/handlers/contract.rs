@@ -1,5 +1,5 @@
-//! The whole contract: every tool of the catalogue, called on the leader, on followers and on a
-//! learner, gives the same; and every node says which contract that is.
+//! Every tool returns the same results on the leader, the followers and a learner, and a node
+//! reports its contract version.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ async fn every_tool_returns_the_same_on_every_role() {
     let mut scenarios: Vec<Scenario<'_>> = Vec::new();
     for (node, tag) in nodes.iter().zip(["qa1", "qa2", "qa3", "qa4"]) {
         let scenario = run_scenario(Scenario::new(node, &nodes, tag)).await;
-        // A tool that is new in the catalogue gets its step in `live`, or this fails.
+        // A new tool needs a step in `run_scenario`, or this fails.
         let served: BTreeSet<&str> = catalog::all().iter().map(|tool| tool.name).collect();
         let called: BTreeSet<&str> = scenario.seen.iter().map(|(tool, _)| *tool).collect();
         assert_eq!(called, served, "the tools that were called, and those that are served");
@@ -48,17 +48,17 @@ async fn node_reports_its_contract_version() {
     assert_eq!(health["contractVersion"], CONTRACT_VERSION, "{health}");
 }
 
-/// What callers of one node do with every tool, and what they see.
+/// A run through every tool on one node, with its results.
 struct Scenario<'a> {
     node: &'a Node,
     all: &'a [Node],
-    /// Stands in every name of this life, and in no other's.
+    /// A suffix that makes this scenario's names unique.
     tag: &'static str,
-    /// What is another word in each life, and what is written for it.
+    /// Strings that differ between scenarios, with their placeholders.
     own: Vec<(String, String)>,
-    /// The number of this life's first message in the global chat.
+    /// The id of this scenario's first message in the global chat.
     chat: Option<u64>,
-    /// Each tool that was called, and its result without what is this life's own.
+    /// Each tool that was called, with its normalized result.
     seen: Vec<(&'static str, Value)>,
 }
 
@@ -73,11 +73,10 @@ impl<'a> Scenario<'a> {
         Caller::Codex(format!("{name}-{}", self.tag))
     }
 
-    /// Calls a tool on the node of this life. What only looks, and for nobody, is asked of every
-    /// node, and gives the same everywhere.
+    /// Calls a tool on this scenario's node. A read-only tool must return the same on every node.
     async fn call(&mut self, by: &Caller, tool: &str, args: Value) -> Value {
         let spec = catalog::find(tool).unwrap_or_else(|| panic!("{tool} is not served"));
-        // A machine that is busy may answer with what it knows, and says so: nothing was done then.
+        // A busy node may return a stale result. Such a call has no effect, so retry it.
         let ask = async |node: &Node, by: &Caller| {
             wait::until("an answer that is up to date", TIMEOUT, async || {
                 let answer = node.http().call_as(by, tool, args.clone(), None).await;
@@ -88,7 +87,7 @@ impl<'a> Scenario<'a> {
             .await
         };
         let result = ask(self.node, by).await;
-        // These are about who asks.
+        // These two depend on the caller.
         if spec.hints.read_only && !["peers", "receipts"].contains(&tool) {
             for other in self.all {
                 let there = ask(other, &Caller::Anonymous).await;
@@ -100,7 +99,7 @@ impl<'a> Scenario<'a> {
         result
     }
 
-    /// Calls a tool, and writes `word` for what the result has at that place, from now on.
+    /// Calls a tool, and replaces the value of its result's `field` with `word` from then on.
     async fn make(
         &mut self,
         by: &Caller,
@@ -111,23 +110,23 @@ impl<'a> Scenario<'a> {
         let result = self.call(by, tool, args).await;
         let made = text(&result[field]);
         self.own.insert(0, (made.clone(), word.to_owned()));
-        // It was seen before it was known.
+        // Normalize the result again, with the new placeholder.
         let (name, _) = self.seen.pop().unwrap();
         let plain = self.normalize(tool, &result);
         self.seen.push((name, plain));
         made
     }
 
-    /// Returns a result without what differs from life to life.
+    /// Returns a result without the parts that differ between scenarios.
     fn normalize(&mut self, tool: &str, result: &Value) -> Value {
         let mut result = result.clone();
-        // Whether this node has applied it already is a matter of its haste.
+        // This depends on timing.
         result.as_object_mut().unwrap().remove("appliedHere");
-        // Before the first life's there is nothing.
+        // Only the first scenario has no older entries.
         if tool.starts_with("list_") {
             result.as_object_mut().unwrap().remove("more");
         }
-        // Lists of everything show the other lives too.
+        // These lists include the other scenarios' entries.
         for list in ["peers", "docs"] {
             if let Some(rows) = result.get_mut(list).and_then(Value::as_array_mut) {
                 let (tag, before) = (self.tag, rows.len());
@@ -147,7 +146,7 @@ impl<'a> Scenario<'a> {
         self.replace_names(&result, is_of_tasks)
     }
 
-    /// Numbers of the global chat go on from life to life.
+    /// Renumbers messages of the global chat, whose ids continue across scenarios.
     fn count_from_one(&mut self, result: &mut Value) {
         if let Some(id) = result["messageId"].as_u64() {
             let own = id + 1 - *self.chat.get_or_insert(id);
@@ -195,8 +194,7 @@ impl<'a> Scenario<'a> {
     }
 }
 
-/// Decisions, reminders and lessons are numbered on from life to life, and their sentences have
-/// times. Tasks say how long they took.
+/// Masks task durations, and the ids and times of decisions, reminders and lessons.
 fn mask_numbers(result: &mut Value) {
     if let Some(seconds) = result.pointer_mut("/task/board/seconds") {
         *seconds = "TIME".into();
@@ -239,7 +237,7 @@ async fn people_and_mail(scenario: &mut Scenario<'_>) {
     assert_eq!(read["messages"][0]["text"], "how\nis it?");
     let reply = json!({"messageId": sent, "text": "well", "expectsReply": false});
     scenario.make(&b, ("reply", reply), "messageId", "SECOND").await;
-    // What agents there are depends on the machine.
+    // The installed agents depend on the machine.
     let stop = json!({"action": "stop", "run_id": "run_none"});
     assert_eq!(scenario.call(&a, "coding_agents", stop).await["stopped"], false);
     let receipts = scenario.call(&a, "receipts", json!({"limit": 1})).await;
@@ -252,7 +250,7 @@ async fn chat(scenario: &mut Scenario<'_>) {
     let (a, b) = (scenario.caller("a"), scenario.caller("b"));
     let tool = Caller::Instance(format!("tool-{}", scenario.tag));
     scenario.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
-    // Who comes new begins at the newest.
+    // A new reader starts at the newest message.
     scenario.call(&b, "read_messages", json!({})).await;
     scenario.call(&a, "send_message", json!({"message": "two, ü"})).await;
     let unread = scenario.call(&b, "read_messages", json!({})).await;
@@ -338,7 +336,7 @@ async fn project(scenario: &mut Scenario<'_>) {
 async fn documents(scenario: &mut Scenario<'_>) {
     let by = Caller::Instance(format!("tool-{}", scenario.tag));
     let plan = format!("# {}\n", scenario.tag);
-    // The other lives have written one, and whoever replaces it without a word is told so.
+    // Earlier scenarios wrote a strategy, and an unconditional overwrite would report that.
     let before = scenario.node.http().call_as(&by, "get_global_strategy", json!({}), None).await;
     let read_at = before.unwrap()["lastUpdated"].clone();
     let write = json!({"content": plan, "expectedUpdatedAt": read_at});

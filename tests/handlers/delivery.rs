@@ -1,5 +1,5 @@
-//! What conversations are told: by the answers of their hooks, and by programs that wait for news.
-//! The tests call nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
+//! Notifications for conversations, through hook responses and waiting processes. The tests call
+//! nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
 
 mod events;
 mod turns;
@@ -57,7 +57,7 @@ async fn messages_are_announced_once_by_their_first_lines() {
     assert!(shown.contains("7 new direct messages") && shown.contains("- and 2 more"), "{shown}");
     assert!(shown.contains("number 4") && !shown.contains("number 5"), "{shown}");
     assert!(shown.contains("2 direct messages, announced earlier, are still unread"), "{shown}");
-    // The log learns of it, and so does the sender.
+    // The announcement reaches the log, and the sender's receipts.
     wait::until("announced", TIMEOUT, async || {
         let receipts = node.http().get("/api/receipts?of=codex:a").await.unwrap();
         let all = receipts["receipts"].as_array().unwrap().clone();
@@ -84,7 +84,7 @@ async fn waking_message_extends_a_turn_once() {
     b.wait_for_status("working").await;
     assert_eq!(b.hook_text("Stop").await, "", "each message holds one end at most");
     b.wait_for_status("idle").await;
-    // A program without a user must be able to end.
+    // An unattended client must be able to exit.
     b.prompt().await;
     a.send("b", "and now", json!({})).await;
     let answer = b.event("Stop", json!({"unattended": true})).await;
@@ -122,7 +122,7 @@ async fn a_wait_wakes_an_idle_conversation_on_any_machine() {
     assert!(text(&news["text"]).contains("\"wake up\""), "{news}");
     let ended = b.wait("idle", "w1", json!({"shown": news["number"]})).await;
     assert!(ended["ended"].is_string(), "{ended}");
-    // The turn that it opened begins with a prompt that says the same.
+    // The woken turn's prompt already contains the notification.
     let answer = b.event("UserPromptSubmit", json!({"automatic": true})).await;
     assert_eq!(answer["output"], Value::Null);
     b.wait_for_status("working").await;
@@ -144,13 +144,13 @@ async fn aborted_turn_can_still_be_woken() {
     let sends = async {
         b.wait_for_status("working").await;
         a.send("b", "hello", json!({})).await;
-        // An error of the model's API: only the program's own record says so.
+        // A model API error fires no hook, and appears only in the client's transcript.
         turn("task_complete");
     };
     let (news, ()) = tokio::join!(waits, sends);
     assert!(text(&news["text"]).contains("\"hello\""), "{news}");
 
-    // After Esc, whoever waited may be unable to wake it, and a new one is started if it can be.
+    // After Esc, the old waiter may be unable to wake the client, so a new one is requested.
     b.prompt().await;
     let (ended, answer) = tokio::join!(b.wait("idle", "w2", json!({})), async {
         wait::until("somebody who waits", TIMEOUT, async || {
@@ -178,7 +178,7 @@ async fn failed_notification_is_repeated() {
     let again = b.wait("idle", "w", json!({})).await;
     assert_eq!(again["text"], first["text"]);
     assert_ne!(again["number"], first["number"]);
-    // Nobody said that it was shown, so the next prompt does.
+    // Delivery was never confirmed, so the next prompt announces the message.
     b.wait("idle", "w", json!({"failed": again["number"]})).await;
     assert!(b.prompt().await.contains("hello"));
 }
@@ -230,7 +230,7 @@ async fn hooks_do_not_announce_mail_while_a_monitor_runs() {
     };
     let (news, _) = tokio::join!(waits, sends);
     assert!(text(&news["text"]).contains("after the clear"), "{news}");
-    // The one before has ended, and nothing brings it back.
+    // The previous conversation stays offline.
     b.wait_for_status("offline").await;
     tokio::time::sleep(QUIET_PERIOD).await;
     b.wait_for_status("offline").await;
@@ -253,7 +253,7 @@ async fn new_monitor_gets_what_the_old_one_did_not_show() {
     let (old, new) = tokio::join!(old, new);
     assert!(old["ended"].is_string(), "{old}");
     assert_eq!(new["text"], first["text"]);
-    // Its turn has begun, so nobody is told it again.
+    // The turn has started, so the message is not announced again.
     assert_no_news(b.wait("monitor", "newest", json!({}))).await;
 }
 

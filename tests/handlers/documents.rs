@@ -20,7 +20,7 @@ async fn documents_of_every_length_round_trip_on_every_role() {
     for (place, node) in nodes.iter().enumerate() {
         let writer = |node: &Node| instance(&format!("writer-{}", node.name()));
         let by = writer(node);
-        // Whoever replaces another's text is told whose it was.
+        // Overwriting another caller's text reports its author.
         let before = place.checked_sub(1).map(|before| writer(&nodes[before]).id());
         let before = json!(before);
         for length in lengths {
@@ -115,7 +115,7 @@ async fn document_list_is_paginated() {
     assert_eq!((first.len(), first[0].as_str(), more), (1_000, "d-1001", true));
     let (rest, more) = list(json!({"before": first[999]})).await;
     assert_eq!((rest, more), (vec!["d-1".to_owned(), "d-0".to_owned()], false));
-    // Who is written again comes first.
+    // A rewritten document moves to the front.
     call(&node, &by, "sync_global_doc", document("d-0", "y")).await;
     assert_eq!(list(json!({})).await.0[0], "d-0");
 }
@@ -173,7 +173,7 @@ async fn without_quorum_documents_are_stale_and_read_only() {
     let sync = one.http().call_as(&by, "sync_global_doc", document("a", &other), None).await;
     let Err(CallError::Refused { body, .. }) = sync else { panic!("{sync:?}") };
     assert_eq!(body["code"], "no_quorum", "{body}");
-    // Nobody gave an id, and the call can be repeated under the one that it was given.
+    // The error carries a generated request id, with which the call can be retried.
     let id = text(&body["requestId"]);
     assert!(text(&body["error"]).contains(&format!("; use request id {id} again")), "{body}");
     one.reconnect_all();

@@ -1,4 +1,4 @@
-//! What hooks tell: which conversations there are, what they do, and which calls are theirs.
+//! Hook events: they register conversations, set their status, and bind tool calls to them.
 
 use std::ops::Deref;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::node::{Node, every_role, three_voters};
 
-/// Has a conversation call a tool as Claude Code does: the hook tells first.
+/// Calls a tool as Claude Code does, with a `PreToolUse` hook first.
 async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
     let by = bind_tool_use(node, session).await;
     let answer = node.http().call_as(&by, tool, args.clone(), None).await;
@@ -47,14 +47,14 @@ async fn hook_events_update_status_on_every_node() {
         names.push(text(&get_peer(&nodes[0], &format!("s-{at}")).await["name"]));
     }
     assert_eq!(names, ["claude@app", "claude@app#2", "claude@app#3", "claude@app#4"]);
-    // An end frees the name, and who comes back gets another one if it is taken.
+    // Ending a session frees its name. A returning session gets a new one if it is taken.
     hook(&nodes[1], "s-1", "SessionEnd", json!({"reason": "clear"})).await;
     wait_for_field(&all, "s-1", "status", "offline").await;
     start(&nodes[2], "s-5").await;
     wait_for_field(&all, "s-5", "name", "claude@app#2").await;
     hook(&nodes[1], "s-1", "UserPromptSubmit", json!({})).await;
     wait_for_field(&all, "s-1", "name", "claude@app#5").await;
-    // Events that programs have and we do not know are let pass.
+    // Unknown events are ignored.
     hook(&nodes[3], "s-9", "SubagentStop", json!({"agent_id": 7})).await;
     assert_eq!(get_peer(&nodes[3], "s-9").await, Value::Null);
 }
@@ -85,7 +85,7 @@ async fn codex_identifies_itself_and_hooks_set_its_status() {
     }
     let own = nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
     assert_eq!(own["self"]["name"], "codex@app", "{own}");
-    // Its uses of tools are bound to nobody: who names one is no conversation of Claude Code.
+    // Codex's tool uses are not bound, so their ids identify no Claude Code conversation.
     told("PreToolUse").await;
     let other = nodes[1].http().call_as(&claude("call_1"), "read", json!({}), None).await;
     assert_eq!(other.unwrap_err().code(), "unidentified");
@@ -129,7 +129,7 @@ async fn conversations_of_one_mcp_server_are_kept_apart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unbound_call_does_not_fall_back_to_its_instance() {
     let node = Node::bootstrap("sole").await;
-    // Before any hook told of it the instance speaks for itself.
+    // Before any hook has bound one of its calls, the instance is the caller.
     let unknown = claude("toolu_unknown");
     let said = node.http().call_as(&unknown, "send_message", json!({"message": "x"}), None).await;
     assert_eq!(said.unwrap()["identity"], "instance");
@@ -140,7 +140,7 @@ async fn unbound_call_does_not_fall_back_to_its_instance() {
     assert!(said.contains("in conversations that began after that"), "{said}");
     let said = call(&node, "a", "send_message", json!({"message": "y"})).await;
     assert_eq!(said["identity"], "session", "{said}");
-    // Now a call without a conversation is one whose hook was late.
+    // From now on, an unbound call is treated as one whose hook was late.
     for tool in ["send_message", "read_messages", "peers", "send"] {
         let args = match tool {
             "send_message" => json!({"message": "z"}),
@@ -159,14 +159,14 @@ async fn unbound_call_does_not_fall_back_to_its_instance() {
     assert_eq!(node.http().history().await.unwrap().len(), 2);
     // Called again, with its hook in time, it works.
     call(&node, "a", "peers", json!({})).await;
-    // What needs no caller is answered, and who was never identified goes on as before.
+    // Tools that need no caller still work, and so do instances that never had a conversation.
     node.http().call_as(&unknown, "list_tasks", json!({}), None).await.unwrap();
     let other = Caller::Instance("script".into());
     node.http().call_as(&other, "send_message", json!({"message": "x"}), None).await.unwrap();
 }
 
-/// The client died with the answer in its hands; it names no process, but its hook says that it
-/// begins again.
+/// The client crashed before it showed the result. It sends no process id, but its hook reports the
+/// resume.
 #[tokio::test(flavor = "multi_thread")]
 async fn unconfirmed_messages_are_redelivered_after_resume() {
     let node = Node::bootstrap("sole").await;
@@ -209,7 +209,7 @@ async fn conversation_belongs_to_the_node_of_its_last_event() {
     wait_for_field(&all, "a", "node", "one").await;
     hook(&nodes[1], "a", "SessionStart", json!({"source": "resume"})).await;
     wait_for_field(&all, "a", "node", "two").await;
-    // The end of what ran elsewhere is told by that node alone, and it is not there any more.
+    // A `SessionEnd` from the previous node does not end the conversation.
     hook(&nodes[0], "a", "SessionEnd", json!({"reason": "other"})).await;
     hook(&nodes[1], "a", "UserPromptSubmit", json!({})).await;
     wait_for_field(&all, "a", "status", "working").await;

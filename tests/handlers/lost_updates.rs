@@ -1,6 +1,5 @@
-//! What used to be lost unnoticed on running nodes: texts that two have read and both write back,
-//! unread messages, files of nearly the same name, words that went to the wrong room, stances that
-//! do not count, and the titles of tasks.
+//! Writes that could be lost unnoticed: concurrent overwrites, removed unread messages, colliding
+//! file names, messages to the wrong room, uncounted stances, and task titles.
 
 use nexus_tests::api::{call, codex, instance};
 use nexus_tests::call::Caller;
@@ -73,7 +72,7 @@ async fn concurrent_overwrite_is_detected() {
         assert!(told.contains("conflict") && told.contains("codex:a wrote it at"), "{told}");
         let now = call(&node, &b, read, which.clone()).await;
         assert!(now.to_string().contains("by a"), "{write}: {now}");
-        // Whoever says nothing replaces it, and is told whose it was.
+        // An unconditional write succeeds, and reports whose text it replaced.
         let done = call(&node, &b, write, args("by b")).await;
         assert_eq!(done["replaced"]["updatedBy"], "codex:a", "{write}: {done}");
         assert_eq!(done["replaced"]["lastUpdated"], now["lastUpdated"], "{write}");
@@ -179,7 +178,7 @@ async fn active_meeting_is_the_default_only_for_its_members() {
     assert!(text(&sent["message"]).contains(&format!("Meeting {id} is active")), "{sent}");
     let sent = call(&node, &a, "send_message", json!({"message": "to the meeting"})).await;
     assert_eq!((&sent["sentTo"], &sent["meetingId"]), (&json!("meeting"), &json!(id)));
-    // Each reads where it speaks; who has joined asks for the chat by its name.
+    // Reads use the same default as writes. A member reaches the chat as `global`.
     let read = call(&node, &a, "read_messages", json!({"latest": true})).await;
     assert_eq!(
         (&read["meetingId"], &read["messages"][0]["text"]),
@@ -214,7 +213,7 @@ async fn uncounted_stance_explains_the_reason_and_the_fix() {
     assert_eq!(endorsed["approvals"]["undecided"], json!(why));
     let list = call(&node, &a, "list_meetings", json!({})).await;
     assert_eq!(list["meetings"][0]["proposal"]["undecided"], json!(why));
-    // With hooks, whoever joined too late is told so.
+    // A conversation that joins after the draft is told that it does not count.
     let late = call(&node, &codex("c"), "join_meeting", json!({"meetingId": id})).await;
     assert!(text(&late["uncounted"]).contains("Draft 1 was posted before you joined"), "{late}");
 }
@@ -232,7 +231,7 @@ async fn a_task_keeps_its_title_and_text() {
     let list = call(&node, &a, "list_tasks", json!({})).await;
     assert_eq!(list["tasks"][0]["title"], "Write it down");
     assert!(list["tasks"][0].get("text").is_none(), "{list}");
-    // Whoever claims it reads what is to be done.
+    // A claim returns the task's text.
     let mut claim = id;
     claim["status"] = json!("running");
     assert_eq!(call(&node, &codex("b"), "update_task", claim.clone()).await["text"], "All of it.");

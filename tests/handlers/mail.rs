@@ -1,4 +1,4 @@
-//! Direct messages between running nodes: sent, read once, answered, and what became of them.
+//! Direct messages between running nodes: sending, reading, replies and receipts.
 
 use nexus_tests::api::mail::{receipts, register, state};
 use nexus_tests::api::{call, codex, refused, texts};
@@ -53,7 +53,7 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
     let mut rest = call(there, &answers, "read", json!({})).await;
     assert_eq!((texts(&rest).join(" "), &rest["remaining"]), ("and more".into(), &json!(0)));
     assert_eq!(rest["messages"][0]["expectsReply"], false, "{rest}");
-    // The call after it says that the first one arrived.
+    // The next call confirms that the first result arrived.
     assert_eq!(state(here, &asks, &question).await, "seen");
     let nothing = call(there, &answers, "read", json!({"count": 50})).await;
     assert_eq!(nothing, json!({"messages": [], "remaining": 0}));
@@ -123,7 +123,7 @@ async fn message_is_delivered_once_to_its_recipient_only() {
     assert_eq!(texts(&call(&nodes[1], &b, "read", json!({})).await), [""; 0]);
     assert_eq!(state(&nodes[2], &a, &ids[0]).await, "seen");
     assert_eq!(reads().await, first, "a late repeat shows the same, though nothing is unread");
-    // Only its sender may ask what became of it.
+    // Only the sender can see the receipt.
     let query = format!("/api/receipts?of={}&message={}", c.id(), ids[0]);
     let none = nodes[0].http().get(&query).await.unwrap_err();
     assert_eq!(none.code(), "not_found", "{none}");
@@ -247,10 +247,10 @@ async fn receipts_route_validates_its_query() {
     }
 }
 
-/// How many things each lane asks in a row of its node.
+/// The number of messages that each writer sends.
 const CALLS_PER_WRITER: usize = 12;
 
-/// Says and sends so many texts through a node, as one instance and as one conversation.
+/// Posts to the chat as an instance, and sends direct messages as a conversation.
 async fn send_many(node: &Node, writer_id: &str, said: &std::sync::Mutex<Vec<String>>) {
     let (script, writer) = (Caller::Instance("script".to_owned()), codex("writer"));
     for at in 0..CALLS_PER_WRITER {
@@ -297,7 +297,7 @@ async fn one_caller_can_use_several_nodes_concurrently() {
     let mut shown: Vec<String> = history.iter().map(|message| text(&message["text"])).collect();
     shown.sort();
     assert_eq!(shown, said, "each message is there once");
-    // One reader asks all nodes at once: each letter comes through one of them.
+    // One reader polls all nodes at once, and gets each message from exactly one.
     let (first, second, third) =
         tokio::join!(drain(&one, &reader), drain(&two, &reader), drain(&three, &reader));
     let mut mails = [first, second, third].concat();
@@ -315,7 +315,7 @@ async fn a_recipient_is_found_in_any_letter_case() {
         let sent = call(&node, &asks, "send", json!({"to": to, "text": "hello"})).await;
         assert_eq!(sent["to"]["id"], "codex:Ab-1", "{to}");
     }
-    // Where two can be meant, neither is.
+    // An ambiguous name matches neither conversation.
     register(&node, &codex("other"), "builder").await;
     let (code, error) = refused(&node, &asks, "send", json!({"to": "BUILDER", "text": "?"})).await;
     assert_eq!(code, "not_found", "{error}");

@@ -1,4 +1,4 @@
-//! Maintenance of the global chat on running nodes: messages go for everybody, places stay.
+//! Pruning and clearing the global chat: messages are removed on all nodes, and cursors stay valid.
 
 use nexus_tests::api::{call, instance};
 use nexus_tests::call::Caller;
@@ -26,7 +26,7 @@ async fn history(node: &Node) -> Vec<u64> {
 async fn prune_removes_the_oldest_and_ids_keep_increasing() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
     let reader = instance("reader");
-    // The first look begins at the newest; the place is kept from there.
+    // The first read puts the cursor at the newest message.
     call(&nodes[3], &reader, "read_messages", json!({})).await;
     say(&nodes[0], 20).await;
     for (place, node) in nodes.iter().enumerate() {
@@ -39,7 +39,7 @@ async fn prune_removes_the_oldest_and_ids_keep_increasing() {
     for node in &nodes {
         assert_eq!(history(node).await, (9..=20).collect::<Vec<_>>(), "on {}", node.name());
     }
-    // Who has read nothing yet gets what is left, once.
+    // A reader whose cursor is in the removed part gets the remaining messages once.
     let unread = call(&nodes[3], &reader, "read_messages", json!({"count": 5})).await;
     assert_eq!(ids(&unread), [9, 10, 11, 12, 13]);
 

@@ -1,4 +1,4 @@
-//! `/mcp`: MCP over Streamable HTTP on every node, without sessions, on both wires.
+//! `/mcp`: MCP over Streamable HTTP on every node, without sessions, in both protocol versions.
 
 use nexus_tests::api::instance;
 use nexus_tests::api::mcp::{Client, PROTOCOLS, read, result_text};
@@ -37,7 +37,7 @@ async fn tool_use_is_bound_only_on_the_node_of_its_hook() {
         assert_eq!(peers["structuredContent"]["self"]["id"], *id, "{peers}");
         let spoke = here.call("send_message", json!({"message": wire}), meta(&uses[1])).await;
         assert_eq!(spoke["structuredContent"]["identity"], "session", "{spoke}");
-        // The hook is known there alone: elsewhere, and to other words, it is an instance's.
+        // Only that node knows the binding. Elsewhere, the caller is an instance.
         let other = elsewhere.call("read", json!({}), meta(&uses[0])).await;
         assert!(result_text(&other).starts_with("unidentified: "), "{other}");
         let told = elsewhere.call("send_message", json!({"message": "i"}), meta(&uses[2])).await;
@@ -70,7 +70,7 @@ async fn documents_projects_and_meetings_are_resources() {
         let document = json!({"docId": id, "title": "The plan", "content": "# Plan\n\nÄ"});
         let made = Client::new(&leader, wire).call("sync_global_doc", document, json!({})).await;
         assert_eq!(made["isError"], false, "{made}");
-        // Who looks elsewhere at once sees it.
+        // Another node shows the document at once.
         let uris = list(&client).await;
         assert_eq!((&uris[0], &uris[1]), (&"nexus://strategy".to_owned(), &uri));
         let read = client.ask("resources/read", json!({"uri": uri})).await;
@@ -123,7 +123,7 @@ async fn documents_projects_and_meetings_are_resources() {
     }
 }
 
-/// Starts a meeting elsewhere, and finds it as a resource; what was said in it stays unread.
+/// Starts a meeting on another node, and reads it as a resource without marking it read.
 async fn meetings(other: &Client<'_>, client: &Client<'_>) {
     let topic = format!("plan of {}", client.wire);
     let made = other.call("start_meeting", json!({"topic": topic}), json!({})).await;
@@ -228,7 +228,7 @@ async fn call_with_an_idempotency_key_has_one_effect() {
         let key = json!({"idempotencyKey": format!("key-{wire}")});
         assert_eq!(client.say("once", key.clone()).await, at);
         assert_eq!(client.say("once", key.clone()).await, at);
-        // Without an id, twice is meant.
+        // Without a key, a repeated call is a new call.
         assert_eq!(client.say("once", json!({})).await, at + 1);
         let other = client.call("send_message", json!({"message": "other"}), key).await;
         assert!(result_text(&other).starts_with("conflict: "), "{other}");

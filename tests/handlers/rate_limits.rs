@@ -1,4 +1,4 @@
-//! How often a caller may call: by HTTP with a status and a time to wait, over MCP in words.
+//! Rate limits on HTTP calls: the status 429, and the time to wait.
 
 use nexus_tests::call::Caller;
 use nexus_tests::process::TIMEOUT;
@@ -48,7 +48,7 @@ async fn rate_limit_is_per_caller_and_sets_retry_after() {
         assert_eq!((&body["code"], &body["retryAfter"]), (&json!("rate_limited"), &json!(1)));
         assert_eq!(body["error"], "Rate limit exceeded: retry after 1s");
     }
-    // Whoever waited as long as it says is served.
+    // The bucket refills.
     let caller = &callers[0];
     wait::until("the next call", TIMEOUT, async || {
         let (status, _, body) = call(&node, caller).await;

@@ -1,4 +1,4 @@
-//! Tasks on running nodes: made, claimed by one of many, changed, called off, ended by time.
+//! Tasks on running nodes: creation, concurrent claims, updates, cancellation and expiry.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ fn ids(list: &Value) -> Vec<String> {
     list["tasks"].as_array().unwrap().iter().map(|task| text(&task["id"])).collect()
 }
 
-/// Without times, which differ from task to task.
+/// Returns a task without its id, times and authors.
 fn strip_times(task: &Value) -> Value {
     let mut task = task.clone();
     for field in ["id", "created_at", "updated_at", "created_by", "updated_by"] {
@@ -43,7 +43,7 @@ async fn every_tool_of_tasks_works_from_every_role() {
     assert_eq!(lists[0]["count"], 8, "{}", lists[0]);
 }
 
-/// Takes two tasks through all that may happen to them, on one node; returns what was seen.
+/// Takes two tasks through their whole life cycle on one node, and returns the results.
 async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let by = instance(&format!("worker-{}", node.name()));
     let metadata = json!({"goal": "ü", "deep": [1, {"a": null}]});
@@ -84,7 +84,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     }
     let (code, said) = refused(node, &by, "cancel_task", json!({"taskId": id})).await;
     assert!(code == "conflict" && said.contains("is completed"), "{said}");
-    // Any status is taken: a finished task can be taken up again.
+    // Any status is accepted, so a finished task can be reopened.
     let again = json!({"taskId": id, "status": "pending"});
     seen.push(strip_times(&call(node, &by, "update_task", again).await));
 
@@ -170,7 +170,7 @@ async fn lists_are_paginated_and_limited_in_bytes() {
     assert_eq!((ids(&some).join(" "), &some["more"]), ("3".to_owned(), &json!(true)));
     assert_eq!(ids(&list(json!({"status": "failed"})).await), [""; 0]);
 
-    // 80 tasks of 15 KiB are more than one answer holds: it says so, and the next one goes on.
+    // 80 tasks of 15 KiB exceed one response, so the list has two pages.
     let metadata = json!({"text": "x".repeat(15 * 1024)});
     for _ in 0..80 {
         call(&node, &by, "create_task", json!({"metadata": metadata})).await;
@@ -236,7 +236,7 @@ async fn duplicate_target_is_reported_and_retry_is_idempotent() {
     let three = call(&node, &by, "create_task", args).await;
     assert_eq!(three["message"], "Task 3 is created and pending.");
 
-    // A claim that is repeated under its id is the claim that was won, and no second one.
+    // Retrying a claim with its request id returns the original result.
     let claim = json!({"taskId": "3", "status": "running", "expected_status": "pending"});
     let won = node.http().call_as(&by, "update_task", claim.clone(), Some("r-2")).await.unwrap();
     let same = node.http().call_as(&by, "update_task", claim.clone(), Some("r-2")).await.unwrap();
@@ -260,7 +260,7 @@ async fn without_quorum_tasks_are_stale_and_read_only() {
     assert!(text(&list["asOf"]).starts_with("20"), "{list}");
     let task = call(&one, &by, "get_task", json!({"taskId": "1"})).await;
     assert_eq!((&task["id"], &task["stale"]), (&json!("1"), &json!(true)));
-    // What is not known here may be new elsewhere.
+    // An unknown task may exist on the other nodes, so the error is `no_quorum`.
     let (code, said) = refused(&one, &by, "get_task", json!({"taskId": "2"})).await;
     assert_eq!(code, "no_quorum");
     assert!(said.starts_with("taskId: task 2 is not known on this node (as of 20"), "{said}");

@@ -1,5 +1,5 @@
-//! A user's home with an agent of our own making: a script that prints what Claude Code prints, and
-//! writes what that writes.
+//! A user's home folder with a fake agent: a script that imitates the output and the session files
+//! of Claude Code.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use crate::command;
 use crate::process::Setup;
 
-/// The session that [`Home::write_session`] begins.
+/// The id of the session that [`Home::write_session`] writes.
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
-/// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// Told `clock`, it says the time until then; told `tools`, it uses two; given a task, it notes
-/// that in `done.txt`, uses 100 tokens, and waits. What was said goes into the session's file, as
-/// the real program does it.
+/// Streams its first word at once, and then acts on the prompt. `wait` blocks until the file `go`
+/// exists; `clock` streams the time until then; `tools` uses two tools; `ask` requests an approval;
+/// a task is recorded in `done.txt`, uses 100 tokens, and blocks. The turn is appended to the
+/// session file, as Claude Code does.
 const FAKE_CLAUDE: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -102,12 +102,12 @@ pub async fn git(folder: &Path, arguments: &[&str]) -> String {
     command::run(git).await.success().stdout
 }
 
-/// The home, which goes with this value.
+/// A temporary home folder, deleted on drop.
 #[derive(Debug)]
 pub struct Home(tempfile::TempDir);
 
 impl Home {
-    /// Makes one, with the agent's program in its folder `bin`.
+    /// Creates the home, with the fake agent in its `bin` folder.
     ///
     /// # Panics
     /// When it cannot be written.
@@ -129,13 +129,13 @@ impl Home {
         self.0.path()
     }
 
-    /// Returns the file for which the agent waits when it is told to wait.
+    /// Returns the file whose creation unblocks a waiting agent.
     #[must_use]
     pub fn resume_file(&self) -> PathBuf {
         self.path().join("go")
     }
 
-    /// Writes a session down in which two things were said about a folder.
+    /// Writes a session with one question and one answer, whose working directory is `folder`.
     ///
     /// # Panics
     /// When it cannot be written.
@@ -158,7 +158,7 @@ impl Home {
             .expect("a home can be written");
     }
 
-    /// Returns how a node is started whose user has this home.
+    /// Returns the setup of a node that uses this home.
     #[must_use]
     pub fn setup(&self) -> Setup {
         let path = format!("{}:/usr/local/bin:/usr/bin:/bin", self.path().join("bin").display());

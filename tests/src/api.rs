@@ -54,10 +54,10 @@ impl Endpoint {
     }
 }
 
-/// Waits until all nodes have applied the same and hold the same, and returns the content's digest.
+/// Waits until all nodes have the same digests, and returns the content digest.
 ///
 /// # Panics
-/// When they do not agree in time, with what each holds.
+/// On timeout, with each node's digests.
 pub async fn converge(nodes: &[&Endpoint], limit: Duration) -> String {
     wait::until("the same digests everywhere", limit, async || {
         let mut all = Vec::new();

@@ -1,4 +1,4 @@
-//! The real Chromium, driven as its developer tools drive it.
+//! Headless Chromium, driven over the Chrome developer tools protocol.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -12,10 +12,10 @@ use tungstenite::{Message, WebSocket};
 
 use crate::{command, wait};
 
-/// How long the browser may take to start, and to answer.
+/// The timeout for the browser's start and for each command.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What keeps it from doing anything but showing pages.
+/// Flags that turn off everything except rendering pages.
 const ARGUMENTS: [&str; 11] = [
     "--headless=new",
     "--no-sandbox",
@@ -30,7 +30,7 @@ const ARGUMENTS: [&str; 11] = [
     "about:blank",
 ];
 
-/// The browser's process, until this is dropped.
+/// The browser's process, killed on drop.
 #[derive(Debug)]
 struct Running(Child);
 
@@ -102,13 +102,12 @@ impl Browser {
         );
     }
 
-    /// Goes on to machines whose certificates nobody known vouches for, as people do who are told
-    /// to.
+    /// Accepts self-signed certificates, as a user who clicks through the warning does.
     pub fn ignore_certificate_errors(&mut self) {
         self.send_command("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
     }
 
-    /// Sets the size of the window in pixels, and whether the user likes it dark.
+    /// Sets the viewport size in pixels, and the preferred colour scheme.
     pub fn set_viewport(&mut self, (width, height): (u32, u32), is_dark: bool) {
         let size =
             json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
@@ -118,7 +117,7 @@ impl Browser {
         self.send_command("Emulation.setEmulatedMedia", json!({"features": features}));
     }
 
-    /// Returns what a script comes to on the page; nothing if that gives way to another page.
+    /// Evaluates a script on the page. Returns null if the page navigates meanwhile.
     ///
     /// # Panics
     /// When it throws.
@@ -132,7 +131,7 @@ impl Browser {
     /// Waits until a condition is true on the page.
     ///
     /// # Panics
-    /// When it never is, with what the page shows.
+    /// On timeout, with the text of the page.
     pub fn wait_for(&mut self, condition: &str) {
         let since = Instant::now();
         let script = format!(
@@ -142,7 +141,7 @@ impl Browser {
              else setTimeout(look, 10); }}; look(); }})"
         );
         let mut is_true = self.run(&script);
-        // The page may give way to another one while its answer is awaited.
+        // A navigation may interrupt the evaluation.
         while is_true.is_null() && since.elapsed() < TIMEOUT {
             is_true = self.run(&script);
         }
@@ -152,7 +151,7 @@ impl Browser {
         }
     }
 
-    /// Writes what the page looks like into a file.
+    /// Saves a screenshot of the page.
     ///
     /// # Panics
     /// When the file cannot be written.
@@ -164,10 +163,9 @@ impl Browser {
         std::fs::write(path, picture).expect("the picture can be written");
     }
 
-    /// Returns what the browser has complained about since the last time: errors of scripts, and
-    /// breaches of the page's own policy.
+    /// Returns the script errors and content security policy violations since the last call.
     pub fn errors(&mut self) -> Vec<String> {
-        // The answer to this comes after everything before.
+        // A round trip flushes all earlier events.
         self.run("0");
         std::mem::take(&mut self.errors)
     }
@@ -195,7 +193,7 @@ impl Browser {
         }
     }
 
-    /// Notes an event, if it is a complaint.
+    /// Records an event if it reports an error.
     fn record_error(&mut self, event: &Value) {
         let params = &event["params"];
         let error = match event["method"].as_str().unwrap_or_default() {
@@ -215,7 +213,7 @@ fn is_session_lookup(entry: &Value) -> bool {
     has("source", "network") && has("text", "status of 401") && !has("url", "/session/")
 }
 
-/// Connects to the browser once it has written down where it listens.
+/// Connects to the browser once it has written its debugging port to `file`.
 async fn connect(file: &Path) -> WebSocket<TcpStream> {
     let place = wait::until("Chromium", TIMEOUT, async || {
         let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;

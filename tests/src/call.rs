@@ -1,4 +1,4 @@
-//! HTTP as a client of a node speaks it.
+//! An HTTP client for a node's API.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,20 +7,20 @@ use std::time::Duration;
 use nexus_contract::{catalog, validate};
 use serde_json::{Value, json};
 
-/// How long an answer may take: a node ends every call by itself well before that.
+/// The timeout of a request. A node ends every call by itself well before that.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Why a call has no result.
+/// A failed call.
 #[derive(Debug, Clone)]
 pub enum CallError {
-    /// The node said no: the status, and the body.
+    /// The node responded with an error.
     Refused {
         /// The HTTP status.
         status: u16,
         /// The body.
         body: Value,
     },
-    /// No answer came; whether the call was done is not known.
+    /// No response arrived, so the call may or may not have taken effect.
     Lost(String),
 }
 
@@ -52,7 +52,7 @@ impl CallError {
         }
     }
 
-    /// Returns whether the call was certainly not done.
+    /// Returns whether the call definitely had no effect.
     pub fn is_definite(&self) -> bool {
         match self {
             Self::Refused { .. } => self.code() != "unknown_outcome",
@@ -61,7 +61,7 @@ impl CallError {
     }
 }
 
-/// Where a node serves, and how to be let in.
+/// An HTTP client for one node, with the token of its data folder.
 #[derive(Debug, Clone)]
 pub struct Http {
     url: String,
@@ -76,7 +76,7 @@ impl Default for Http {
     }
 }
 
-/// Who calls a tool, and under which request id.
+/// The instance id and request id of a call.
 #[derive(Debug, Clone, Copy)]
 pub struct CallOptions<'a> {
     /// The instance.
@@ -85,32 +85,31 @@ pub struct CallOptions<'a> {
     pub request: Option<&'a str>,
 }
 
-/// As whom a tool is called.
+/// The identity under which a tool is called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Caller {
     /// An instance, by an id that its user chose.
     Instance(String),
-    /// A conversation of Codex, which names itself.
+    /// A Codex conversation, which sends its session id with each call.
     Codex(String),
     /// One process of such a conversation: its session, and the process's own id.
     Process(String, String),
-    /// A use of a tool in a conversation of Claude Code, by a process with that instance id: whose
-    /// it is, a hook said.
+    /// A tool use of Claude Code. A hook binds the tool use to its conversation.
     Claude {
-        /// The use.
+        /// The tool use id.
         tool_use: String,
-        /// The instance that the MCP server made up.
+        /// The instance id that the MCP server generated.
         instance: String,
     },
     /// A conversation of a program without hooks, as `PROGRAM:ID`.
     Other(String),
-    /// Nobody: the call names no caller.
+    /// A call without a caller.
     Anonymous,
 }
 
 impl Caller {
-    /// Returns the id under which the cluster knows it; empty for nobody, and where only the node
-    /// knows.
+    /// Returns the caller's id in the cluster. It is empty if the caller is anonymous, or if only
+    /// the node can resolve it.
     pub fn id(&self) -> String {
         match self {
             Self::Instance(id) | Self::Other(id) => id.clone(),
@@ -119,7 +118,7 @@ impl Caller {
         }
     }
 
-    /// Returns the body of a call of its.
+    /// Returns the request body of a tool call by this caller.
     pub fn body(&self, tool: &str, args: &Value, request: Option<&str>) -> Value {
         let mut body = json!({"tool": tool, "args": args});
         match self {
@@ -149,8 +148,8 @@ impl Caller {
 }
 
 impl Http {
-    /// Makes the way to the node of that data folder; `is_near` unless it is in another network
-    /// namespace, where HTTP from here does not reach.
+    /// Creates a client for the node of a data folder. `is_reachable` is false for a node in
+    /// another network namespace.
     ///
     /// # Panics
     /// When no HTTP client can be made.
@@ -180,10 +179,10 @@ impl Http {
         text.unwrap_or_else(|error| panic!("{}: {error}", path.display())).trim().to_owned()
     }
 
-    /// Asks for a path.
+    /// Sends a GET request.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     pub async fn get(&self, path: &str) -> Result<Value, CallError> {
         let request = self.client.get(format!("{}{path}", self.url));
         self.send(request.bearer_auth(self.token())).await
@@ -192,7 +191,7 @@ impl Http {
     /// Posts a body to a path.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value, CallError> {
         let request = self.client.post(format!("{}{path}", self.url)).json(body);
         self.send(request.bearer_auth(self.token())).await
@@ -201,7 +200,7 @@ impl Http {
     /// Calls a tool as an instance.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     ///
     /// # Panics
     /// As [`Self::call_as`].
@@ -215,13 +214,13 @@ impl Http {
         self.call_as(&caller, tool, args, who.request).await
     }
 
-    /// Calls a tool as anybody.
+    /// Calls a tool as any kind of caller.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     ///
     /// # Panics
-    /// When the result is not as the tool's own schema says.
+    /// When the result does not match the tool's output schema.
     pub async fn call_as(
         &self,
         caller: &Caller,
@@ -239,10 +238,10 @@ impl Http {
         Ok(result)
     }
 
-    /// Tells the node an event of a program's hook, and returns the whole answer.
+    /// Reports a hook event, and returns the whole response.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     pub async fn hook(&self, client: &str, input: &Value) -> Result<Value, CallError> {
         let body = json!({"client": client, "input": input});
         let request = self.client.post(format!("{}/api/hook", self.url)).json(&body);
@@ -252,10 +251,10 @@ impl Http {
     /// Returns all messages of the global chat, oldest first, by a linearizable read.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     ///
     /// # Panics
-    /// When the answer is stale, or no answer at all.
+    /// When a page is stale or malformed.
     pub async fn history(&self) -> Result<Vec<Value>, CallError> {
         let mut all: Vec<Value> = Vec::new();
         loop {
@@ -272,10 +271,10 @@ impl Http {
         }
     }
 
-    /// Sends a request and sorts its answer.
+    /// Sends a request, and returns the body of a successful response.
     ///
     /// # Errors
-    /// Refused, or lost.
+    /// If the request is refused, or its response is lost.
     ///
     /// # Panics
     /// When the node is in another network namespace.

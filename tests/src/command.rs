@@ -1,4 +1,4 @@
-//! One run of a program to its end: `nexus` as a person or a script would type it.
+//! Runs commands such as `nexus`, and captures their output.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,15 +8,15 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// How often a running program is looked at.
+/// The interval between checks for a process's exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a program may run unless the caller says otherwise.
+/// The timeout of [`run`].
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the binary under test: `NEXUS_BIN`, else `nexus` beside the tests' own programs.
+/// Returns the binary under test: `NEXUS_BIN`, or else `nexus` in the target folder.
 ///
 /// # Panics
-/// When it is not there, with what builds it.
+/// When the binary is missing, with the command that builds it.
 pub fn binary() -> PathBuf {
     if let Some(given) = std::env::var_os("NEXUS_BIN") {
         return given.into();
@@ -33,7 +33,7 @@ pub fn binary() -> PathBuf {
 /// Returns the binary with the conformance suite's fixtures, beside the one under test.
 ///
 /// # Errors
-/// When it is not there, with what builds it.
+/// When the binary is missing, with the command that builds it.
 pub fn conformance_binary() -> Result<PathBuf, String> {
     let binary = profile_folder().join("nexus-conformance");
     if binary.exists() {
@@ -46,8 +46,8 @@ pub fn conformance_binary() -> Result<PathBuf, String> {
     ))
 }
 
-/// Returns a folder for what tests leave behind when they fail; it is not under `/tmp`, where
-/// Codex refuses to make its helper programs.
+/// Returns the folder for temporary test files. It is not under `/tmp`, where Codex refuses to
+/// create its helper programs.
 ///
 /// # Panics
 /// When it cannot be made.
@@ -57,18 +57,18 @@ pub fn scratch() -> PathBuf {
     folder
 }
 
-/// Returns the folder of the programs that are clients in the tests.
+/// Returns `tests/clients`, the folder of the client scripts.
 ///
 /// # Panics
 /// When cargo does not run the tests.
 pub fn clients() -> PathBuf {
-    // As it is now: a target folder may outlive the checkout that a program was built in.
+    // Read at run time: a target folder may outlive the checkout that it was built in.
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo says where the tests are");
     Path::new(&package).join("clients")
 }
 
-/// Returns where `ops/test --clients` installs what is not ours: what the variable says, else a
-/// folder of that name in the cache.
+/// Returns the folder in which `ops/test --clients` installs third-party tools: the value of
+/// `variable`, or else `name` in the cache.
 ///
 /// # Errors
 /// When there is no cache.
@@ -82,21 +82,21 @@ pub fn installed(variable: &str, name: &str) -> Result<PathBuf, String> {
     given.or_else(cache).ok_or_else(|| "there is no home folder".to_owned())
 }
 
-/// Returns the build's folder that the running test is in.
+/// Returns the profile's target folder, such as `target/debug`.
 fn profile_folder() -> PathBuf {
     let own = std::env::current_exe().expect("a process knows its own program");
-    // …/debug/deps/kills-0123456789abcdef, or a unit test beside it.
+    // The test binary is …/debug/deps/cluster-0123456789abcdef.
     own.ancestors().nth(2).expect("tests run from the target folder").to_owned()
 }
 
-/// How a program ended.
+/// The exit status and output of a finished command.
 #[derive(Debug, Clone)]
 pub struct Output {
-    /// Its status.
+    /// The exit status.
     pub status: ExitStatus,
-    /// What it wrote to standard output.
+    /// The standard output.
     pub stdout: String,
-    /// What it wrote to standard error.
+    /// The standard error.
     pub stderr: String,
 }
 
@@ -116,10 +116,10 @@ impl Output {
         self.status.code().unwrap_or(-1)
     }
 
-    /// Returns itself when the program succeeded.
+    /// Asserts that the command succeeded.
     ///
     /// # Panics
-    /// When it did not, with all that it said.
+    /// When it failed, with its output.
     #[must_use]
     pub fn success(self) -> Self {
         assert!(self.status.success(), "{self}");
@@ -129,13 +129,13 @@ impl Output {
     /// Returns standard output as JSON.
     ///
     /// # Panics
-    /// When it is none.
+    /// When the output is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self}"))
     }
 }
 
-/// A program on its way.
+/// A running command, killed on drop.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
@@ -144,7 +144,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts a program with its own files for what it writes and nothing to read.
+    /// Starts a command with empty input, and captures its output in files.
     ///
     /// # Panics
     /// When it cannot be started.
@@ -152,7 +152,7 @@ impl Running {
         Self::with_stdin(command, b"")
     }
 
-    /// Starts a program with its own files for what it writes, and something to read.
+    /// Starts a command with this input, and captures its output in files.
     ///
     /// # Panics
     /// When it cannot be started.
@@ -178,7 +178,7 @@ impl Running {
     /// Returns whether it still runs.
     ///
     /// # Panics
-    /// When the system does not say.
+    /// When the process's status cannot be read.
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().expect("a child can be asked").is_none()
     }
@@ -193,10 +193,10 @@ impl Running {
         read(&self.folder.path().join("stderr"))
     }
 
-    /// Waits for its end.
+    /// Waits for the command to exit.
     ///
     /// # Panics
-    /// When it does not end in time, with all that it said so far.
+    /// On timeout, with the output so far.
     pub async fn wait(mut self, limit: Duration) -> Output {
         let since = Instant::now();
         loop {
@@ -219,13 +219,13 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended long ago; then there is nothing to kill and nothing to wait for.
+        // Both fail harmlessly if the process has already exited.
         self.child.kill().ok();
         self.child.wait().ok();
     }
 }
 
-/// Runs a program to its end.
+/// Runs a command to completion.
 ///
 /// # Panics
 /// When it cannot be started or does not end within a minute.

@@ -1,10 +1,10 @@
-//! Whole clusters, as their users run them: the built binary, its processes, its network.
+//! The harness for end-to-end tests, which run the built binary as real processes.
 //!
-//! The tests are in three binaries under `tests/tests/`: `api`, `cluster` and `clients`. This
-//! library is their harness: a [`process`] for each node, a [`command`] run to its end, a [`call`]
-//! by HTTP, and [`wait`] for everything that takes time. `tests/clients/` holds the scripted model
-//! behind the real clients, and the programs that use the official SDKs. The calls in [`api`] also
-//! serve `tests/handlers`, whose nodes are not processes.
+//! The tests are in three binaries under `tests/tests/`: `api`, `cluster` and `clients`.
+//! [`process`] runs nodes, [`command`] runs commands, [`call`] makes HTTP requests, and [`wait`]
+//! polls for a state. `tests/clients/` holds the scripted model behind the real clients, and the
+//! programs that use the official SDKs. The calls in [`api`] also serve `tests/handlers`, whose
+//! nodes are not processes.
 #![expect(clippy::indexing_slicing, reason = "JSON without the key gives null, and a test fails")]
 
 pub mod agent;

@@ -1,7 +1,7 @@
-//! A LAN in network namespaces: hosts on one switch, whose cables can be pulled, some of them with
-//! a network of containers that nobody else may hear of.
+//! A LAN made of network namespaces: hosts on one switch that can be unplugged or partitioned. A
+//! host can have a Docker bridge, whose address must never be announced.
 //!
-//! Needs root and `ip`. Everything goes with the value.
+//! Needs root and `ip`. The namespaces are deleted on drop.
 
 use std::process::Command;
 
@@ -13,10 +13,10 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes the switch; the letter tells switches of one process apart.
+    /// Creates the switch. `letter` distinguishes the switches of one process.
     ///
     /// # Errors
-    /// What this machine lacks for it.
+    /// If `ip` fails, for example without root.
     pub fn new(letter: char) -> Result<Self, String> {
         let name = format!("nx{letter}{}", std::process::id());
         ip(&format!("netns add {name}"))?;
@@ -33,18 +33,18 @@ impl Network {
     /// Plugs a host in, with the address 10.78.0.NUMBER; returns its namespace.
     ///
     /// # Errors
-    /// What this machine lacks for it.
+    /// If `ip` fails, for example without root.
     pub fn host(&mut self, number: u8) -> Result<String, String> {
         let host = self.bare_host(number)?;
         ip(&format!("-n {host} addr add 10.78.0.{number}/24 dev eth0"))?;
         Ok(host)
     }
 
-    /// Plugs a host in as [`Network::host`] does, with a bridge of containers beside its real
-    /// interface: every such host has the same address there.
+    /// Adds a host as [`Network::host`] does, with a `docker0` bridge that has the same address on
+    /// every such host.
     ///
     /// # Errors
-    /// What this machine lacks for it.
+    /// If `ip` fails, for example without root.
     pub fn docker_host(&mut self, number: u8) -> Result<String, String> {
         let host = self.host(number)?;
         let inside = |arguments: &str| ip(&format!("-n {host} {arguments}"));
@@ -58,7 +58,7 @@ impl Network {
     /// Plugs a host in that has no address but the link-local one of IPv6.
     ///
     /// # Errors
-    /// What this machine lacks for it.
+    /// If `ip` fails, for example without root.
     pub fn bare_host(&mut self, number: u8) -> Result<String, String> {
         let host = format!("{}h{number}", self.name);
         ip(&format!("netns add {host}"))?;
@@ -74,25 +74,25 @@ impl Network {
     /// Plugs a host in that speaks IPv6 only, with the address `fd78::NUMBER`.
     ///
     /// # Errors
-    /// What this machine lacks for it.
+    /// If `ip` fails, for example without root.
     pub fn ipv6_host(&mut self, number: u8) -> Result<String, String> {
         let host = self.bare_host(number)?;
         ip(&format!("-n {host} addr add fd78::{number:x}/64 dev eth0 nodad"))?;
         Ok(host)
     }
 
-    /// Pulls a host's cable.
+    /// Disconnects a host from the switch.
     ///
     /// # Panics
-    /// When the switch does not let go of it.
+    /// When `ip` fails.
     pub fn unplug(&self, number: u8) {
         self.inside(&format!("link set p{number} down")).expect("a port can be set down");
     }
 
-    /// Gives a host another address in place of its own, as a machine that roams gets.
+    /// Changes a host's address, as when a machine roams.
     ///
     /// # Panics
-    /// When the host does not take it.
+    /// When `ip` fails.
     pub fn renumber(&self, number: u8, instead: u8) {
         let host = format!("{}h{number}", self.name);
         for change in [format!("del 10.78.0.{number}"), format!("add 10.78.0.{instead}")] {
@@ -100,23 +100,23 @@ impl Network {
         }
     }
 
-    /// Lets two hosts not hear each other, while both hear all the others.
+    /// Blocks traffic between two hosts. Both still reach all others.
     ///
     /// # Panics
-    /// When the switch does not do so.
+    /// When `ip` fails.
     pub fn partition(&self, one: u8, other: u8) {
         self.isolate([one, other], "on");
     }
 
-    /// Lets them hear each other again.
+    /// Removes the partition between two hosts.
     ///
     /// # Panics
-    /// When the switch does not do so.
+    /// When `ip` fails.
     pub fn heal(&self, one: u8, other: u8) {
         self.isolate([one, other], "off");
     }
 
-    /// Isolated ports hear all but one another.
+    /// Isolated bridge ports reach every port except other isolated ones.
     fn isolate(&self, ports: [u8; 2], word: &str) {
         for number in ports {
             let set = self.inside(&format!("link set p{number} type bridge_slave isolated {word}"));
@@ -124,10 +124,10 @@ impl Network {
         }
     }
 
-    /// Plugs it in again.
+    /// Reconnects a host to the switch.
     ///
     /// # Panics
-    /// When the switch does not take it.
+    /// When `ip` fails.
     pub fn plug_in(&self, number: u8) {
         self.inside(&format!("link set p{number} up")).expect("a port can be set up");
     }
@@ -136,7 +136,7 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for name in self.hosts.iter().chain([&self.name]) {
-            // A failed deletion leaves a namespace behind, which harms nobody.
+            // A leftover namespace is harmless.
             ip(&format!("netns del {name}")).ok();
         }
     }

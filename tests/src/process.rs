@@ -1,7 +1,7 @@
-//! One node as a process: started, killed, started again, and asked by HTTP and command line.
+//! A node as a child process: start, kill, restart, and access by HTTP and command line.
 //!
-//! A node has a data folder of its own and ports of its own. Whatever runs when its test ends is
-//! killed, by process id; when the test fails, its log is shown and its folder is kept.
+//! Each node has its own data folder and ports. A node that still runs when its test ends is
+//! killed. If the test fails, the node's log is printed and its folder is kept.
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -17,20 +17,19 @@ use crate::call::{Caller, Http};
 use crate::command::{self, Output};
 use crate::wait;
 
-/// How long a start, a stop or an agreement may take before the test fails: far more than they
-/// need, since a machine may be busy.
+/// The default timeout of waits. It is generous, because the machine may be busy.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
-/// How often the ready line is looked for.
+/// The interval between checks for the ready line, or for the process's exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Lines of a log that a failing test shows.
 const LOG_LINES: usize = 40;
 
-/// How a node is set up, once for all of its starts.
+/// The configuration of a node, which applies to all of its starts.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// What stands in `settings.json`.
+    /// The content of `settings.json`; null writes no file.
     pub settings: Value,
-    /// What is given to every `nexus up`, besides name and ports.
+    /// Arguments for every `nexus up`, besides the name and ports.
     pub arguments: Vec<String>,
     /// The network namespace to run in; then ports and addresses are the defaults.
     pub namespace: Option<String>,
@@ -38,9 +37,9 @@ pub struct Setup {
     pub cluster: Option<String>,
     /// The data folder; none makes one.
     pub data: Option<PathBuf>,
-    /// What is logged.
+    /// The log filter, for `NEXUS_LOG`.
     pub log: String,
-    /// The program; none is the one under test.
+    /// The binary to run; the default is the one under test.
     pub binary: Option<PathBuf>,
     /// Environment variables of `nexus up`.
     pub variables: Vec<(String, String)>,
@@ -74,7 +73,7 @@ pub struct Node {
     ready_line: String,
     /// The address of the cluster's port, once it is known: it stays over restarts.
     cluster: Option<String>,
-    /// Where it was before it moved away.
+    /// The cluster address before [`Self::change_address`].
     old_address: Option<String>,
 }
 
@@ -126,8 +125,8 @@ impl Node {
         node
     }
 
-    /// Makes a node and lets it join by a code of `inviter`; `role` is `--voter`, `--learner` or
-    /// nothing.
+    /// Creates a node and joins it with an invite of `inviter`. `role` is `--voter`, `--learner` or
+    /// empty.
     ///
     /// # Panics
     /// When it does not become ready.
@@ -137,7 +136,7 @@ impl Node {
         node
     }
 
-    /// Lets a node that was made join by a code of `inviter`, as [`Self::join`].
+    /// Starts this node and joins it with an invite of `inviter`, as [`Self::join`] does.
     ///
     /// # Panics
     /// When it does not become ready.
@@ -217,7 +216,7 @@ impl Node {
             .args(&self.setup.arguments)
             .args(arguments)
             .env("NEXUS_LOG", &self.setup.log)
-            // The sessions of whoever runs the tests are no part of them.
+            // Keeps the developer's own agent sessions out of the tests.
             .env("NEXUS_AGENTS_HOME", self.file("home"))
             .envs(self.setup.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
@@ -252,7 +251,7 @@ impl Node {
         }
     }
 
-    /// Returns how the node ended, if it has.
+    /// Returns the node's status and output if it has exited.
     ///
     /// # Panics
     /// When it was not launched.
@@ -263,7 +262,7 @@ impl Node {
         Some(Output { status, stdout: command::read(&self.file("stdout")), stderr: self.log() })
     }
 
-    /// Waits for the end of a start that is expected to fail; returns how it ended.
+    /// Waits for a node that is expected to fail, and returns its status and output.
     ///
     /// # Panics
     /// When it does not end in time.
@@ -295,13 +294,13 @@ impl Node {
         child.wait().expect("a child can be waited for");
     }
 
-    /// Holds the node still, as a machine that sleeps without a word.
+    /// Suspends the process with SIGSTOP, like a machine that sleeps without notice.
     ///
     /// # Panics
     /// When it does not run.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
-        // It may still run for a moment, and answer.
+        // The signal is asynchronous, so the process may still respond for a moment.
         let stat = format!("/proc/{}/stat", self.pid());
         let is_running = |stat: String| [") R ", ") S ", ") D "].iter().any(|it| stat.contains(it));
         let runs = || std::fs::read_to_string(&stat).is_ok_and(is_running);
@@ -310,7 +309,7 @@ impl Node {
         }
     }
 
-    /// Lets it go on.
+    /// Resumes a frozen node.
     ///
     /// # Panics
     /// When it does not run.
@@ -332,7 +331,7 @@ impl Node {
     /// that took.
     ///
     /// # Panics
-    /// When it does not stop in time, or not well.
+    /// When it does not stop in time, or exits with an error.
     pub async fn terminate(&mut self) -> Duration {
         let since = Instant::now();
         self.signal_stop();
@@ -365,13 +364,13 @@ impl Node {
         self.exit(TIMEOUT).await
     }
 
-    /// Returns the command of a `nexus` verb on this node, to be changed before it runs.
+    /// Returns a `nexus` command for this node, without running it.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let binary = self.setup.binary.clone().unwrap_or_else(command::binary);
         self.command_of(&binary, arguments)
     }
 
-    /// Returns the same of a program beside `nexus`.
+    /// Returns a command of another binary, with this node's environment and namespace.
     pub fn command_of(&self, binary: &Path, arguments: &[&str]) -> Command {
         let mut command = match &self.setup.namespace {
             Some(namespace) => {
@@ -391,7 +390,7 @@ impl Node {
         command
     }
 
-    /// Runs a `nexus` verb on this node to its end.
+    /// Runs a `nexus` command on this node to completion.
     ///
     /// # Panics
     /// When it does not end within a minute.
@@ -399,7 +398,7 @@ impl Node {
         command::run(self.command(arguments)).await
     }
 
-    /// Makes an invite; `role` is `--voter`, `--learner` or nothing, and more of that.
+    /// Creates an invite. `role` holds arguments of `nexus invite`, such as `--voter`.
     ///
     /// # Panics
     /// When it is refused.
@@ -437,7 +436,7 @@ impl Node {
         self.nexus(arguments).await.success().json()
     }
 
-    /// Returns the digest of what the conversations hold.
+    /// Returns the digest of the user content.
     ///
     /// # Panics
     /// When the node does not answer.
@@ -491,28 +490,27 @@ impl Node {
     }
 }
 
-/// Returns a JSON text as it is.
+/// Returns the string in a JSON value.
 ///
 /// # Panics
-/// When the value is none.
+/// When the value is not a string.
 pub fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("{value} is no text")).to_owned()
 }
 
-/// Waits until all nodes have applied the same and hold the same, and returns the content's digest.
+/// Waits until all nodes have the same digests, and returns the content digest.
 ///
 /// # Panics
-/// When they do not agree in time, with what each holds.
+/// On timeout, with each node's digests.
 pub async fn converge(nodes: &[&Node], limit: Duration) -> String {
     let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
     api::converge(&endpoints, limit).await
 }
 
-/// Starts four nodes, so that every role is there: the first leads, the next two vote and follow,
-/// the last is a learner.
+/// Starts a leader, two followers and a learner, in that order.
 ///
 /// # Panics
-/// When they do not become so in time, with the last status.
+/// On timeout, with the last status.
 pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
     let [first, second, third, learner] = names;
     let [first, second, third] = three_voters([first, second, third]).await;
@@ -534,7 +532,7 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
 /// `NEXUS_TEST_STATE_VERSION` names that version if `NEXUS_BIN` is an earlier release.
 ///
 /// # Panics
-/// When it does not in time, with the steps that it has made.
+/// On timeout, with the upgrade events so far.
 pub async fn wait_upgraded(node: &Node) {
     let given = std::env::var_os("NEXUS_TEST_STATE_VERSION").map(|it| it.display().to_string());
     let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
@@ -550,7 +548,7 @@ pub async fn wait_upgraded(node: &Node) {
 /// Starts three nodes that become three voters; the first one leads.
 ///
 /// # Panics
-/// When they do not become so in time, with the last status.
+/// On timeout, with the last status.
 pub async fn three_voters(names: [&str; 3]) -> [Node; 3] {
     start_voters(names.map(Node::new)).await
 }
@@ -558,7 +556,7 @@ pub async fn three_voters(names: [&str; 3]) -> [Node; 3] {
 /// As [`three_voters`], with nodes that were made before.
 ///
 /// # Panics
-/// When they do not become so in time, with the last status.
+/// On timeout, with the last status.
 pub async fn start_voters(nodes: [Node; 3]) -> [Node; 3] {
     let [mut first, mut second, mut third] = nodes;
     first.start(&[]).await;

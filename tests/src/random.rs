@@ -1,6 +1,6 @@
-//! Choices of long random runs, which a seed repeats, and how long such a run is.
+//! Seeded randomness for long random runs, and their parameters from the environment.
 
-/// A small generator with a seed (splitmix64): the same seed gives the same choices.
+/// A small seeded generator (splitmix64).
 #[derive(Debug)]
 pub struct Rng(pub u64);
 
@@ -14,7 +14,7 @@ impl Rng {
         (z ^ (z >> 31)) % bound
     }
 
-    /// Begins with the seed in `NEXUS_TEST_SEED`, or with one of its own; returns it too.
+    /// Creates a generator from `NEXUS_TEST_SEED` or a random seed, and returns the seed too.
     pub fn seeded() -> (Self, u64) {
         let own = || u64::from_le_bytes(nexus_rt::unique_bytes::<8>());
         let seed = env_number("NEXUS_TEST_SEED").unwrap_or_else(own);
@@ -22,7 +22,7 @@ impl Rng {
     }
 }
 
-/// Returns the number that a variable of the environment gives.
+/// Returns the number in an environment variable.
 pub fn env_number(name: &str) -> Option<u64> {
     std::env::var_os(name)?.to_str()?.parse().ok()
 }

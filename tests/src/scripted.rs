@@ -13,13 +13,13 @@ use serde_json::{Map, Value, json};
 use crate::command::{self, Running};
 use crate::wait;
 
-/// How long the model's program may take to listen.
+/// The timeout for the scripted model or the Codex server to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-/// The events that clients tell their hooks and a node wants to know.
+/// The hook events that both clients report.
 const EVENTS: [&str; 5] = ["SessionStart", "UserPromptSubmit", "PreToolUse", "PostToolUse", "Stop"];
-/// One that Codex does not have.
+/// A hook event that these tests install only for Claude Code.
 const SESSION_END: &str = "SessionEnd";
-/// What a client's environment has besides its own settings.
+/// The `PATH` of a client.
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The key for the scripted model, which takes any.
@@ -33,10 +33,10 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Finds them: in `NEXUS_TEST_CLIENTS`, else where `ops/test --clients` installs them.
+    /// Finds the clients in `NEXUS_TEST_CLIENTS`, or where `ops/test --clients` installs them.
     ///
     /// # Errors
-    /// What is missing, and what installs it.
+    /// If something is missing, with the command that installs it.
     pub fn find() -> Result<Self, String> {
         let folder = command::installed("NEXUS_TEST_CLIENTS", "clients")?;
         let modules = folder.join("node_modules");
@@ -82,7 +82,7 @@ impl Clients {
         command
     }
 
-    /// As [`Self::claude`], with what its home has.
+    /// As [`Self::claude`], with the MCP servers that are installed in the home.
     pub fn installed_claude(&self, home: &Home, model: &Model) -> Command {
         let mut command = home.command(&self.claude);
         command
@@ -119,7 +119,7 @@ impl Clients {
         self.installed_codex(home, model)
     }
 
-    /// As [`Self::codex`], with what its home has.
+    /// As [`Self::codex`], with the MCP servers that are installed in the home.
     pub fn installed_codex(&self, home: &Home, model: &Model) -> Command {
         let mut command = home.command(&self.codex);
         command.args(scripted_provider(model));
@@ -135,9 +135,9 @@ impl Clients {
     }
 }
 
-/// How a person starts a client in a terminal, after `nexus install` has connected it.
+/// Interactive clients, as a person starts them in a terminal after `nexus install`.
 impl Clients {
-    /// Returns the command of Claude Code, which has answered the questions of its first start.
+    /// Returns the command of Claude Code, with onboarding already completed.
     ///
     /// # Panics
     /// When its home cannot be written.
@@ -154,7 +154,7 @@ impl Clients {
         let mut command = home.command(&self.claude);
         command
             .arg("--allowedTools=Bash,mcp__plugin_nexus_n2n-nexus__*")
-            // The usual one has its maker's server check commands.
+            // The default mode has Anthropic's server check each command.
             .arg("--permission-mode=default")
             .env("IS_SANDBOX", "1")
             .env("ANTHROPIC_BASE_URL", &model.url)
@@ -164,8 +164,8 @@ impl Clients {
         command
     }
 
-    /// Returns the variables of a node that is to run the clients for the user of a home, where a
-    /// scripted model answers Claude Code. Codex has that in its own settings.
+    /// Returns the environment of a node that runs the clients in this home. It points Claude Code
+    /// at the scripted model; Codex takes the model from its own settings.
     ///
     /// # Panics
     /// When the clients are in no folder.
@@ -185,7 +185,7 @@ impl Clients {
         variables.map(|(name, value)| (name.to_owned(), value)).into()
     }
 
-    /// Returns the command that ends what Claude Code runs in the background of a home.
+    /// Returns the command that stops Claude Code's background sessions in a home.
     pub fn stop_background(&self, home: &Home) -> Command {
         let mut command = home.command(&self.claude);
         command.args(["daemon", "stop", "--any"]);
@@ -209,8 +209,9 @@ impl Clients {
         command
     }
 
-    /// Returns the command of Codex, whose terminals share a server: that one, and no argument,
-    /// says how it works. It asks its user about hooks, and about commands if `asks` is set.
+    /// Returns the command of Codex with a shared app server, which is configured by the settings
+    /// file and not by arguments. Codex asks its user to trust hooks, and to approve commands if
+    /// `asks` is set.
     ///
     /// # Panics
     /// When its home cannot be written.
@@ -244,7 +245,7 @@ impl Clients {
     }
 }
 
-/// Returns the arguments of Codex that have the scripted model answer.
+/// Returns the arguments that point Codex at the scripted model.
 fn scripted_provider(model: &Model) -> Vec<String> {
     let url = format!("model_providers.scripted.base_url=\"{}/v1\"", model.url);
     let settings = [
@@ -252,8 +253,7 @@ fn scripted_provider(model: &Model) -> Vec<String> {
         "model_provider=\"scripted\"",
         "model_providers.scripted.name=\"scripted\"",
         "model_providers.scripted.wire_api=\"responses\"",
-        // As for the models that people use. Codex shows one that it does not know less of a
-        // result.
+        // The limit of real models. Codex truncates results further for an unknown model.
         "tool_output_token_limit=10000",
         &url,
     ];
@@ -282,7 +282,7 @@ pub struct Home {
 }
 
 impl Home {
-    /// Makes it.
+    /// Creates the home `name` in `folder`.
     ///
     /// # Panics
     /// When it cannot be made.
@@ -292,13 +292,13 @@ impl Home {
         Self { path }
     }
 
-    /// Returns where it is.
+    /// Returns the home's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Has the hooks of Claude Code tell the node of that data folder what it does; returns the
-    /// file that has a line for each event, with what was told and what was answered.
+    /// Installs hooks that report Claude Code's events to the node of a data folder. Returns their
+    /// log file, which has a line with the input and the response for each event.
     ///
     /// # Panics
     /// When the home cannot be written.
@@ -311,7 +311,7 @@ impl Home {
         )
     }
 
-    /// As [`Self::install_claude_hooks`], of Codex.
+    /// As [`Self::install_claude_hooks`], for Codex.
     ///
     /// # Panics
     /// When the home cannot be written.
@@ -352,7 +352,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// Starts it with the steps.
+    /// Starts the model with a script of steps.
     ///
     /// # Panics
     /// When it does not start.
@@ -375,13 +375,13 @@ impl Model {
         Self { url, log, program }
     }
 
-    /// Returns what the client asked it so far, a request a line.
+    /// Returns the requests that the client has made so far.
     ///
     /// # Panics
     /// When the log holds anything but JSON.
     pub fn requests(&self) -> Vec<Value> {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
-        // The last line may be still on its way.
+        // The last line may be incomplete.
         let lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
         lines.map(|line| serde_json::from_str(line).expect("the log holds JSON")).collect()
     }
@@ -392,14 +392,14 @@ impl Model {
         taken.map(|request| (request["answer"].clone(), request["result"].clone())).collect()
     }
 
-    /// Returns what went against the script, if anything did.
+    /// Returns the first deviation from the script, if any.
     pub fn mismatch(&self) -> Option<String> {
         // The log says so too, but may be long.
         let said = self.program.stdout();
         said.lines().find_map(|line| line.strip_prefix("mismatch: ")).map(str::to_owned)
     }
 
-    /// Returns where it listens.
+    /// Returns the model's base URL.
     pub fn url(&self) -> &str {
         &self.url
     }
@@ -410,8 +410,7 @@ impl Model {
     }
 }
 
-/// Writes a file for the first start of a client: later it has more in it, by the client and by
-/// `nexus install`.
+/// Writes a file unless it exists, to keep what the client and `nexus install` have added.
 fn write_new(path: &Path, text: &str) {
     if !path.exists() {
         write(path, text);

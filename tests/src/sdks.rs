@@ -25,10 +25,10 @@ pub enum Sdk {
 }
 
 impl Sdks {
-    /// Finds them: in `NEXUS_TEST_SDKS`, else where `ops/test --clients` installs them.
+    /// Finds the SDKs in `NEXUS_TEST_SDKS`, or where `ops/test --clients` installs them.
     ///
     /// # Errors
-    /// What is missing, and what installs it.
+    /// If something is missing, with the command that installs it.
     pub fn find() -> Result<Self, String> {
         let folder = command::installed("NEXUS_TEST_SDKS", "sdks")?;
         let found =
@@ -73,8 +73,8 @@ impl Sdks {
         Ok(command)
     }
 
-    /// Returns the command of a client of that SDK, that wire and that server:
-    /// `tests/clients/sdk.*` say what a target is and what they print.
+    /// Returns the command of an SDK client for a protocol version and a server.
+    /// `tests/clients/sdk.*` document the target and the output.
     pub fn client(&self, sdk: Sdk, wire: &str, target: &Value) -> Command {
         let programs = command::clients();
         let mut command = match sdk {

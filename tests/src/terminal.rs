@@ -1,6 +1,6 @@
-//! A program in a terminal, as a person has it: what stands on the screen, and keys.
+//! Runs a program in a terminal, reads its screen and sends it keys.
 //!
-//! tmux plays the terminal; each program has a server of its own.
+//! The terminal is tmux, with a separate server for each program.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::{command, wait};
 
-/// How long a screen may take to change.
+/// The timeout for a text to appear on the screen.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A terminal with a program in it. Both end with this value.
@@ -19,7 +19,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Returns why there are no terminals here, if so.
+    /// Returns the reason why terminals are unavailable, if they are.
     pub fn missing() -> Option<String> {
         let version = Command::new("tmux").arg("-V").stdout(Stdio::null()).status();
         version.is_err().then(|| "tmux is not installed".to_owned())
@@ -58,7 +58,7 @@ impl Terminal {
         tmux
     }
 
-    /// Returns what stands on the screen.
+    /// Returns the text on the screen.
     pub fn screen(&self) -> String {
         let shown = self.tmux(&["capture-pane", "-p"]).output();
         shown.map_or_else(
@@ -73,7 +73,7 @@ impl Terminal {
         looked.is_ok_and(|looked| !looked.status.success())
     }
 
-    /// Returns where a program may leave files that end with the terminal.
+    /// Returns a folder that is deleted with the terminal.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -81,7 +81,7 @@ impl Terminal {
     /// Waits until the screen shows a text.
     ///
     /// # Panics
-    /// When it does not in time, with what it shows.
+    /// On timeout, with the text on the screen.
     pub async fn shows(&self, text: &str) {
         wait::until(&format!("a screen with {text:?}"), TIMEOUT, async || {
             let screen = self.screen();

@@ -1,8 +1,8 @@
-//! Cables between the nodes of one machine, which can be pulled without root.
+//! A UDP proxy between the nodes of one machine, for network partitions without root.
 //!
-//! Each node tells the others an address of ours, `advertise` in its settings. What comes there is
-//! passed on to the node, and what it answers back; but nothing passes between two that are parted.
-//! Clients reach every node all the time, as people at two machines do whose network is down.
+//! Each node advertises an address of the proxy (`advertise` in its settings). The proxy forwards
+//! packets in both directions, except between partitioned nodes. HTTP does not pass through it, so
+//! clients can always reach their node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, UdpSocket as StdUdpSocket};
@@ -14,10 +14,10 @@ use tokio::net::UdpSocket;
 
 use crate::process::Setup;
 
-/// The longest packet: nodes send none that a network does not carry.
+/// The receive buffer size, which fits any UDP packet.
 const PACKET_BYTES_MAX: usize = 64 * 1024;
 
-/// The cables of some nodes.
+/// The proxy for all nodes of a cluster.
 #[derive(Debug)]
 pub struct UdpProxy {
     addresses: Vec<Addresses>,
@@ -25,7 +25,7 @@ pub struct UdpProxy {
     jobs: Jobs,
 }
 
-/// Where one node is, and where the others find it.
+/// The address that a node listens on, and the proxy address that it advertises.
 #[derive(Debug, Clone, Copy)]
 struct Addresses {
     node: SocketAddr,
@@ -33,7 +33,7 @@ struct Addresses {
 }
 
 impl UdpProxy {
-    /// Lays cables for so many nodes.
+    /// Starts a proxy for this many nodes.
     ///
     /// # Panics
     /// When no port is free.
@@ -41,7 +41,7 @@ impl UdpProxy {
         let free = || StdUdpSocket::bind("127.0.0.1:0").expect("a port is free");
         let address = |socket: &StdUdpSocket| socket.local_addr().expect("it is bound");
         let fronts: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
-        // All at once, so that no two are the same. The nodes take these ports when they start.
+        // Bound together, so that the ports differ. The nodes take them when they start.
         let reserved: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
         let addresses = fronts.iter().zip(&reserved);
         let addresses: Vec<Addresses> = addresses
@@ -64,7 +64,7 @@ impl UdpProxy {
         proxy
     }
 
-    /// Returns how the node of that place is set up to be reached by its cable alone.
+    /// Returns the setup that makes a node reachable only through the proxy.
     pub fn setup(&self, index: usize) -> Setup {
         let Addresses { node, advertised } = self.addresses[index];
         let settings =
@@ -72,26 +72,26 @@ impl UdpProxy {
         Setup { settings, cluster: Some(node.to_string()), ..Setup::default() }
     }
 
-    /// Lets nothing pass between two nodes.
+    /// Blocks traffic between two nodes.
     pub fn partition(&self, one: usize, other: usize) {
         let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
         blocked.insert([one.min(other), one.max(other)]);
     }
 
-    /// Lets nothing pass between a node and all others.
+    /// Blocks traffic between a node and all others.
     pub fn isolate(&self, index: usize) {
         for other in (0..self.addresses.len()).filter(|other| *other != index) {
             self.partition(index, other);
         }
     }
 
-    /// Lets everything pass again.
+    /// Removes all partitions.
     pub fn heal(&self) {
         self.blocked.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 }
 
-/// What one node told the others.
+/// Listens on one node's advertised address.
 struct Forwarder {
     index: usize,
     addresses: Vec<Addresses>,
@@ -101,7 +101,7 @@ struct Forwarder {
 }
 
 impl Forwarder {
-    /// Passes on what comes; for each that sends it there is a socket, which the answers come to.
+    /// Forwards packets to the node, through one socket per sender, which receives the replies.
     async fn serve(self) {
         let mut upstreams: BTreeMap<SocketAddr, Arc<UdpSocket>> = BTreeMap::new();
         let mut packet = vec![0; PACKET_BYTES_MAX];
@@ -117,7 +117,7 @@ impl Forwarder {
             if let Some(bytes) = packet.get(..length)
                 && self.is_allowed(from)
             {
-                // A lost packet is what networks have.
+                // QUIC tolerates a lost packet.
                 upstream.send(bytes).await.ok();
             }
         }
@@ -128,13 +128,13 @@ impl Forwarder {
         loop {
             match token.run_until_cancelled(self.socket.recv_from(packet)).await? {
                 Ok(received) => return Some(received),
-                // What was sent before reached nobody; that is told here.
+                // The error is about an earlier packet that could not be delivered.
                 Err(_unreachable) => {}
             }
         }
     }
 
-    /// Makes the way from whoever is at `from` to the node, and back.
+    /// Opens the upstream socket for the sender `from`, and starts forwarding its replies.
     async fn upstream(&self, from: SocketAddr) -> Option<Arc<UdpSocket>> {
         let upstream = Arc::new(UdpSocket::bind("127.0.0.1:0").await.ok()?);
         upstream.connect(self.addresses[self.index].node).await.ok()?;
@@ -152,7 +152,7 @@ impl Forwarder {
         Some(upstream)
     }
 
-    /// Returns which two nodes talk here; nothing when it is no node that sends.
+    /// Returns the indexes of the sender and this node, or `None` if the sender is not a node.
     fn pair(&self, from: SocketAddr) -> Option<[usize; 2]> {
         let other = self.addresses.iter().position(|end| end.node == from)?;
         Some([self.index.min(other), self.index.max(other)])
@@ -163,7 +163,7 @@ impl Forwarder {
     }
 }
 
-/// The way back from a node to one that sent it something.
+/// Forwards a node's replies to one sender.
 struct ReturnPath {
     upstream: Arc<UdpSocket>,
     front: Arc<UdpSocket>,

@@ -1,17 +1,17 @@
-//! Waiting for a state: with a limit, and with the last state seen in the failure.
+//! Polls for a state. A timeout reports the last state seen.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often a state is looked at.
+/// The interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until `look` gives a value; what it says instead is the state shown when it never does.
+/// Polls until `poll` returns `Ok`. Its `Err` describes the current state.
 ///
 /// # Panics
-/// When the limit is over, with the last state.
+/// On timeout, with the last state.
 pub async fn until<T, S: Display>(
     what: &str,
     limit: Duration,
@@ -32,7 +32,7 @@ pub async fn until<T, S: Display>(
 /// Waits until a file is there.
 ///
 /// # Panics
-/// When the limit is over.
+/// On timeout.
 pub async fn file(path: &std::path::Path, limit: Duration) {
     let what = format!("file {}", path.display());
     until(&what, limit, async || if path.exists() { Ok(()) } else { Err("it is not there") }).await;

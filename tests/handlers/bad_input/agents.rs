@@ -1,11 +1,11 @@
-//! What the tool for coding agents must refuse.
+//! Bad input for `coding_agents`.
 
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use serde_json::json;
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &["coding_agents"];
 
 #[tokio::test(flavor = "multi_thread")]

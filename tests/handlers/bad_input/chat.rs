@@ -1,4 +1,4 @@
-//! What the tools of the chat, of conversations and of events must refuse.
+//! Bad input for the chat, conversation and event tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::meetings::{HAS_ENDED, IS_ARCHIVED, MISSING, UNKNOWN, in_every_state};
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] =
     &["peers", "set_profile", "send_message", "read_messages", "list_events"];
 
@@ -15,7 +15,7 @@ async fn chat_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     let nowhere = &["meetingId: no meeting is active; start one (start_meeting) or name one"];
     let [active, closed, archived] = in_every_state(&fixture).await;
-    // Without an active meeting nothing goes anywhere by itself.
+    // Without an active meeting there is no default meeting.
     fixture.call("end_meeting", json!({"meetingId": active})).await;
     let say = json!({"message": "x"});
     let publish = json!({"message": "x", "draft": true});

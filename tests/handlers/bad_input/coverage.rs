@@ -1,5 +1,5 @@
-//! The kinds of bad input that every table must hold: a tool or a field that is new in the
-//! catalogue cannot do without.
+//! Checks that a table covers every kind of bad input for every field, so that a new tool or field
+//! cannot go untested.
 
 use nexus_contract::ErrorCode;
 use nexus_contract::testing::{self, Place, Requirement};
@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::table::{Row, Table};
 
-/// What must stand in a row for each id.
+/// Characters that some row must try in each id.
 const FORBIDDEN_IN_IDS: [&str; 6] = ["/", "\\", "&", "?", "#", "%"];
-/// Ids of what a call makes, or of what need not be there: none of these is unknown.
+/// Ids that need not exist, and so have no row for an unknown id.
 const NEW_IDS: [(&str, &str); 5] = [
     ("sync_project_assets", "manifest.id"),
     ("sync_project_assets", "manifest.relations[0].targetId"),
@@ -17,9 +17,9 @@ const NEW_IDS: [(&str, &str); 5] = [
     ("rename_project", "newId"),
     ("sync_global_doc", "docId"),
 ];
-/// Ids of what has states, in some of which a call that changes something is refused.
+/// Ids of objects with states, some of which reject writes.
 const STATEFUL_IDS: [&str; 2] = ["meetingId", "taskId"];
-/// Calls that change something of theirs in any state.
+/// Tools that write, and are allowed in any state.
 const IN_ANY_STATE: [&str; 1] = ["read_messages"];
 
 /// Returns the kinds that a table leaves out, by tool and field.

@@ -1,11 +1,11 @@
-//! What the tools of documents and of the strategy must refuse.
+//! Bad input for the document and strategy tools.
 
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use serde_json::json;
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &[
     "update_global_strategy",
     "get_global_strategy",

@@ -1,4 +1,4 @@
-//! What a hook must not send, and what it may all the same.
+//! Invalid hook requests, and unknown events, which are ignored.
 
 use nexus_tests::call::{CallError, Http};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ fn stop() -> Value {
     json!({"client": "claude", "input": {"hook_event_name": "Stop", "session_id": "a"}})
 }
 
-/// Requests that are wrong around what they say.
+/// Hook requests that are rejected whatever their event is.
 pub(super) const HOOKS: &[Case] = &[
     Case {
         name: "a hook that says nothing",
@@ -73,7 +73,7 @@ pub(super) const HOOKS: &[Case] = &[
     },
 ];
 
-/// Fields of `input` that are wrong, and what is said of each.
+/// Returns invalid values of `input`, each with a name and the expected error.
 fn inputs() -> Vec<(String, Value, String)> {
     let good = json!({
         "hook_event_name": "PreToolUse", "session_id": "a", "cwd": "/src/app",
@@ -107,7 +107,7 @@ fn inputs() -> Vec<(String, Value, String)> {
         add("session_id", Some(json!(format!("a{bad}b"))), says);
     }
     add("session_id", Some(json!("")), "is empty; give 1 to 200".to_owned());
-    // With the client's name before it.
+    // The limit includes the `claude:` prefix.
     add("session_id", Some(json!("x".repeat(194))), "has 201 bytes; give 1 to 200".to_owned());
     add("session_id", Some(json!("x".repeat(5000))), "has 5000 bytes; give 1 to 200".to_owned());
     add("tool_use_id", Some(json!("")), "is empty; give 1 to 200 bytes".to_owned());
@@ -131,7 +131,7 @@ async fn hook_errors_name_the_invalid_field() {
         assert!(error.contains("body is invalid: "), "{name}: {error}");
         assert!(error.contains(&says), "{name}: {says:?} is not in {error:?}");
     }
-    // None of them has bound a use of a tool or made anybody known.
+    // None of them bound a tool use or registered a conversation.
     intact.check("hooks that were refused").await;
     let kept = std::fs::read_to_string(intact.node.data().join("local/presence.json"));
     let kept = kept.unwrap_or_default();

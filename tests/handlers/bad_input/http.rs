@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::CheckedNode;
 use super::hook::HOOKS;
 
-/// One bad request: what is sent, and how it must be answered.
+/// A bad request and its expected response.
 pub(super) struct Case {
     pub(super) name: &'static str,
     pub(super) request: fn(&Http) -> reqwest::RequestBuilder,
@@ -467,7 +467,7 @@ async fn non_http_bytes_do_not_affect_the_node() {
     ] {
         let mut stream = TcpStream::connect(&address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        // The node may hang up while these are still on their way.
+        // The node may close the connection before all bytes are written.
         stream.write_all(&bytes).ok();
         stream.shutdown(std::net::Shutdown::Write).ok();
         let mut answer = Vec::new();

@@ -1,5 +1,4 @@
-//! Refusals of requests whose body is still being written: the client gets the words, whatever it
-//! sends, and not a connection that breaks.
+//! A client that is still sending a large body gets the error response, not a broken connection.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,7 +11,7 @@ use super::CheckedNode;
 
 /// More than the buffers of two sockets hold, so that a node that does not read stops the writer.
 const LONG: usize = 20 << 20;
-/// More than a node reads for the sake of a refusal.
+/// More than a node drains in order to deliver an error.
 const ENDLESS: usize = 256 << 20;
 
 /// A request with a long body: name, first line, whether it has the token, and how it is answered.
@@ -90,7 +89,7 @@ async fn client_still_sending_its_body_gets_the_error() {
         write(&mut stream, LONG).unwrap_or_else(|error| panic!("{name}: {error}"));
         let (said, body) = answer(&stream);
         assert_eq!((said, body["code"].as_str()), (status, Some(code)), "{name}: {body}");
-        // The connection is as good as before.
+        // The connection is still usable.
         stream.write_all(head(http, "GET /api/cluster", true, 0).as_bytes()).unwrap();
         assert_eq!(answer(&stream).0, 200, "{name}");
     }
@@ -105,7 +104,7 @@ async fn endless_body_is_not_read_to_the_end() {
     stream.write_all(head(http, CASES[0].1, true, ENDLESS).as_bytes()).unwrap();
     let taken = write(&mut stream, ENDLESS);
     assert!(taken.is_err(), "the node read all {ENDLESS} bytes of a call");
-    // Who waits to be asked for the body is refused at once, and not asked.
+    // With `Expect: 100-continue`, the error comes without the body being requested.
     let mut stream = connect(http);
     let head = head(http, CASES[1].1, false, LONG);
     let head = head.replace("content-type", "expect: 100-continue\r\ncontent-type");

@@ -1,4 +1,4 @@
-//! What the tools of direct messages must refuse.
+//! Bad input for the direct message tools.
 
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use nexus_tests::call::Caller;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::table::{Fixture, Table, node_caller};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &["send", "read", "reply", "listen", "receipts"];
 
 /// Ids that name no message.
@@ -17,7 +17,7 @@ const UNKNOWN: [&str; 7] =
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
-    // One message between two that are not the table's own, and one to each of those.
+    // One message between two other conversations, and one to each node's caller.
     let writer = Caller::Codex("writer".to_owned());
     let reader = Caller::Codex("reader".to_owned());
     fixture.call_at(0, &reader, "set_profile", json!({"name": "reader"})).await;

@@ -1,11 +1,11 @@
-//! What the maintenance of the chat must refuse.
+//! Bad input for `host_maintenance`.
 
 use nexus_contract::ErrorCode::InvalidArguments;
 use serde_json::json;
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &["host_maintenance"];
 
 #[tokio::test(flavor = "multi_thread")]

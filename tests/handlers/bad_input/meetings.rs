@@ -1,4 +1,4 @@
-//! What the tools of meetings must refuse.
+//! Bad input for the meeting tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_tests::process::text;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &[
     "list_meetings",
     "start_meeting",
@@ -20,13 +20,13 @@ pub(crate) const TOOLS: &[&str] = &[
 
 /// Ids that name no meeting.
 pub(crate) const UNKNOWN: [&str; 5] = ["m-1", "..", "a#b", "20260102030405-plan-0001", "plan"];
-/// What is said of them.
+/// The error for an unknown meeting.
 pub(crate) const MISSING: &[&str] =
     &["meetingId: meeting ", " does not exist; list_meetings shows the existing meetings"];
-/// What is said of a meeting that is closed.
+/// The error for a closed meeting.
 pub(crate) const HAS_ENDED: &[&str] =
     &["meetingId: meeting ", ": has ended; reopen it (reopen_meeting) or start another"];
-/// What is said of one that is put away.
+/// The error for an archived meeting.
 pub(crate) const IS_ARCHIVED: &[&str] =
     &["meetingId: meeting ", ": is archived; reopen it (reopen_meeting) or start another"];
 

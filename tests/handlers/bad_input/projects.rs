@@ -1,4 +1,4 @@
-//! What the tools of projects must refuse.
+//! Bad input for the project tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_contract::testing::manifest;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &[
     "sync_project_assets",
     "upload_project_asset",
@@ -20,7 +20,7 @@ pub(crate) const TOOLS: &[&str] = &[
 
 /// Ids that are well formed and name no project.
 const UNKNOWN: [&str; 5] = ["web_none", "WEB_SHOP", "..", "...", "web_shop."];
-/// Ids that a schema lets pass, or that people write.
+/// Invalid ids that pass the schema, or that people are likely to write.
 const INVALID_IDS: [&str; 4] = [".", "..", "a#b", "web/shop"];
 const MISSING: &[&str] =
     &["projectId: project ", " does not exist; search_projects finds the existing projects"];
@@ -58,7 +58,7 @@ fn with(field: &str, value: Value) -> Value {
     json!({"manifest": manifest, "internalDocs": ""})
 }
 
-/// What a manifest must not say, by field; `of` is what it is called.
+/// Adds the rows for an invalid manifest. `of` is the name of the argument that holds it.
 fn manifests(mut table: Table, of: &str, with: impl Fn(&str, Value) -> Value) -> Table {
     let named = |what: &str| format!("{of}.{what}");
     for bad in [".", ".."] {
@@ -79,7 +79,7 @@ fn manifests(mut table: Table, of: &str, with: impl Fn(&str, Value) -> Value) ->
         ("a long feature", "api_versions", json!({"ü".repeat(51): "1"}), "api_versions: has 102"),
         ("many features", "api_versions", many("f", 1_001), "api_versions: has 1001 entries"),
         ("many needs", "apiDependencies", many("p", 1_001), "apiDependencies: has 1001 entries"),
-        // What only the log knows.
+        // Only the state machine checks this limit.
         ("references to 129 projects", "apiDependencies", many("p", 129), "relations: must name"),
     ];
     for (what, field, value, says) in rows {
@@ -106,7 +106,7 @@ fn sync() -> Table {
     )
 }
 
-/// A file with the project that is there.
+/// Returns the arguments that upload a file to the existing project.
 fn file(name: &str, content: &str) -> Value {
     json!({"projectId": "web_shop", "fileName": name, "base64Content": content})
 }
@@ -122,7 +122,7 @@ fn upload() -> Table {
             NotFound,
             MISSING,
         )
-        // As long a file is an upload, which the log refuses at its beginning.
+        // A file this long is a chunked upload, which is refused when it begins.
         .row(
             "a long file of no project",
             json!({"projectId": "web_none", "fileName": "a", "base64Content": "A".repeat(400_000)}),

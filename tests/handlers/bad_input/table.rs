@@ -1,4 +1,4 @@
-//! One table a tool of what it must refuse, held on every node alike.
+//! Tables of calls that a tool must refuse, checked on nodes of every role.
 //!
 //! # How to use it
 //!
@@ -6,35 +6,34 @@
 //!
 //! 1. `TOOLS`: the names of its tools. `bad_input.rs` has a test that every served tool is in the
 //!    list of some family; add the new list there;
-//! 2. one test, which starts a [`Fixture`], makes the things that its rows need (a finished task, an
-//!    ended meeting) by [`Fixture::call`], and gives [`Fixture::check`] a [`Table`] for each tool.
+//! 2. one test, which starts a [`Fixture`], creates what its rows need (a finished task, an ended
+//!    meeting) with [`Fixture::call`], and gives [`Fixture::check`] a [`Table`] for each tool.
 //!
 //! ```ignore
-//! let mut stage = Stage::new().await;
-//! let made = stage.call("create_task", json!({})).await;
+//! let mut fixture = Fixture::new().await;
+//! let created = fixture.call("create_task", json!({})).await;
 //! let own = [
-//!     Table::of("get_task").row("a task that is not there", json!({"taskId": "99"}), NotFound,
+//!     Table::of("get_task").row("an unknown task", json!({"taskId": "99"}), NotFound,
 //!         &["taskId: task 99", "list_tasks"]),
 //! ];
-//! stage.hold(TOOLS, own).await;
+//! fixture.check(TOOLS, own).await;
 //! ```
 //!
-//! What a schema says needs no row: a table begins with every wrong call that
-//! `nexus_contract::testing` makes of the tool's right calls, which are those of `testing/calls.rs`
-//! there: each field missing, null, of every other type, too long, out of range, no such word, not
-//! ASCII, with control characters, with `/ \ & ? %` where an id stands. A tool for talk that writes
-//! is called by nobody too. So a family's rows are the rules beyond: two fields that exclude each
-//! other, ids that name nothing (`..` and `#` among them), and the wrong state.
+//! Schema rules need no rows. Each table starts with the invalid calls that
+//! `nexus_contract::testing` derives from the valid ones in its `testing/calls.rs`: each field
+//! missing, null, of every other type, too long, out of range, not in its enum, not ASCII, with
+//! control characters, and with `/ \ & ? %` in an id. A messaging tool that writes is also called
+//! anonymously. A family adds the remaining rules: fields that exclude each other, unknown ids
+//! (including `..` and `#`), and wrong states.
 //!
-//! # What is held
+//! # Checks
 //!
-//! Every call is made on the leader, a follower and a learner, by a caller of that node's own; each
-//! gives the same status, code and text; the text begins or goes on as the row says, and holds no
-//! path of this machine and no word of a programming language. Afterwards each node holds what it
-//! held: the digest of the content is the same.
+//! Every call is made on the leader, the followers and a learner, each with its own caller. All
+//! must return the same status, code and text. The text must contain the row's words, and no local
+//! path or Rust term. Afterwards, each node's content digest must be unchanged.
 //!
-//! `kinds.rs` says which kinds of bad input a table must have for each field of its tool, whether
-//! they come from the schema or from a row; a table without one fails before anything is called.
+//! `coverage.rs` lists the kinds of bad input that a table needs for each field, whether from the
+//! schema or from a row. An incomplete table fails before any call is made.
 
 use std::collections::BTreeSet;
 
@@ -49,11 +48,11 @@ use super::kinds;
 use crate::log;
 use crate::node::{Node, converge, every_role};
 
-/// Words that a text for people and models never has: they are of our language, or our machine's.
+/// Rust terms and local paths, which must not leak into error messages.
 const FORBIDDEN_WORDS: [&str; 9] =
     ["struct ", "enum ", "variant", "u64", "expected a ", "Some(", "/root", "/home", "/tmp"];
 
-/// What one tool must refuse.
+/// The calls that one tool must refuse.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(super) spec: &'static ToolSpec,
@@ -67,7 +66,7 @@ pub(crate) struct Table {
 pub(super) struct Row {
     what: String,
     pub(super) args: Value,
-    /// By nobody, and not by the node's own caller.
+    /// Made without a caller, instead of by the node's own.
     is_anonymous: bool,
     pub(super) code: ErrorCode,
     pub(super) words: Vec<String>,
@@ -81,12 +80,12 @@ impl Table {
         Self { spec, is_conversation: false, needs_caller, rows: Vec::new() }
     }
 
-    /// Calls the tool as a conversation: it is not for instances.
+    /// Calls the tool as a conversation, because it does not accept instances.
     pub(crate) fn by_conversation(self) -> Self {
         Self { is_conversation: true, needs_caller: true, ..self }
     }
 
-    /// Lets the tool be called by nobody, though it writes: its right calls need no caller.
+    /// Marks a tool that accepts anonymous calls although it writes.
     pub(crate) fn allow_anonymous(self) -> Self {
         Self { needs_caller: false, ..self }
     }
@@ -117,7 +116,7 @@ impl Table {
         self
     }
 
-    /// As [`Self::row`], by nobody.
+    /// As [`Self::row`], for an anonymous call.
     pub(crate) fn anonymous_row(self, what: &str, args: Value, words: &[&str]) -> Self {
         self.add(what, args, true, ErrorCode::Unidentified, words)
     }
@@ -135,7 +134,7 @@ impl Table {
         self
     }
 
-    /// Puts what the schema says before what the family says.
+    /// Prepends the rows that are derived from the schema.
     pub(super) fn with_schema_rows(mut self) -> Self {
         let own = std::mem::take(&mut self.rows);
         let valid_args =
@@ -163,7 +162,7 @@ impl Table {
     }
 }
 
-/// Nodes of every role, and what they hold.
+/// Nodes of every role, and their expected content digest.
 #[derive(Debug)]
 pub(crate) struct Fixture {
     nodes: [Node; 4],
@@ -171,7 +170,7 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// Starts the nodes, and makes the callers known, one instance and one conversation a node.
+    /// Starts the nodes, and registers an instance and a conversation on each.
     pub(crate) async fn new() -> Self {
         let nodes = every_role(["leader", "follower", "other", "learner"]).await;
         let fixture = Self { nodes, content: String::new() };
@@ -188,7 +187,7 @@ impl Fixture {
         self.call_at(0, &Caller::Instance("maker".to_owned()), tool, args).await
     }
 
-    /// Calls a tool on the node of that place: the leader, two followers, the learner.
+    /// Calls a tool on the node with this index: the leader, two followers, the learner.
     pub(crate) async fn call_at(
         &self,
         place: usize,
@@ -200,7 +199,7 @@ impl Fixture {
         answer.unwrap_or_else(|failed| panic!("{tool} {args}: {failed}"))
     }
 
-    /// Holds a family's tools to their tables; there must be one for each.
+    /// Checks a family's tables. There must be one for each tool.
     pub(crate) async fn check(&mut self, tools: &[&str], tables: impl IntoIterator<Item = Table>) {
         let tables: Vec<Table> = tables.into_iter().map(Table::with_schema_rows).collect();
         let held: BTreeSet<&str> = tables.iter().map(|table| table.spec.name).collect();
@@ -230,7 +229,7 @@ impl Fixture {
             let same = first.get_or_insert_with(|| text.clone());
             assert_eq!(*same, text, "{context} is refused in other words than before");
         }
-        // What the log was asked for is looked at after each row, so that the row is named.
+        // A call that may have reached the log is checked at once, so that a failure names its row.
         if row.code != ErrorCode::InvalidArguments {
             self.assert_unchanged(tool, &row.what).await;
         }
@@ -252,7 +251,7 @@ impl Fixture {
     }
 }
 
-/// Returns the caller of a node's own: an actor has one home, and would move with each call.
+/// Returns a caller for one node. A shared caller would move between nodes, which is a write.
 pub(crate) fn node_caller(place: usize, is_conversation: bool) -> Caller {
     if is_conversation {
         Caller::Codex(format!("keeper-{place}"))
@@ -261,10 +260,10 @@ pub(crate) fn node_caller(place: usize, is_conversation: bool) -> Caller {
     }
 }
 
-/// Makes one call and returns the text of its refusal, held to the row.
+/// Makes one call, checks its error against the row, and returns the error's text.
 async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, context: &str) -> String {
     let body = by.body(tool, &row.args, None).to_string();
-    // A text that is too long for a body ends there.
+    // An oversized body is rejected before its arguments are validated.
     let is_too_large = body.len() > limits::CALL_BYTES_MAX;
     let code = if is_too_large { ErrorCode::TooLarge } else { row.code };
     let http = node.http();

@@ -1,4 +1,4 @@
-//! What the tools of tasks must refuse.
+//! Bad input for the task tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
 use nexus_tests::process::text;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] =
     &["create_task", "get_task", "list_tasks", "update_task", "cancel_task"];
 
@@ -36,7 +36,7 @@ async fn task_tools_reject_bad_input() {
     let own = [
         create(),
         Table::of("get_task").rows("taskId", UNKNOWN, &json!({}), NotFound, MISSING),
-        // A number is a place in the list, whether its task is there or not.
+        // A number is a valid cursor even if its task does not exist.
         Table::of("list_tasks").rows("before", ["07", "..", "a#b"], &json!({}), NotFound, before),
         update(&running, claim),
         cancel(&running, &finished),

@@ -1,19 +1,19 @@
-//! What the tools of a team must refuse.
+//! Bad input for the team tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments as Invalid, NotFound};
 use serde_json::json;
 
 use super::table::{Fixture, Table};
 
-/// The tools that are held here.
+/// The tools that this module covers.
 pub(crate) const TOOLS: &[&str] = &["board", "room", "decide", "remind", "principles"];
-/// Ids and names of nothing.
+/// Unknown ids and names.
 const UNKNOWN: [&str; 3] = ["99", "..", "a#b"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn team_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
-    // Its risk keeps it from being handed out.
+    // A high-risk task is not assigned automatically.
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "risk": "high"});
     assert_eq!(fixture.call("create_task", plan).await["task_id"], "1");
     fixture.check(TOOLS, [board(), room(), decide(), remind(), principles()]).await;

@@ -1,4 +1,4 @@
-//! What each event of a client brings: who is there, and what is new, each thing once.
+//! The text that each hook event returns: online peers, and each notification once.
 
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Conversation, assert_no_news};
 use crate::node::Node;
 
-/// What a hook of the start says.
+/// Reports `SessionStart`, and returns the text for the model.
 async fn started(conversation: &Conversation<'_>, source: &str) -> String {
     let answer = conversation.event("SessionStart", json!({"source": source})).await;
     text(&answer["output"]["hookSpecificOutput"]["additionalContext"])
@@ -41,7 +41,7 @@ async fn introduction_lists_five_online_peers() {
     assert!(!shown.contains("gone"), "{shown}");
 }
 
-/// Something that a conversation is to be told of.
+/// A kind of notification.
 #[derive(Debug, Clone, Copy)]
 enum News {
     Mail,
@@ -50,7 +50,7 @@ enum News {
 }
 
 impl News {
-    /// Makes it happen; returns what the text about it has in it.
+    /// Triggers the notification, and returns words that its text must contain.
     async fn happen(
         self,
         a: &Conversation<'_>,
@@ -89,7 +89,7 @@ async fn hooks_announce_mail_notices_and_meetings_once() {
         for news in [News::Mail, News::Notice, News::Meeting] {
             b.prompt().await;
             let words = news.happen(&a, &b, &meeting).await;
-            // A notice is written in a moment.
+            // A notice is written asynchronously.
             let shown = wait::until(&format!("{news:?} at {event}"), TIMEOUT, async || {
                 let shown = b.hook_text(event).await;
                 if shown.contains(words) { Ok(shown) } else { Err(shown) }
@@ -147,7 +147,7 @@ async fn woken_turn_starts_with_newer_messages_only() {
     let shown = text(&answer["output"]["hookSpecificOutput"]["additionalContext"]);
     assert!(shown.contains("1 new direct message") && shown.contains("\"second\""), "{shown}");
     assert!(!shown.contains("first") && !shown.contains("earlier"), "{shown}");
-    // Its user is told what is still unread.
+    // A user's prompt also reports the unread count.
     assert!(b.prompt().await.contains("2 direct messages, announced earlier, are still unread"));
 }
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Conversation, assert_no_news};
 use crate::node::Node;
 
-/// Starts a node that may begin so many turns.
+/// Starts a node with this limit on automatic turns.
 async fn limited(turns: u32) -> Node {
     let settings = json!({"timing": "wired", "rateLimit": 0, "maxAutoTurns": turns});
     Node::with_settings("desk", &settings).await
@@ -36,7 +36,7 @@ async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
     let heard = text(&b.wait("listen", "l", json!({})).await["text"]);
     assert!(heard.contains("\"three\"") && heard.ends_with("Automatic turn 3 of 3."), "{heard}");
 
-    // What comes now is stored: it holds nothing, wakes nobody, and ends no listening.
+    // At the limit, a message is stored, and neither extends a turn nor ends a wait.
     a.send("b", "four", json!({})).await;
     assert_eq!(b.event("Stop", json!({})).await["output"], json!(null));
     for kind in ["listen", "idle"] {
@@ -69,7 +69,7 @@ async fn at_the_users_limit_only_meetings_wake() {
         assert!(news.contains("Meeting \"Release\"") && news.contains(&words), "{news}");
         assert!(!news.contains("two") && !news.contains("Automatic"), "mail waits: {news}");
     }
-    // The user's next word brings it, and begins the count anew.
+    // The user's next prompt announces it, and resets the count.
     assert!(b.prompt().await.contains("\"two\""));
     a.send("b", "three", json!({})).await;
     assert!(b.hook_text("Stop").await.contains("three"));

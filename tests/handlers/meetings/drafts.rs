@@ -1,4 +1,4 @@
-//! Drafts: who must agree to one, what is said of it, and when it is decided.
+//! Drafts: required approvers, stances and consensus.
 
 use nexus_tests::api::meetings::{
     draft, get_meeting, history, join, of, say, stance, start, unread,
@@ -84,7 +84,7 @@ async fn draft_is_decided_when_all_required_approvers_endorse() {
         "undecided": "Not decided: it waits for the stance of codex:a, codex:b, codex:c.",
     });
     assert_eq!(fixture.shown().await["proposal"], proposal);
-    // The author too must say so.
+    // The author must endorse too.
     for (by, waiting) in [(b, of(&[a, c])), (a, of(&[c]))] {
         let said = fixture.stance(by, 1, "endorse").await;
         assert_eq!((&said["decided"], said.get("decisionId")), (&json!(false), None), "{said}");
@@ -112,7 +112,7 @@ async fn draft_is_decided_when_all_required_approvers_endorse() {
     let list = call(node, a, "list_meetings", json!({})).await;
     assert_eq!(list["activeMeetingId"], Value::Null);
 
-    // Taken up again it has neither end nor draft; what was said of the old one stays.
+    // A reopened meeting has no end reason and no draft. Stances on the old draft remain.
     call(node, b, "reopen_meeting", json!({"meetingId": meeting})).await;
     let open = fixture.shown().await;
     assert_eq!((&open["endReason"], &open["proposal"]), (&Value::Null, &Value::Null));
@@ -154,7 +154,7 @@ async fn latest_stance_counts_and_an_objection_blocks() {
         };
         assert_eq!(approvals["objections"], objections, "{opinion}");
     }
-    // It is posted with its reason, and by whom; one's own doing is no news to oneself.
+    // The objection is posted with its author and reason, and is not unread for its author.
     let told = format!("{} (codex:b) objects to #{number}: too soon", name(b).await);
     assert_eq!(fixture.last().await, ["n2n-nexus".to_owned(), "UPDATE".to_owned(), told]);
     assert_eq!(unread(node, b, meeting).await, ["one"]);
@@ -162,7 +162,7 @@ async fn latest_stance_counts_and_an_objection_blocks() {
         assert_eq!(fixture.stance(by, number, "endorse").await["decided"], false);
     }
     assert_eq!(fixture.shown().await["status"], "active");
-    // Who is against it can be won over, and that was the last that was missing.
+    // The objector endorses, which completes the consensus.
     let won = fixture.stance(b, number, "endorse").await;
     assert_eq!((&won["decided"], &won["decisionId"]), (&json!(true), &json!(3)), "{won}");
 
@@ -193,7 +193,7 @@ async fn instances_object_and_never_approve() {
     let standing = fixture.shown().await["proposal"].clone();
     assert_eq!(standing["objections"], json!([{"id": "tool", "note": "too soon"}]));
     assert_eq!((&standing["waiting"], &standing["endorsed"]), (&json!([]), &of(&[a, b, c])));
-    // Its word stood in the way alone.
+    // Its objection was the only obstacle.
     let said = fixture.stance(&tool, number, "withdraw").await;
     assert_eq!((&said["counted"], &said["decided"]), (&json!(false), &json!(true)), "{said}");
     assert_eq!(fixture.shown().await["endReason"], "consensus");
@@ -226,7 +226,7 @@ async fn the_draft_is_the_latest_and_a_plain_proposal_changes_nothing() {
     assert_eq!((&sent["messageId"], sent.get("currentProposalId")), (&json!(2), None));
     assert_eq!(fixture.shown().await["proposal"]["messageId"], one);
     assert_eq!(fixture.approvals().await, json!([1, of(&[a, b, c]), of(&[b]), of(&[a, c])]));
-    // Anybody may say what it thinks of it; that decides nothing.
+    // A plain proposal accepts stances, but is never decided.
     for by in [a, b, c] {
         let said = fixture.stance(by, 2, "endorse").await;
         assert_eq!((&said["currentProposalId"], &said["decided"]), (&json!(one), &json!(false)));
@@ -246,7 +246,7 @@ async fn the_draft_is_the_latest_and_a_plain_proposal_changes_nothing() {
     };
     assert_eq!(code, "conflict");
     assert!(said.starts_with("messageId: message 4 is not a PROPOSAL"), "{said}");
-    // What somebody calls a decision is counted as one, and closes nothing.
+    // A message of the category DECISION is counted, but does not end the meeting.
     let args = json!({"message": "so be it", "meetingId": meeting, "category": "DECISION"});
     call(node, a, "send_message", args).await;
     let meeting = fixture.shown().await;
@@ -271,13 +271,13 @@ async fn approvers_change_on_leave_or_role_change() {
             format!("{change}. Approvers of draft #{number}, version {version}: {required}.");
         assert_eq!(fixture.last().await, ["n2n-nexus".to_owned(), "UPDATE".to_owned(), expected]);
     };
-    // Who joins later is never asked about it, whatever it says.
+    // A member that joins after the draft never becomes its approver.
     let late = codex("late");
     for approver in ["required", "optional", "required"] {
         fixture.join(&late, json!({"approver": approver})).await;
         assert_eq!(fixture.approvals().await, json!([1, of(&[a, b, c]), [], of(&[a, b, c])]));
     }
-    // Who joined before may go and come back.
+    // An earlier member can become optional, and required again.
     fixture.join(c, json!({"approver": "optional"})).await;
     assert_eq!(fixture.approvals().await, json!([2, of(&[a, b]), [], of(&[a, b])]));
     told(&format!("{} is optional now", full(2)), 2, &[0, 1]).await;
@@ -290,11 +290,11 @@ async fn approvers_change_on_leave_or_role_change() {
     call(node, b, "leave_meeting", json!({"meetingId": meeting})).await;
     assert_eq!(fixture.approvals().await, json!([4, of(&[a, c]), [], of(&[a, c])]));
     told(&format!("{} left", full(1)), 4, &[0, 2]).await;
-    // Who left and joins again has joined later.
+    // Leaving and rejoining counts as joining late.
     join(node, b, meeting).await;
     assert_eq!(fixture.approvals().await, json!([4, of(&[a, c]), [], of(&[a, c])]));
     assert_eq!(fixture.shown().await["messageCount"], 4);
-    // Who is on no list can object all the same, and takes that back.
+    // A member that is not an approver can still object, and withdraw.
     fixture.stance(&late, number, "object").await;
     fixture.stance(a, number, "endorse").await;
     assert_eq!(fixture.stance(c, number, "endorse").await["decided"], false);
@@ -315,7 +315,7 @@ async fn leaving_can_complete_a_consensus() {
     assert_eq!(fixture.last().await, ["n2n-nexus", "DECISION", "one"]);
     let again = json!([2, of(&[a, b]), of(&[a, b]), []]);
     assert_eq!(fixture.approvals().await, again);
-    // It has ended, and who is still in it may leave it.
+    // Members can leave a meeting that has ended.
     call(node, b, "leave_meeting", json!({"meetingId": meeting})).await;
     assert_eq!(fixture.shown().await["members"].as_array().unwrap().len(), 1);
 }

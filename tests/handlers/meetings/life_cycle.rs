@@ -1,4 +1,4 @@
-//! The life of a meeting, and which one is meant when none is named.
+//! The life cycle of a meeting, and the default meeting.
 
 use nexus_tests::api::meetings::{events, get_meeting, history, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
@@ -32,7 +32,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
         is("conflict", "is active already; talk in it (send_message), or end it (end_meeting)");
     assert_eq!(refused(&node, &other, "reopen_meeting", named.clone()).await, active);
 
-    // Anybody may end it, put it away and take it up again, not only who started it.
+    // Anybody may end, archive and reopen a meeting, not only its initiator.
     let end = json!({"meetingId": id, "summary": "we met"});
     let ended = call(&node, &other, "end_meeting", end.clone()).await;
     let expected = json!({"ok": true, "meetingId": id, "status": "closed", "summary": "we met"});
@@ -93,7 +93,7 @@ async fn ended_meeting_is_read_only() {
         assert_eq!(history(&node, &id).await.len(), 1);
         call(&node, &a, tool, json!({"meetingId": id})).await;
     }
-    // Who never read there finds it all, whatever has become of the meeting.
+    // A new reader gets the whole history, even of an ended meeting.
     call(&node, &a, "end_meeting", json!({})).await;
     assert_eq!(unread(&node, &b, &id).await, ["kept"]);
     assert_eq!(unread(&node, &b, &id).await, [""; 0]);
@@ -136,7 +136,7 @@ async fn the_default_meeting_is_the_one_started_or_reopened_last() {
          meetingId global is the chat of all."
     );
     assert_eq!(words, told);
-    // A meeting that is named is meant, whichever is the default.
+    // An explicit id overrides the default.
     let args = json!({"message": "there", "meetingId": one, "category": "UPDATE"});
     let sent = call(&node, &a, "send_message", args).await;
     let words = format!("Message 1 is posted to meeting {one}.");
@@ -177,6 +177,6 @@ async fn retried_meeting_calls_are_idempotent() {
     again("reopen_meeting", json!({"meetingId": id}), "r-9").await;
     let list = call(&node, &a, "list_meetings", json!({})).await;
     assert_eq!((&list["count"], &list["meetings"][0]["status"]), (&json!(1), &json!("active")));
-    // The message, the draft, and the two changes of the list of those who must agree to it.
+    // The message, the draft, and one notice of a change to its approvers.
     assert_eq!(list["meetings"][0]["messageCount"], 3, "{list}");
 }

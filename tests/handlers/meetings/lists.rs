@@ -1,5 +1,4 @@
-//! Lists and readings: where they go on, how much one answer holds, and what is known without a
-//! majority.
+//! Listing meetings and reading messages: pagination, size limits, and reads without a quorum.
 
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::node::{Node, three_voters};
 
-/// Bytes of one answer, and room for what stands around its texts.
+/// The size limit of a response, plus room for the JSON around its texts.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024 + 128 * 1024;
 
 async fn list(node: &Node, args: Value) -> Value {
@@ -27,7 +26,7 @@ async fn lists_are_paginated_and_limited_in_bytes() {
     for number in 1..=7 {
         all.insert(0, start(&node, &a, &format!("number {number}")).await);
     }
-    // Two are closed, one of them is put away, one is taken up again.
+    // End three meetings, then archive one and reopen another.
     for at in [1, 3, 5] {
         call(&node, &a, "end_meeting", json!({"meetingId": all[at]})).await;
     }
@@ -57,7 +56,7 @@ async fn lists_are_paginated_and_limited_in_bytes() {
                  list_meetings shows the existing meetings";
     assert_eq!((code.as_str(), said.as_str()), ("not_found", right));
 
-    // Summaries of 32 KB each are more than one answer holds: it says so, and the next goes on.
+    // Summaries of 32 KB each exceed one response, so the list has two pages.
     let summary = "👍".repeat(8_000);
     for number in 0..60 {
         start(&node, &a, &format!("long {number}")).await;
@@ -138,7 +137,7 @@ async fn without_quorum_meetings_are_stale_and_read_only() {
     assert_eq!((ids(&page["meetings"]), &page["activeMeetingId"]), (vec![id.clone()], &json!(id)));
     assert!(text(&page["asOf"]).starts_with("20"), "{page}");
     let named = json!({"meetingId": id});
-    // A member goes on from its place, anybody else reads from the beginning, and no place moves.
+    // A member reads from its cursor, others from the beginning, and no cursor moves.
     for _ in 0..2 {
         for (by, expected) in [(&b, &["second"][..]), (&c, &["first", "second"])] {
             let page = call(&one, by, "read_messages", named.clone()).await;
@@ -150,7 +149,7 @@ async fn without_quorum_meetings_are_stale_and_read_only() {
         }
     }
     assert_eq!(history(&one, &id).await.len(), 2);
-    // What is not known here may be new elsewhere.
+    // An unknown meeting may exist on the other nodes, so the error is `no_quorum`.
     let unknown = json!({"meetingId": "20260102030405-no-0001"});
     for args in [unknown.clone(), json!({"meetingId": unknown["meetingId"], "latest": true})] {
         let (code, said) = refused(&one, &b, "read_messages", args).await;

@@ -1,4 +1,4 @@
-//! Who takes part in a meeting, how, and from where on it reads.
+//! Meeting members, their modes and their read cursors.
 
 use nexus_tests::api::meetings::{events, get_meeting, history, ids, join, of, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
@@ -20,7 +20,7 @@ async fn members_are_joiners_and_participants_are_speakers() {
         say(&node, by, &id, "hello").await;
     }
     let meeting = get_meeting(&node, &id).await;
-    // Who started it is its initiator, and takes part as who joins does.
+    // The initiator is a member too.
     assert_eq!((&meeting["initiator"], meeting["wakes"].as_u64()), (&json!("codex:a"), Some(0)));
     assert_eq!(json!(ids(&meeting["members"])), of(&[&a, &b, &tool]));
     assert_eq!(meeting["participants"], of(&[&guest, &tool]));
@@ -36,13 +36,13 @@ async fn members_are_joiners_and_participants_are_speakers() {
     assert_eq!(one, &expected);
     assert!(["idle", "working"].contains(&text(&one["status"]).as_str()), "{one}");
     assert!(!text(&two["name"]).is_empty() && two["approver"] == "required", "{two}");
-    // An instance is none that could be told something, or has a name to be called by.
+    // An instance has no name and no status.
     let expected = json!({
         "id": "tool", "name": null, "title": null, "mode": "async", "approver": "optional",
         "status": null, "joinedAt": three["joinedAt"], "wakes": 0, "lastWokenAt": null,
     });
     assert_eq!(three, &expected);
-    // Everywhere a conversation is called as it is called now.
+    // Messages show the sender's current name.
     call(&node, &guest, "set_profile", json!({"name": "gast"})).await;
     let said = history(&node, &id).await;
     assert_eq!((&said[0]["senderName"], &said[1]["senderName"]), (&json!("gast"), &Value::Null));
@@ -73,7 +73,7 @@ async fn join_reports_the_delivery_mode() {
             "ok": true, "meetingId": id, "mode": mode, "approver": approver,
             "identity": identity, "delivery": delivery,
         });
-        // Why drafts do not wait for it, and what to do about that.
+        // A member that does not count as an approver is told how to change that.
         let fix = match (identity, approver) {
             ("instance", _) => Some("nexus install"),
             (_, "optional") => Some("join again with approver required"),
@@ -89,7 +89,7 @@ async fn join_reports_the_delivery_mode() {
         let own = own.next().unwrap();
         assert_eq!((&own["mode"], &own["approver"]), (&json!(mode), &json!(approver)), "{args}");
     }
-    // Joining again is no second joining.
+    // Rejoining records no second event.
     let joins = events(&node, "meeting.join", &id).await;
     let told: Vec<_> =
         joins.iter().map(|it| format!("{} {}", text(&it["actor"]), text(&it["detail"]))).collect();
@@ -122,7 +122,7 @@ async fn join_sets_the_read_cursor_from_since() {
             assert_eq!(unread(&node, &by, &id).await, expected, "{name}");
         }
     }
-    // Who only reads begins at the beginning.
+    // A non-member reads from the beginning.
     assert_eq!(unread(&node, &codex("reader"), &id).await.len(), 4);
     let beyond = json!({"meetingId": id, "since": 5});
     let (code, said) = refused(&node, &a, "join_meeting", beyond).await;
@@ -139,7 +139,7 @@ async fn rejoin_keeps_the_cursor_unless_the_member_left() {
     say(&node, &a, &id, "before").await;
     join(&node, &b, &id).await;
     say(&node, &a, &id, "m2").await;
-    // Only how it takes part has changed, also to pause and to come back.
+    // Changing the mode keeps the cursor.
     for mode in ["async", "active"] {
         call(&node, &b, "join_meeting", json!({"meetingId": id, "mode": mode})).await;
     }
@@ -164,11 +164,11 @@ async fn rejoin_keeps_the_cursor_unless_the_member_left() {
     join(&node, &b, &id).await;
     assert_eq!(unread(&node, &b, &id).await, [""; 0]);
     assert_eq!(events(&node, "meeting.leave", &id).await.len(), 1);
-    // One's own messages are no news to oneself.
+    // A sender's own messages are never unread.
     say(&node, &b, &id, "own").await;
     assert_eq!(unread(&node, &b, &id).await, [""; 0]);
     assert_eq!(unread(&node, &a, &id).await, ["own"]);
-    // Who left stays out when the meeting is taken up again.
+    // Reopening does not bring back a member that left.
     call(&node, &b, "leave_meeting", json!({"meetingId": id})).await;
     call(&node, &a, "end_meeting", json!({})).await;
     call(&node, &a, "reopen_meeting", json!({"meetingId": id})).await;

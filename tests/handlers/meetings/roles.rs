@@ -32,8 +32,7 @@ async fn every_tool_of_meetings_works_from_every_role() {
     assert_eq!((&lists[0]["count"], lists[0].get("more")), (&json!(4), None), "{}", lists[0]);
 }
 
-/// Takes a meeting through all that may happen to it, on one node; returns what was seen, without
-/// what differs from meeting to meeting.
+/// Takes a meeting through its whole life cycle on one node, and returns the normalized results.
 async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let own = |name: &str| format!("{name}-{}", node.name());
     let (a, b, tool) = (codex(&own("a")), codex(&own("b")), instance(&own("tool")));
@@ -70,7 +69,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     for (by, tool, args) in on.drain(..) {
         let result = call(node, by, tool, args).await;
         if tool == "stance" {
-            // What one node answers with, another one shows at once.
+            // Every other node shows the stance at once.
             let number = result["messageId"].as_u64().unwrap();
             for other in all {
                 let meeting = get_meeting(other, &id).await;

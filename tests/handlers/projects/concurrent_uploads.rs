@@ -16,7 +16,7 @@ async fn upload_with_one_request_id_is_stored_once() {
         let request = request(node, Method::PUT, "web_shop", &name);
         node.http().send(request.body(file.to_vec())).await
     };
-    // At once from two nodes: one upload, which both bring.
+    // The same upload through two nodes at once is stored once.
     let (first, second) = tokio::join!(send(&one, "a", &file), send(&two, "a", &file));
     let (first, second) = (first.unwrap(), second.unwrap());
     assert_eq!(first, second);

@@ -68,7 +68,7 @@ async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     let failed = delete("dir_a%20%C3%BC.txt").await.unwrap_err();
     assert_eq!(failed.code(), "not_found");
     assert!(failed.to_string().contains("get_project lists a project's assets"), "{failed}");
-    // What goes with its project is gone for readers at once.
+    // Deleting a project deletes its files at once.
     put(&two, ("api_shop", "a"), new, None).await.unwrap();
     call(&one, "host_delete_project", json!({"projectId": "api_shop"})).await;
     let missing = one.http().send(request(&three, Method::GET, "api_shop", "a")).await.unwrap_err();
@@ -155,7 +155,7 @@ fn cases() -> Vec<Case> {
 async fn bad_requests_get_clear_errors_and_change_nothing() {
     let node = Node::bootstrap("one").await;
     create_project(&node, &manifest("web_shop")).await;
-    // Whoever is refused is registered by then.
+    // Register both callers first, because a registration changes the digest.
     for by in ["kept?instanceId=me", "kept"] {
         let kept = request(&node, Method::PUT, "web_shop", by).body(vec![1]);
         node.http().send(kept).await.unwrap();

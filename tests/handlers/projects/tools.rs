@@ -25,8 +25,7 @@ async fn every_tool_of_projects_works_from_every_role() {
     assert_eq!(lists[0]["summary"]["totalProjects"], 1, "{}", lists[0]);
 }
 
-/// Takes a project through all that may happen to it, on one node; returns what was seen, with the
-/// node's own names taken out.
+/// Takes a project through its whole life cycle on one node, and returns the normalized results.
 async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let mut seen = Vec::new();
     let (id, renamed) = (format!("web_{}", node.name()), format!("api_{}", node.name()));
@@ -58,7 +57,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
         assert_eq!(there["manifest"]["description"], "Sells more", "on {}", reader.name());
         assert_eq!(there["assets"].as_array().unwrap().len(), 2, "{there}");
         assert_eq!(there, get(node, &renamed).await, "on {}", reader.name());
-        // Who referred to it, by relations or needs, refers to it still.
+        // Relations and API dependencies follow the rename.
         let referrer = get(reader, &other).await["manifest"].clone();
         assert_eq!(referrer["relations"], json!([{"targetId": renamed, "type": "parent"}]));
         assert_eq!(referrer["apiDependencies"], json!({renamed.as_str(): "1.x"}));
@@ -107,7 +106,7 @@ async fn relates_to(node: &Node, id: &str) -> String {
     other
 }
 
-/// Returns what was written down of this life, newest first.
+/// Returns this scenario's events, newest first.
 async fn events(node: &Node) -> Value {
     let args = json!({"action": "project", "limit": 8});
     let list = call(node, "list_events", args).await;
@@ -163,7 +162,7 @@ async fn each_manifest_field_round_trips_and_can_be_patched() {
         expected[field] = value.clone();
         assert_eq!(get(&node, "web_shop").await["manifest"], expected, "{field}");
     }
-    // What a manifest leaves out is not there, whatever stood there before.
+    // A sync removes the optional fields that its manifest omits.
     let optional = [
         "billing",
         "lastUpdated",
@@ -182,7 +181,7 @@ async fn each_manifest_field_round_trips_and_can_be_patched() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retried_long_notes_are_written_once() {
     let [one, two, _three] = three_voters(["one", "two", "three"]).await;
-    // Characters lie across the borders of chunks, and all of it is as long as it may be.
+    // A text of the maximum size, whose characters cross chunk boundaries.
     let docs = format!("x{}", "ü€".repeat((1024 * 1024 - 1) / 5));
     let arguments = |docs: &str| json!({"manifest": manifest("web_shop"), "internalDocs": docs});
     let who = CallOptions { instance: "writer", request: Some("r-1") };

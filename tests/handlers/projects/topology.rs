@@ -1,4 +1,4 @@
-//! How projects stand to each other.
+//! The graph of relations between projects.
 
 use nexus_tests::api::projects::{call, create_project, manifest, relate};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ async fn topology_handles_cycles_self_edges_and_dangling_edges() {
     assert!(shown["lastActive"].as_str().unwrap().ends_with('Z'), "{shown}");
     assert!(all.get("note").is_none(), "{all}");
 
-    // Outgoing relations alone are followed, and a circle is walked once.
+    // Only outgoing relations are followed, and a cycle is visited once.
     let around = focused(&three, "web_b").await;
     assert_eq!(around["mode"], "focused");
     assert_eq!(ids(&around["nodes"]), ["web_b", "web_c", "web_a"]);
@@ -55,14 +55,14 @@ async fn topology_handles_cycles_self_edges_and_dangling_edges() {
     assert_eq!(lines(&around["dangling"]), ["web_a child x"]);
     assert_eq!(ids(&focused(&one, "web_d").await["nodes"]), ["web_d", "web_a", "web_b", "web_c"]);
 
-    // A rename to the id that somebody waits for is what was waited for.
+    // Renaming a project to a dangling target resolves that relation.
     let rename = json!({"oldId": "web_d", "newId": "x"});
     let renamed = call(&one, "rename_project", rename).await;
     assert!(renamed["note"].as_str().unwrap().starts_with("x has no known prefix"), "{renamed}");
     let around = focused(&three, "web_a").await;
     assert_eq!(ids(&around["nodes"]), ["web_a", "web_b", "x", "web_c"]);
     assert_eq!(lines(&around["dangling"]), Vec::<String>::new());
-    // What is deleted dangles.
+    // Relations to a deleted project dangle.
     call(&one, "host_delete_project", json!({"projectId": "web_b"})).await;
     let around = focused(&three, "web_a").await;
     assert_eq!(ids(&around["nodes"]), ["web_a", "x"]);

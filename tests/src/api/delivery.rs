@@ -1,4 +1,4 @@
-//! A conversation that reports its events as hooks do, and waits for news.
+//! A conversation that reports its events as hooks do, and waits for notifications.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::wait;
 /// The time for which a test watches that nothing arrives.
 pub const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
-/// A conversation of Codex beside a node: its hooks say what it does, and its calls name it.
+/// A simulated Codex conversation: it sends hook events, and its calls carry its session id.
 #[derive(Debug)]
 pub struct Conversation<'a> {
     /// The node that the conversation calls.
@@ -39,7 +39,7 @@ impl<'a> Conversation<'a> {
         answer.unwrap_or_else(|failed| panic!("{input}: {failed}"))
     }
 
-    /// Reports an event, and returns what the model is told; empty for nothing.
+    /// Reports an event, and returns the text for the model, or an empty string.
     pub async fn hook_text(&self, name: &str) -> String {
         let answer = self.event(name, json!({})).await;
         let output = &answer["output"];
@@ -80,7 +80,7 @@ impl<'a> Conversation<'a> {
         self.call("send", args).await
     }
 
-    /// Waits once for news, as a program of that id does.
+    /// Waits once for a notification, as the waiting process with the id `waiter`.
     pub async fn wait(&self, kind: &str, waiter: &str, more: Value) -> Value {
         let mut body = json!({
             "client": "codex", "sessionId": self.session, "kind": kind, "waiter": waiter,
@@ -104,7 +104,7 @@ impl<'a> Conversation<'a> {
     }
 }
 
-/// Checks that a wait brings nothing for a moment.
+/// Asserts that a wait does not finish within [`QUIET_PERIOD`].
 pub async fn assert_no_news(wait: impl Future<Output = Value>) {
     let early = tokio::time::timeout(QUIET_PERIOD, wait).await;
     assert!(early.is_err(), "{early:?}");

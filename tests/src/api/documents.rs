@@ -20,8 +20,8 @@ pub async fn content(node: &Endpoint, id: &str) -> String {
     text(&found["content"])
 }
 
-/// Makes a text of so many bytes, in which no two chunks are alike and characters of one to four
-/// bytes are cut by the borders of chunks.
+/// Returns a text of this size in which no two chunks are equal, and characters of one to four
+/// bytes cross chunk boundaries.
 pub fn long_text(bytes: usize) -> String {
     let mut made = String::new();
     let mut number = 0_u32;

@@ -20,7 +20,7 @@ pub async fn start(node: &Endpoint, session: &str) {
     hook(node, session, "SessionStart", json!({"source": "startup"})).await;
 }
 
-/// Binds a new use of a tool to a conversation; all of them have one MCP server's instance id.
+/// Binds a new tool use to a conversation. All uses share one MCP server's instance id.
 pub async fn bind_tool_use(node: &Endpoint, session: &str) -> Caller {
     static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -35,7 +35,7 @@ pub fn claude(tool_use: &str) -> Caller {
     Caller::Claude { tool_use: tool_use.to_owned(), instance: "mcp-app".to_owned() }
 }
 
-/// Returns how people see a conversation on a node; null when it is not listed.
+/// Returns a conversation's entry in `/api/peers`, or null.
 pub async fn get_peer(node: &Endpoint, session: &str) -> Value {
     let path = "/api/peers?includeOffline=true";
     let list = node.http().get(path).await.unwrap_or_else(|failed| panic!("peers: {failed}"));
@@ -44,7 +44,7 @@ pub async fn get_peer(node: &Endpoint, session: &str) -> Value {
     peers.find(|peer| peer["id"] == *id).cloned().unwrap_or(Value::Null)
 }
 
-/// Waits until a conversation is as wanted, on all of these nodes.
+/// Waits until a conversation's `field` is `wanted` on all of these nodes.
 pub async fn wait_for_field(nodes: &[&Endpoint], session: &str, field: &str, wanted: &str) {
     for node in nodes {
         wait::until(&format!("{session} with {field} {wanted}"), TIMEOUT, async || {

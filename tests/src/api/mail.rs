@@ -6,7 +6,7 @@ use super::{Endpoint, call};
 use crate::call::{Caller, Http};
 use crate::process::text;
 
-/// Makes a conversation known on a node, under a name.
+/// Registers a conversation on a node under a name.
 pub async fn register(node: &Endpoint, by: &Caller, name: &str) {
     let set = call(node, by, "set_profile", json!({"name": name})).await;
     assert_eq!((&set["profile"]["id"], &set["profile"]["name"]), (&json!(by.id()), &json!(name)));

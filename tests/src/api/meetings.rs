@@ -16,7 +16,7 @@ pub async fn join(node: &Endpoint, by: &Caller, meeting: &str) -> Value {
     call(node, by, "join_meeting", json!({"meetingId": meeting})).await
 }
 
-/// Says something in a meeting; returns its number.
+/// Posts a message in a meeting, and returns its id.
 pub async fn say(node: &Endpoint, by: &Caller, meeting: &str, words: &str) -> u64 {
     let args = json!({"message": words, "meetingId": meeting});
     call(node, by, "send_message", args).await["messageId"].as_u64().unwrap()
@@ -61,7 +61,7 @@ pub async fn history(node: &Endpoint, meeting: &str) -> Vec<Value> {
     page["messages"].as_array().unwrap().clone()
 }
 
-/// Returns the texts of what a reader gets that it has not read.
+/// Reads a caller's unread messages in a meeting, and returns their texts.
 pub async fn unread(node: &Endpoint, by: &Caller, meeting: &str) -> Vec<String> {
     let args = json!({"meetingId": meeting, "count": 500});
     let page = call(node, by, "read_messages", args).await;

@@ -10,7 +10,7 @@ use super::Endpoint;
 use crate::call::{CallError, Caller};
 use crate::process::TIMEOUT;
 
-/// Returns the node's own instance. A caller has one home, so each node has its own.
+/// Returns an instance for this node. A caller belongs to one node at a time, so each has its own.
 fn worker(node: &Endpoint) -> Caller {
     Caller::Instance(format!("worker-{}", node.name()))
 }
@@ -38,7 +38,7 @@ pub async fn create_project(node: &Endpoint, manifest: &Value) -> Value {
     call(node, "sync_project_assets", args).await
 }
 
-/// Makes a project that stands to these, with what each is to it.
+/// Creates a project with these relations, given as target and type.
 pub async fn relate(node: &Endpoint, id: &str, relations: &[(&str, &str)]) {
     let mut manifest = manifest(id);
     let relation = |(to, kind): &(&str, &str)| json!({"targetId": to, "type": kind});
@@ -52,7 +52,7 @@ pub async fn get(node: &Endpoint, id: &str) -> Value {
     call(node, "get_project", json!({"projectId": id})).await
 }
 
-/// Returns bytes that no two places of a file have alike, many of them no UTF-8.
+/// Returns pseudo-random bytes, which are not valid UTF-8.
 pub fn bytes(length: usize, seed: u64) -> Vec<u8> {
     let mut state = seed * 2 + 1;
     let mut bytes = Vec::with_capacity(length + 8);
@@ -67,7 +67,7 @@ pub fn bytes(length: usize, seed: u64) -> Vec<u8> {
     bytes
 }
 
-/// Begins a request about an asset; both parts of its path are written as given.
+/// Builds a request for an asset. `project` and `name` go into the path unescaped.
 pub fn request(node: &Endpoint, method: Method, project: &str, name: &str) -> RequestBuilder {
     let url = format!("{}/api/projects/{project}/assets/{name}", node.http().url());
     node.http().client().request(method, url).bearer_auth(node.http().token()).timeout(TIMEOUT)

@@ -1,5 +1,5 @@
-//! Coding agents of several machines: who sees and steers them, runs, what survives a crash, and
-//! the page. The agent is a script that prints what Claude Code prints.
+//! Coding agents across machines: permissions, runs, crash recovery and the web UI. The agent is a
+//! script that imitates Claude Code.
 
 mod approvals;
 mod inbox;
@@ -75,7 +75,7 @@ async fn outcome(node: &Node, path: &str, body: Value) -> String {
     answer.map_or_else(|failed| failed.code().to_owned(), |_| "ok".to_owned())
 }
 
-/// Waits until a run is so, and returns it.
+/// Waits until a run satisfies a condition, and returns it.
 async fn wait_for_run(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
     wait::until(path, TIMEOUT, async || {
         let found = get(node, path).await["run"].take();
@@ -92,7 +92,7 @@ async fn remote_access_follows_granted_permissions() {
     let machine = list["machines"].as_array().unwrap().iter().find(|it| it["name"] == "desk");
     assert!(text(&machine.unwrap()["trouble"]).contains("has not let you see"), "{list}");
     assert_eq!(list["sessions"], json!([]));
-    // A list of all asks nobody; whoever wants one machine has its people asked.
+    // Listing all machines creates no access request. Naming one machine does.
     assert_eq!(
         desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"],
         json!([])
@@ -122,7 +122,7 @@ async fn remote_access_follows_granted_permissions() {
     });
     assert_eq!(said.await.trim(), "Looking at: mend it");
 
-    // What it asks while it works is answered from there, too.
+    // The remote machine can also answer the run's approvals.
     let run = sofa.nexus(&["runs", "start", "claude", "ask", "--on", "desk", "--detach"]).await;
     let asked = wait::until("the question", TIMEOUT, async || {
         let list = get(&sofa, "/api/coding/approvals").await;
@@ -135,7 +135,7 @@ async fn remote_access_follows_granted_permissions() {
     let shown = sofa.nexus(&["runs", "show", run.stdout.trim(), "--on", "desk"]).await.success();
     assert!(shown.stdout.contains("Looking at: ask, allowed"), "{shown}");
 
-    // An agent cannot have another one do more than read, nor stop what a person has begun.
+    // A run that an agent starts is read-only.
     let other = Caller::Codex("other".to_owned());
     let prompt = json!({"action": "send", "agent": "claude", "text": "wait", "device": "desk"});
     let sent = sofa.http().call_as(&other, "coding_agents", prompt, None).await.unwrap();
@@ -249,7 +249,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     browser.open(&format!("{}/agents", sofa.http().url()));
     browser.wait_for("document.querySelector('#agents-desk form button')");
     browser.run("document.querySelector('#agents-desk form button').click()");
-    // Whoever sits at the desk lets her in.
+    // The desk's owner approves the access request.
     let link = text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]);
     wait::until("the question", TIMEOUT, async || {
         let list = desk.node.nexus(&["agents", "--json"]).await.json();

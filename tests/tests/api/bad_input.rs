@@ -12,7 +12,7 @@ use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
-/// A node with one message, and what it holds.
+/// A node, with its expected content digest and message count.
 struct CheckedNode {
     node: Node,
     content: String,
@@ -23,7 +23,7 @@ impl CheckedNode {
     async fn new() -> Self {
         let node = Node::bootstrap("intact").await;
         wait_upgraded(&node).await;
-        // A new cluster writes down who votes a moment after its start.
+        // A new cluster records its voter shortly after it starts.
         wait::until("the first voter's entry", TIMEOUT, async || {
             let events = node.nexus(&["call", "list_events"]).await;
             if events.stdout.contains("node.promote") { Ok(()) } else { Err(events) }
@@ -34,7 +34,7 @@ impl CheckedNode {
         Self { node, content, messages: 1 }
     }
 
-    /// Holds the node to what it was: it holds the same, has not panicked, and serves on.
+    /// Checks that the node's content is unchanged, and that it has not panicked and still serves.
     async fn check(&mut self, after: &str) {
         let digest = self.node.digest().await;
         assert_eq!(
@@ -64,8 +64,8 @@ async fn say(node: &Node, message: &str) {
     assert!(said.is_ok(), "{message}: {}", said.unwrap_err());
 }
 
-/// Holds a program to how it must refuse: with this code, nothing on standard output, all of these
-/// words on standard error, and no panic.
+/// Asserts that a command failed with this code, an empty standard output, these words on standard
+/// error, and no panic.
 fn refused(ended: &Output, code: i32, words: &[&str]) {
     assert_eq!((ended.code(), ended.stdout.as_str()), (code, ""), "{ended}");
     assert!(ended.stderr.contains("error: "), "{ended}");

@@ -47,7 +47,7 @@ async fn any_request_may_go_to_any_node() {
             let list = client.ask("tools/list", json!({})).await;
             let listed = node.http().get("/api/tools").await.unwrap();
             assert_eq!(list["result"]["tools"], listed["tools"], "{}", node.name());
-            // A session of another server is nothing to this one.
+            // An unknown MCP session id is ignored.
             let call = json!({"name": "send_message", "arguments": {"message": "hello"}});
             let request = client.request("tools/call", call);
             let (status, answer) = read(request.header("mcp-session-id", "stale")).await;
@@ -58,7 +58,7 @@ async fn any_request_may_go_to_any_node() {
             assert_eq!(same, answer["result"]["structuredContent"]);
         }
     }
-    // One instance goes from node to node, and reads on where it was.
+    // One instance moves from node to node, and keeps its cursor.
     let mut seen = Vec::new();
     for (node, wire) in
         [(&leader, PROTOCOLS[0]), (&learner, PROTOCOLS[1]), (&follower, PROTOCOLS[0])]
@@ -69,7 +69,7 @@ async fn any_request_may_go_to_any_node() {
         seen.extend(messages.iter().map(|message| message["id"].as_u64().unwrap()));
     }
     assert_eq!(seen, [1, 2, 3, 4, 5, 6, 7, 8]);
-    // A node that comes back needs no new beginning.
+    // A restarted node needs no new handshake.
     follower.kill();
     follower.start(&[]).await;
     for wire in PROTOCOLS {
@@ -167,7 +167,7 @@ async fn identical_retry_after_a_lost_response_has_one_effect() {
         let line = text.lines().find(|line| line.starts_with("nexus_log_last_index"));
         line.unwrap_or_else(|| panic!("{text}")).to_owned()
     };
-    // The write reaches the leader's log and cannot be agreed on, so that its client gives up.
+    // The write reaches the leader's log but cannot commit, so the client gives up.
     second.freeze();
     third.freeze();
     let before = last().await;
@@ -208,7 +208,7 @@ async fn identical_retry_after_a_lost_response_has_one_effect() {
         history.iter().map(|message| text(&message["text"])).collect()
     };
     assert_eq!(texts().await, ["first", "lost"]);
-    // It was taken over once; from now on twice is meant.
+    // Only the first identical call is a retry. Later ones are new calls.
     client.say("lost", json!({})).await;
     client.say("lost", json!({})).await;
     assert_eq!(texts().await, ["first", "lost", "lost", "lost"]);

@@ -1,5 +1,5 @@
-//! A team on running nodes: what its tools, hooks, commands and pages make of the rules. The rules
-//! themselves are in the scripts of `raft/domain`.
+//! Teams on running nodes, through tools, hooks, commands and the web UI. The rules themselves are
+//! tested by the scripts of `raft/domain`.
 
 mod board;
 mod life_cycle;

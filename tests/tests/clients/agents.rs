@@ -35,7 +35,7 @@ use serde_json::{Value, json};
 use interrupted::Interruption;
 use terminal_client::{Program, TerminalClient, step, wait_for_marker};
 
-/// The one that writes first, and is woken by the answer.
+/// Returns the script of the agent that writes first, and is woken by the reply.
 fn asks(of: Program, folder: &Path) -> Value {
     let file = |name: &str| json!(folder.join(name));
     json!([
@@ -51,7 +51,7 @@ fn asks(of: Program, folder: &Path) -> Value {
     ])
 }
 
-/// The one that is woken, reads and replies.
+/// Returns the script of the agent that is woken, reads and replies.
 fn answers(of: Program, folder: &Path) -> Value {
     let reply = json!({"text": "pong", "expectsReply": false});
     json!([
@@ -72,15 +72,15 @@ fn clients() -> Option<Clients> {
     found.map_err(|why| skip("clients that wake each other", why)).ok()
 }
 
-/// What happens before the message is read.
+/// A fault that happens before the message is read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     None,
     /// The leader dies.
     Leader,
-    /// The node of the one that is to be woken dies, and is started again.
+    /// The receiver's node is killed and restarted.
     ReceiverNode,
-    /// The last turn of the one that is to be woken did not end by itself.
+    /// The receiver's last turn was interrupted.
     Interrupted(Interruption),
 }
 
@@ -119,7 +119,7 @@ async fn converse(asker: Program, answerer: Program, fault: Fault) {
     asking.assert_read_once("pong");
 }
 
-/// Waits until others see a conversation do this, and returns what they see.
+/// Waits until a conversation is listed with this status, and returns its entry.
 async fn wait_for_status(node: &Node, name: &str, status: &str) -> Value {
     wait::until(&format!("{name} {status}"), TIMEOUT, async || {
         let list = node.http().get("/api/peers?includeOffline=true").await.unwrap_or_default();

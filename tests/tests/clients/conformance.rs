@@ -12,7 +12,7 @@ use nexus_tests::process::{Node, Setup};
 use nexus_tests::sdks::Sdks;
 use nexus_tests::skip;
 
-/// How long one revision may take.
+/// The timeout of one revision's scenarios.
 const SUITE_TIMEOUT: Duration = Duration::from_secs(240);
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,5 @@
-//! `nexus hook`, as clients run it: it tells, it is told, and it never gets in the way.
+//! `nexus hook` as clients run it: it reports events, delivers notifications, and never breaks the
+//! client.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -12,7 +13,7 @@ use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-/// A running process that stands for the client.
+/// Starts a process that stands in for the client.
 fn client() -> Running {
     let mut command = Command::new("sleep");
     command.arg("600");
@@ -92,7 +93,7 @@ async fn hook_prints_the_clients_format_and_wakes_it() {
     assert!(held["reason"].as_str().unwrap().contains("\"one\""), "{held}");
     assert_eq!(tell("Stop").await, "");
 
-    // The second hook of Claude Code's, which runs in the background: what it says opens a turn.
+    // Claude Code's second hook runs in the background, and its output starts a turn.
     let stop = event("Stop", "c").to_string();
     let waiting = Running::with_stdin(hook(&node, &["--wait"], &client, "c"), stop.as_bytes());
     wait_listening(&node).await;
@@ -118,7 +119,7 @@ async fn monitor_prints_a_line_per_message_and_exits_with_its_client() {
     };
     send(&node, "claude:c", "one").await;
     assert!(lines(1).await[0].contains("\"one\""));
-    // Once the log knows that it was told, no crash has it told again.
+    // Once the announcement is in the log, a crash does not repeat it.
     wait_announced(&node).await;
     node.kill();
     node.start(&[]).await;
@@ -162,7 +163,7 @@ async fn hook_succeeds_silently_on_bad_input_or_without_a_node() {
             node.terminate().await;
         }
     }
-    // An address at which something listens that is no node.
+    // A server that is not a node.
     let stranger = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut command = hook(&node, &[], &client, "c");
     command.env("NEXUS_ENDPOINT", format!("http://{}", stranger.local_addr().unwrap()));
@@ -197,7 +198,7 @@ async fn unattended_run_ends_despite_unread_mail() {
             let said = (ended.code(), ended.stdout.as_str(), ended.stderr.as_str());
             assert_eq!(said, (0, "", ""), "{client_name} {more:?}");
         }
-        // In front of a user, the same end is held.
+        // With a user present, the same `Stop` is blocked.
         stop["transcript_path"] = Value::Null;
         let ended = run(started(&[], "1"), stop.to_string().as_bytes()).await;
         assert_eq!(ended.json()["decision"], "block", "{client_name}: {ended}");
@@ -219,7 +220,7 @@ async fn listening_turn_continues_with_the_next_message() {
     assert!(held["reason"].as_str().unwrap().contains("\"one\""), "{held}");
 }
 
-/// Stands for `codex queue`: notes what it is told, and does not take it the first time.
+/// A fake `codex queue` that records its arguments, and fails the first time.
 const CODEX: &str = r#"#!/bin/sh
 at=1
 while ! mkdir "$0.$at" 2>/dev/null; do at=$((at + 1)); done

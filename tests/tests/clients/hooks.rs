@@ -1,5 +1,5 @@
-//! The real Claude Code and Codex, whose hooks tell the node beside them what they do: all machines
-//! see it, and what they send is their conversation's.
+//! The hooks of the real Claude Code and Codex report their status to all machines, and attribute
+//! their tool calls to their conversation.
 //!
 //! Skipped, with a line that says why, where the clients are not installed.
 
@@ -13,10 +13,10 @@ use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
-/// How long the client may take from its start to a point of the script.
+/// The timeout for a client to reach a marker of its script.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Which client, and how it reaches the tools.
+/// The client, and its transport to the tools.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Transport {
     /// Claude Code, through `nexus mcp`.
@@ -33,14 +33,14 @@ impl Transport {
         if self == Self::Codex { "codex" } else { "claude" }
     }
 
-    /// Returns what the conversation is when the client has ended, and the last event of its hooks:
-    /// Codex says nothing of its end.
+    /// Returns the conversation's status and last hook event after the client exits. Codex reports
+    /// no end here.
     fn end(self) -> (&'static str, &'static str) {
         if self == Self::Codex { ("idle", "Stop") } else { ("offline", "SessionEnd") }
     }
 }
 
-/// A client looks who is there, takes a name, and writes to the reader.
+/// Returns a script that lists peers, sets a name, and writes to the reader.
 fn script(folder: &Path, transport: Transport) -> Value {
     let file = |name: &str| json!(folder.join(name));
     let tool = |tool: &str, input: Value| match transport {
@@ -156,7 +156,7 @@ async fn writes_as_its_conversation(transport: Transport) {
     let (status, last) = transport.end();
     assert_eq!(author(&nodes, status).await, id);
 
-    // The mail is its conversation's, and so is the name on it.
+    // The message carries the conversation's id and name.
     let read = patiently("read", json!({})).await;
     let mail = &read["messages"][0];
     assert_eq!(mail["from"], json!({"id": id, "name": "author"}), "{read}");

@@ -1,5 +1,5 @@
-//! `nexus install` in an empty home: the real Claude Code and the real Codex have the tools and run
-//! the hooks; and what it says to those whose home or settings are not as they should be.
+//! `nexus install`: the real Claude Code and Codex get the tools and run the hooks, and broken
+//! homes or settings get clear errors.
 //!
 //! The first two are skipped, with a line that says why, where the clients are not installed.
 
@@ -21,7 +21,7 @@ use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
-/// How long a client may take for two steps of a script.
+/// The timeout for a client to run two steps of a script.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns `nexus` as the user of a home starts it.
@@ -35,8 +35,7 @@ async fn nexus(home: &Path, arguments: &[&str]) -> Output {
     command::run(nexus_command(home, arguments)).await
 }
 
-/// Writes to the conversation whose id begins so: what would keep its turn from ending, if somebody
-/// sat in front of it.
+/// Sends a message to the conversation with this id prefix. It would extend an attended turn.
 async fn write_to(node: &Node, id: &str) {
     let list = node.http().get("/api/peers").await.unwrap();
     let mut peers = list["peers"].as_array().unwrap().iter().map(|peer| &peer["id"]);
@@ -46,12 +45,12 @@ async fn write_to(node: &Node, id: &str) {
     node.http().call_as(&by, "send", args, None).await.unwrap();
 }
 
-/// Installs `nexus` for the client that `way` starts, in an empty home, and has the client call
-/// `peers`. Returns what it said.
+/// Installs `nexus` in an empty home, and has the client that `launch` starts call `peers`. Returns
+/// the output of the install and of the client.
 ///
-/// Claude Code's calls do not say whose they are: that it gets an answer is the work of a hook. So
-/// is it for both that the conversation is over on the node when the client has ended. And that
-/// comes at once, though mail waits for it: `claude -p` and `codex exec` are never held.
+/// Claude Code's calls carry no session id, so a result proves that a hook ran. For both clients,
+/// so does the conversation going offline at exit. Unread mail must not delay that exit: `claude
+/// -p` and `codex exec` are unattended.
 async fn calls_from_an_empty_home(
     client: &str,
     call: Value,
@@ -192,7 +191,7 @@ async fn install_accepts_the_flags_of_n2n_nexus() {
     assert!(!folder.path().join(".claude").exists());
 }
 
-/// The word by which n2n-nexus looked for the node by itself, which nexus always does.
+/// n2n-nexus needed `--endpoint discover` to find the node, which nexus always does.
 #[tokio::test]
 async fn discover_means_the_default() {
     let folder = tempfile::tempdir().unwrap();
@@ -223,7 +222,7 @@ async fn installs_in_custom_folders_are_remembered() {
     for folder in [&one, &other, &codex] {
         assert!(dry.stdout.contains(&format!("{folder}/skills/nexus is removed")), "{dry}");
     }
-    // Whoever names a folder means that one, and hears of the others.
+    // Naming a folder uninstalls only that one, and mentions the others.
     let named = nexus(home, &["uninstall", "claude", "--claude-dir", &one]).await.success();
     let left = format!("nexus uninstall claude --claude-dir {other}");
     assert!(named.stderr.contains(&left) && !named.stderr.contains("codex"), "{named}");
@@ -234,7 +233,7 @@ async fn installs_in_custom_folders_are_remembered() {
     assert_eq!(written(all(home)), before);
 }
 
-/// What there is at a path: the mode, what is in it or where it leads, and when it was written.
+/// A file's mode, its content or link target, and its modification time.
 type Entry = (u32, Vec<u8>, SystemTime);
 
 /// Returns all files, links and folders below a home.
@@ -285,7 +284,7 @@ impl homes::Home {
         }
     }
 
-    /// Runs a verb as its user does.
+    /// Runs a `nexus` command with this home's arguments and environment.
     async fn run(&self, home: &Path, verb: &str) -> Output {
         let mut command = nexus_command(home, &[verb]);
         command.args(self.arguments.iter().map(|word| match word.strip_prefix("~/") {
@@ -297,7 +296,8 @@ impl homes::Home {
     }
 }
 
-/// Checks that every line of others is in a file that nexus has changed, whatever follows it.
+/// Asserts that a file that nexus changed still has every original line, apart from trailing
+/// punctuation.
 fn assert_keeps_lines(what: &str, before: &str, after: &str) {
     let end = [',', '{', '}', '[', ']', ' ', '\r'];
     for line in before.lines().map(|line| line.trim_end_matches(end)) {

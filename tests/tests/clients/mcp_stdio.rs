@@ -23,7 +23,7 @@ struct Mcp {
 }
 
 impl Mcp {
-    /// Starts it on a node's data folder, and says nothing to it yet; what it would log is logged.
+    /// Starts `nexus mcp` on a node's data folder with trace logging, without a handshake.
     fn start(node: &Node, stateless: bool, arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
         let file = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
@@ -39,7 +39,7 @@ impl Mcp {
         Self { child, input, folder, stateless, asked: 0, noises: 0 }
     }
 
-    /// Starts it and begins as the wire asks: 2026-07-28 needs no beginning, 2025-11-25 does.
+    /// Starts `nexus mcp`, and performs the handshake, which only 2025-11-25 needs.
     async fn ready(node: &Node, stateless: bool) -> Self {
         let mut mcp = Self::start(node, stateless, &[]);
         if stateless {
@@ -120,7 +120,7 @@ impl Mcp {
         self.call_with(tool, arguments, json!({})).await
     }
 
-    /// Calls a tool with a client's word beside the call, and returns its result.
+    /// Calls a tool with `_meta`, and returns its result.
     async fn call_with(&mut self, tool: &str, arguments: Value, meta: Value) -> Value {
         let params = json!({"name": tool, "arguments": arguments, "_meta": meta});
         let answer = self.ask("tools/call", params).await;
@@ -141,7 +141,7 @@ impl Mcp {
         whole.lines().map(parse).collect()
     }
 
-    /// Closes its input, and waits for its good end.
+    /// Closes the input, and waits for a successful exit.
     async fn close(mut self) {
         self.input = None;
         let status = wait::until("the end of nexus mcp", TIMEOUT, async || {
@@ -244,7 +244,7 @@ async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
         let node = Node::bootstrap("beside").await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
-        // No hook told of this one, and none of this client's before: it is the instance's.
+        // No hook has bound this or any earlier call, so the caller is the instance.
         let said = mcp.call_with("send_message", json!({"message": "i"}), meta("toolu_0")).await;
         assert_eq!(said["structuredContent"]["identity"], "instance", "{said}");
         for tool_use in ["toolu_1", "toolu_2"] {
@@ -261,7 +261,7 @@ async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
         // Sent twice it is the same call: the id of the use is the id of the request.
         let again = mcp.call_with("send_message", json!({"message": "c"}), meta("toolu_1")).await;
         assert_eq!(again["structuredContent"]["messageId"], 2, "{again}");
-        // From now on one that no hook told of is taken for one whose hook was late.
+        // From now on, an unbound call is treated as one whose hook was late.
         let late = mcp.call_with("read_messages", json!({}), meta("toolu_3")).await;
         assert!(text(&late).starts_with("unidentified: This call carries no agent"), "{late}");
         let history = node.http().history().await.unwrap();
@@ -322,7 +322,7 @@ async fn refusals_are_results_and_never_retried() {
         for line in ["not json", "[1, 2", "\u{1b}[31m"] {
             mcp.noise(line).await;
         }
-        // Another token: the node is there, and says no.
+        // A wrong token is rejected by the running node.
         let token = node.data().join("token");
         let right = std::fs::read(&token).unwrap();
         std::fs::write(&token, "wrong").unwrap();

@@ -1,5 +1,5 @@
-//! What the models behind the real Claude Code and Codex get to see: nexus itself, without looking
-//! for it, and every message and document whole, however long.
+//! The input of the models behind the real Claude Code and Codex: they see nexus without searching
+//! for it, and get every message and document in full.
 //!
 //! Skipped, with a line that says why, where the clients are not installed.
 
@@ -16,10 +16,10 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// How long a client may take from its start to a point of the script.
+/// The timeout for a client to reach a marker of its script.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often the script reads each kind of message. Five and four of 5,000 characters fit into one
-/// answer each, and the long one needs its own.
+/// The number of reads for each kind of message. Five and four of 5,000 characters fit into one
+/// result each, and the long one needs its own.
 const READS: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -13,10 +13,10 @@ use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
-/// How long Claude Code may take for all of it.
+/// The timeout for the whole script.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// What Claude Code does: each step waits for what the person does before it.
+/// Returns Claude Code's script, in which each step waits for the person's previous action.
 fn script(folder: &Path) -> Value {
     let call = |name: &str, input: Value, more: Value| {
         let mut step =

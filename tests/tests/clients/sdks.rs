@@ -1,5 +1,5 @@
-//! The official TypeScript and Python SDKs of MCP as clients: over standard input and output and
-//! over HTTP, on both wires, each beside a node of its own.
+//! The official TypeScript and Python SDKs of MCP as clients, over stdio and HTTP, in both protocol
+//! versions.
 //!
 //! Skipped, with a line that says why, where they are not installed.
 
@@ -12,10 +12,10 @@ use nexus_tests::sdks::{Sdk, Sdks};
 use nexus_tests::skip;
 use serde_json::{Value, json};
 
-/// How long a client may take for all that it does.
+/// The timeout of one SDK client.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where a client finds its server.
+/// Returns the description of the server for an SDK client.
 fn target(node: &Node, is_http: bool) -> Value {
     if is_http {
         let http = node.http();

@@ -15,10 +15,10 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// How long a client may take from its start to a point of the script.
+/// The timeout for a client to reach a marker of its script.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How the clients reach the nodes.
+/// The transport between the clients and their nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Transport {
     /// By `nexus mcp`.
@@ -27,7 +27,7 @@ enum Transport {
     Http,
 }
 
-/// Which node dies between the second and the third message.
+/// The node that is killed between the second and the third message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Victim {
     /// The leader, which serves neither client.
@@ -212,7 +212,7 @@ async fn converse(transport: Transport, victim: Victim) {
     dead.kill();
     let killed = Instant::now();
     if transport == Transport::Http && victim == Victim::BesideClaude {
-        // It is back before the client calls again, which knows of nothing.
+        // The node is back before the client's next call.
         let address = dead.http().url().strip_prefix("http://").unwrap().to_owned();
         dead.start(&["--http", &address]).await;
     }

@@ -1,5 +1,4 @@
-//! The pages for people, in a real browser and without one: what they show, what can be done there,
-//! and who gets in.
+//! The web UI, with and without a real browser: content, actions and access control.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,7 +12,7 @@ use nexus_tests::web::Session;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
-/// What somebody may write anywhere.
+/// A text with HTML, quotes and a bidirectional override, which every page must escape.
 const MARKUP: &str = "<script>alert(1)</script><img src=x onerror=alert(1)> \u{202e}drow & \"q\" '";
 
 fn codex(name: &str) -> Caller {
@@ -94,7 +93,7 @@ async fn fill_team(node: &Node) {
     call(node, &two, "principles", lesson).await;
 }
 
-/// Returns the program that finds what people who cannot see a page would miss.
+/// Returns the source of axe-core, the accessibility checker.
 fn axe() -> Result<String, String> {
     let folder: PathBuf = command::installed("NEXUS_TEST_SDKS", "sdks")?;
     let file = folder.join("node_modules/axe-core/axe.min.js");
@@ -154,7 +153,7 @@ async fn every_page_is_accessible_in_every_size_and_theme() {
                         "{page} {size:?} dark {is_dark}: {serious}, {errors:?}, wide {is_wide}"
                     ));
                 }
-                // To look at: NEXUS_TEST_PICTURES=FOLDER.
+                // Set NEXUS_TEST_PICTURES=FOLDER to save screenshots.
                 if let Some(folder) = std::env::var_os("NEXUS_TEST_PICTURES") {
                     let name = page.replace(['/', '?', '='], "_");
                     let name = format!("{name}-{}-{is_dark}.png", size.0);
@@ -227,7 +226,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
     let mine = said.iter().filter(|message| message["text"] == "and so am I").count();
     assert_eq!(mine, 1, "{said:?}");
 
-    // A node that restarts finds its pages again, and they find it.
+    // Open pages reconnect after the node restarts.
     browser.run("window.isSame = true");
     nodes[here].terminate().await;
     browser.wait_for("document.body.classList.contains('lost')");
@@ -269,12 +268,12 @@ async fn form_input_survives_live_updates() {
         let kept = browser.run("document.activeElement === field && field.value");
         assert_eq!(kept, json!("half a sent"), "{page}");
     }
-    // A form that goes leaves what was typed into it.
+    // When a form disappears, its text is kept in the notice.
     let anna = Caller::Other("person:anna".to_owned());
     call(&node, &anna, "join_meeting", json!({"meetingId": meeting})).await;
     browser.open(&format!("{}/meetings/{meeting}", node.http().url()));
     browser.wait_for("document.querySelector('#say textarea')");
-    // Whoever is there can be asked to join.
+    // An online agent can be invited.
     call(&node, &codex("guest"), "set_profile", json!({"name": "guest"})).await;
     browser.wait_for("document.querySelector('#guests option')?.value === 'guest'");
     browser.run(
@@ -316,7 +315,7 @@ async fn pages_require_a_signed_in_browser() {
     let (status, page) = get("/", cookie).await;
     assert!(status == 200 && page.contains("You are <b><bdi>anna"), "{status} {page}");
 
-    // A page of somebody else's makes the browser post: nothing is done.
+    // Cross-origin posts are rejected.
     let post = async |origin: &str, host: &str, text: &str| {
         let body = format!("do=say&text={text}");
         let post = client.post(url("/chat")).header("cookie", cookie).header("host", host);
@@ -337,7 +336,7 @@ async fn pages_require_a_signed_in_browser() {
     let said = node.http().history().await.unwrap();
     assert_eq!(said.iter().map(|one| text(&one["text"])).collect::<Vec<_>>(), ["mine"]);
 
-    // What is asked for and not there has a page of its own.
+    // Unknown objects get an error page.
     for path in ["/tasks/99", "/tasks/zz", "/meetings/x", "/projects/none", "/documents/a/edit"] {
         let (status, page) = get(path, cookie).await;
         assert!(status == 404 && page.contains("That did not work"), "{path}: {status} {page}");
@@ -367,7 +366,7 @@ async fn phone_is_served_over_tls_until_revoked() {
     browser.set_viewport((390, 800), false);
     browser.open(&link);
     browser.wait_for("document.querySelector('main h1')");
-    // What is sent from there counts, and the way of programs is closed.
+    // A phone can post, but cannot reach the API.
     browser.open(&format!("{origin}/chat"));
     browser.wait_for("document.querySelector('#say textarea')");
     browser.run(
@@ -390,8 +389,8 @@ async fn phone_is_served_over_tls_until_revoked() {
         assert!(page.contains("A phone cannot invite"), "{form}: {page}");
     }
 
-    // It is still let in after a restart, and gone when somebody says so. The port changes here,
-    // and the browser keeps the session's prefix for each port.
+    // The phone stays signed in across a restart, until it is revoked. The port changes here, and
+    // the browser keeps the session's prefix for each port.
     let chat = text(&browser.run("session.url('/chat')"));
     node.terminate().await;
     node.start(&[]).await;

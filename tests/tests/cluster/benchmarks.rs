@@ -1,5 +1,5 @@
-//! The benchmarks run, fill what they say they fill, and leave nothing behind. What they measure
-//! depends on the machine and is judged by nobody here.
+//! The benchmarks run, create the data that they claim, and clean up. Their figures depend on the
+//! machine, and are not checked.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use nexus_tests::command::{Running, binary, scratch};
 use serde_json::Value;
 
-/// How long one may take on a busy machine, in a build that is not optimised.
+/// The timeout of one benchmark, for an unoptimised build on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs `nexus bench` in a folder of its own; returns its report.
@@ -35,8 +35,7 @@ async fn scale_compares_responses_of_equal_size() {
         let side = |side: &str, field: &str| call[side][field].as_u64().unwrap();
         assert!(side("full", "p50_micros") > 0 && side("near_empty", "p50_micros") > 0, "{call}");
         let (near, full) = (side("near_empty", "bytes"), side("full", "bytes"));
-        // The topology of all projects and the mix of events are as much as there is, and so are
-        // pages, which count what they show.
+        // The full topology, the event list and the pages with their counts grow with the data.
         let name = call["name"].as_str().unwrap();
         let is_all = ["get_global_topology of all", "list_events 500"].contains(&name);
         if !is_all && !name.starts_with("page ") {

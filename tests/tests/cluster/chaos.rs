@@ -1,6 +1,6 @@
-//! A working day of several machines: lids close with and without a word, batteries run out, Wi-Fi
-//! goes away, sometimes for more machines than may be missed. Meanwhile their conversations write
-//! to each other, and each message arrives once and in order, with nobody's help.
+//! Random faults on several machines: sleep, shutdown, crashes and network loss, sometimes of a
+//! majority. Meanwhile conversations exchange messages, which must arrive once and in order,
+//! without intervention.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,23 +16,23 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// How many things happen, unless `NEXUS_TEST_ROUNDS` says otherwise.
+/// The number of faults, unless `NEXUS_TEST_ROUNDS` is set.
 const ROUNDS: u64 = 16;
-/// How many machines there are, unless `NEXUS_TEST_NODES` says otherwise.
+/// The number of machines, unless `NEXUS_TEST_NODES` is set.
 const NODES: u64 = 3;
 /// The shortest pause between two messages of a conversation.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The same for each thing that happens: a caller has 1,000 request ids a day, and each message
-/// takes two, so a longer day has longer pauses.
+/// The pause per round. A caller has 1,000 request ids a day and each message takes two, so a
+/// longer run needs longer pauses.
 const PAUSE_PER_ROUND: Duration = Duration::from_millis(16);
-/// How many messages a conversation writes at most.
+/// The most messages that a conversation writes.
 const MESSAGES_MAX: usize = 450;
-/// Until a call must have been answered: somebody always comes back before that.
+/// The timeout for all retries of one call. Every fault ends before that.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What is known about the conversations, of which there is one on each machine.
+/// The messages that the conversations sent and read. There is one conversation on each machine.
 struct Ledger {
-    /// Where the nodes serve now.
+    /// The current HTTP client of each node.
     nodes: Mutex<Vec<Http>>,
     /// From, to → how many messages were accepted.
     sent: Mutex<BTreeMap<(usize, usize), usize>>,
@@ -41,9 +41,9 @@ struct Ledger {
     /// From, to, number → the message as it was read first.
     seen: Mutex<BTreeMap<(usize, usize, usize), String>>,
     queued: AtomicUsize,
-    /// Nobody writes any more.
+    /// Set when the conversations should stop sending.
     is_stopping: AtomicBool,
-    /// What must never happen.
+    /// The first violation.
     wrong: Mutex<Option<String>>,
 }
 
@@ -75,7 +75,7 @@ impl Ledger {
         }
     }
 
-    /// Enters what a conversation has read. What comes again was perhaps not seen before.
+    /// Records the messages that a conversation read. A repeat must be marked `again`.
     fn record(&self, own: usize, answer: &Value, id: &str) {
         for message in answer["messages"].as_array().unwrap() {
             let words = text(&message["text"]);
@@ -132,7 +132,7 @@ async fn converse(ledger: Arc<Ledger>, own: usize, all: usize, pause: Duration) 
     }
 }
 
-/// Something happens to some machines, and passes.
+/// Injects a random fault, recovers from it, and returns its description.
 async fn inject_fault(
     ledger: &Ledger,
     nodes: &mut [Node],
@@ -143,7 +143,7 @@ async fn inject_fault(
     let at = usize::try_from(rng.below(count)).unwrap();
     let other = (at + 1) % nodes.len();
     let pause = Duration::from_millis(500 + rng.below(3_500));
-    // So long without a majority that nobody waits for it any more.
+    // Long enough that calls stop waiting for a quorum.
     let long = pause + Duration::from_secs(4);
     let name = nodes[at].name().to_owned();
     let what = match rng.below(6) {

@@ -1,5 +1,5 @@
-//! Many claim one task at once, on three nodes whose cables are pulled meanwhile: one wins, and
-//! everybody else is told who.
+//! Concurrent claims of one task on three nodes, during network partitions: one claim wins, and all
+//! others are told the winner.
 //!
 //! 40 rounds, or as many as `NEXUS_TEST_CLAIMS` says; `NEXUS_TEST_SEED` repeats a run's choices.
 
@@ -14,18 +14,18 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const ROUNDS: u64 = 40;
-/// Who claims at each node.
+/// The number of callers on each node.
 const CALLERS: usize = 2;
 /// Calls of one conversation: the log keeps at most 1,000 of its request ids in a day.
 const CALLS: u64 = 400;
 /// Rounds from one cut to the next, at most.
 const ROUNDS_BETWEEN: u64 = 40;
-/// A cut comes this long after the claims were sent, at most: most claims end within it.
+/// The longest delay from the claims to a partition. Most claims finish within it.
 const DELAY_MILLIS_MAX: u64 = 40;
-/// How long a cut lasts, at most: longer than an election takes.
+/// The longest partition, which outlasts an election.
 const LENGTH_MILLIS_MAX: u64 = 2_500;
 
-/// What happens to the network in one round.
+/// The network fault of one round.
 #[derive(Debug, Clone, Copy)]
 enum Partition {
     /// A node alone.
@@ -48,7 +48,7 @@ impl Partition {
     }
 }
 
-/// Someone who claims, at its own node.
+/// A caller, and the node that it uses.
 struct Claimer {
     node: usize,
     caller: Caller,
@@ -156,7 +156,7 @@ async fn one_claim_wins_under_network_partitions() {
         if voters == 3 { Ok(()) } else { Err(format!("{status:#}")) }
     })
     .await;
-    // A cable that is pulled is pulled: else all that follows shows nothing.
+    // Check that the proxy really partitions, or the rest proves nothing.
     let is_ready = async || nodes[2].http().get("/ready").await;
     proxy.isolate(2);
     wait::until("a node that is cut off", TIMEOUT, async || {
@@ -190,7 +190,7 @@ async fn one_claim_wins_under_network_partitions() {
             eprintln!("{} rounds, {cuts} cuts in {took:.0} s", number + 1);
         }
     }
-    // What every node holds of each task is the same, and so is who has it.
+    // All nodes agree on every task and its owner.
     converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;
     eprintln!(
         "{rounds} rounds of {} claims, {cuts} of them under a cut, in {:.1} s, the longest {:.1} \

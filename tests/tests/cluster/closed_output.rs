@@ -1,5 +1,4 @@
-//! Nobody reads what nexus says: its log and its output end in a pipe that is closed, or full, or
-//! its terminal is gone.
+//! nexus keeps working when its output is a closed or full pipe, or its terminal is gone.
 
 use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -10,9 +9,9 @@ use nexus_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-/// What a pipe holds before its writer has to wait.
+/// The capacity of a pipe.
 const PIPE_BYTES: usize = 64 * 1024;
-/// How long an end may take that waits for nobody: running calls and handing over take a moment.
+/// The timeout of a shutdown, which must not wait for the output's reader.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A process that is killed with its test.
@@ -125,7 +124,7 @@ async fn node_stops_on_sighup_unless_it_is_ignored() {
             works(&node).await;
             let _stopped = node.nexus(&["down"]).await.success();
         }
-        // In order: with an exit code, and not by the signal.
+        // A clean exit, not death by the signal.
         assert!(started.wait(EXIT_TIMEOUT).await.success());
     }
 }

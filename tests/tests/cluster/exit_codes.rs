@@ -7,10 +7,10 @@ use std::process::Command;
 use nexus_tests::command::{self, Output};
 use nexus_tests::process::Node;
 
-/// Where the table is.
+/// The page that has the table.
 const PAGE: &str = include_str!("../../../ops/docs/troubleshooting.md");
 
-/// One line of the table: what is typed, how it ends, and words of what it says then.
+/// A row of the table: the command, its exit code, and words of its error output.
 struct Row {
     line: String,
     code: i32,

@@ -1,5 +1,4 @@
-//! Nodes die without a word under load, one after another, and nothing that was answered is lost,
-//! doubled or in another order anywhere.
+//! Nodes are killed in turn under load, and no acknowledged write is lost, duplicated or reordered.
 //!
 //! 40 rounds, or as many as `NEXUS_TEST_ROUNDS` says; `NEXUS_TEST_SEED` repeats a run's choices.
 
@@ -23,10 +22,10 @@ const RETRYING_WRITERS: usize = 4;
 const ONE_SHOT_WRITERS: usize = 2;
 /// Calls of one instance: the log keeps at most 1,000 of its request ids in a day.
 const CALLS: u64 = 900;
-/// Until a call that is tried again must have been answered: several failovers in a row.
+/// The timeout for all retries of one call, which covers several failovers in a row.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the writers know.
+/// The outcomes that the writers saw.
 #[derive(Default)]
 struct Ledger {
     /// Text → the number that the answer gave it.
@@ -37,12 +36,12 @@ struct Ledger {
     refused: Mutex<Vec<String>>,
     /// Texts that were to wait for a majority on the node that took them.
     queued: Mutex<Vec<String>>,
-    /// How many calls were sent again.
+    /// The number of retries.
     again: AtomicU64,
     stop: AtomicBool,
-    /// Where the nodes serve now.
+    /// The current HTTP client of each node.
     nodes: Mutex<Vec<Http>>,
-    /// The first answer that must never come.
+    /// The first unexpected response.
     wrong: Mutex<Option<String>>,
 }
 
@@ -83,7 +82,7 @@ impl Ledger {
     }
 }
 
-/// Calls again, anywhere, until it is answered.
+/// Writes messages, and retries each on the next node until it is acknowledged.
 async fn retrying_writer(ledger: Arc<Ledger>, own: usize) {
     let mut at = own;
     for count in 0_u64.. {
@@ -121,7 +120,7 @@ async fn retrying_writer(ledger: Arc<Ledger>, own: usize) {
     }
 }
 
-/// Calls once, and believes nothing that was not answered.
+/// Writes messages without retrying, and records each outcome.
 async fn one_shot_writer(ledger: Arc<Ledger>, own: usize) {
     let instance = format!("impatient-{own}");
     let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(200));
@@ -161,7 +160,7 @@ async fn round(ledger: &Ledger, nodes: &mut [Node], rng: &mut Rng) -> Duration {
     let victim = usize::try_from(rng.below(3)).unwrap();
     nodes[victim].kill();
     let since = Instant::now();
-    // The answers under way when it died count for nothing: the next ones are of the others.
+    // Skip the responses that were in flight at the kill.
     let enough = ledger.answers() + RETRYING_WRITERS + ONE_SHOT_WRITERS + 1;
     wait_for_acks(ledger, enough).await;
     let gap = since.elapsed();
@@ -234,7 +233,7 @@ async fn acknowledged_writes_survive_kills_once_and_in_order() {
     );
 }
 
-/// Holds what the writers were told against what each node has.
+/// Checks the writers' outcomes against each node's history.
 async fn verify(ledger: &Ledger, nodes: &[Node]) {
     let first = nodes[0].http().history().await.unwrap();
     for node in &nodes[1..] {
@@ -270,7 +269,7 @@ async fn verify(ledger: &Ledger, nodes: &[Node]) {
         let mut last = 0;
         for count in 0_u64.. {
             let text = format!("patient-{own} {count}");
-            // One that waited on a node that died comes after those that others took.
+            // A message that was queued on a killed node arrives late.
             if queued.contains(&text) {
                 continue;
             }

@@ -1,5 +1,5 @@
-//! Three machines on one LAN with multicast find each other by code alone, cables are pulled, and
-//! two machines lose each other while the third reaches both.
+//! Three machines on a multicast LAN join by invite code alone, and survive full and partial
+//! partitions.
 //!
 //! Skipped, with a line that says why, where network namespaces cannot be made.
 #![cfg(target_os = "linux")]
@@ -13,7 +13,7 @@ use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// What a stale read may take: the failover bound of `wired` and a second, and a busy machine.
+/// The longest stale read: the failover bound of `wired`, one second, and slack for a busy machine.
 const STALE_READ_MAX: Duration = Duration::from_secs(10);
 
 /// Hosts with a node each, which are told nothing but what a user would tell them.
@@ -44,7 +44,7 @@ impl Lan {
     }
 }
 
-/// What nodes must agree on: who leads in which term, and who is there as what.
+/// Returns the fields that all nodes must agree on: leader, term and members.
 fn agreed(status: &Value) -> Value {
     let members = status["members"].as_array().unwrap().iter();
     let members: Vec<Value> = members
@@ -123,7 +123,7 @@ async fn machines_join_by_code_and_survive_partitions() {
     partition_follower_from_leader(&lan).await;
 }
 
-/// Lets the leader and a follower not hear each other: both work on, through the third.
+/// Partitions a follower from the leader. Both keep working, through the third node.
 async fn partition_follower_from_leader(lan: &Lan) {
     let status = all_agree(&lan.nodes).await;
     let leader = text(&status["leader"]);
@@ -141,7 +141,7 @@ async fn partition_follower_from_leader(lan: &Lan) {
         assert_eq!((read.get("stale"), last), (None, Some(format!("around {count}"))), "{read:#}");
     }
     let gap = since.elapsed();
-    // Its log goes on without a word of its own, and it is no nuisance: nobody else leads.
+    // The follower receives entries without writing, and starts no election.
     let message = say(leading, "to all").await;
     wait::until("what the leader said", TIMEOUT, async || {
         let read = newest(parted).await;
@@ -158,7 +158,7 @@ async fn partition_follower_from_leader(lan: &Lan) {
     eprintln!("leader and follower parted: three writes and reads in {} ms", gap.as_millis());
 }
 
-/// Cuts one host off: it reads what it knows and says so, the others go on; then all is as before.
+/// Unplugs a host, which serves stale reads while the others continue, and then reconnects it.
 async fn unplug_and_recover(lan: &mut Lan, cut_off: &str, whose: &str) {
     let number = lan.number(cut_off);
     let (minority, majority): (Vec<&Node>, Vec<&Node>) =

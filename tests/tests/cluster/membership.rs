@@ -1,4 +1,4 @@
-//! What every cluster does: starts at once, stops in order, hands over, lets go of members.
+//! Cluster basics: startup, shutdown, leadership handover, and removing members.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -96,8 +96,7 @@ async fn node_shuts_down_cleanly_and_commands_report_it() {
     node.terminate().await;
 }
 
-/// Writes one message after the other until told to stop; returns the longest pause between two
-/// answers.
+/// Writes messages until `stop` is set, and records the longest pause between two responses.
 async fn write(http: Http, stop: Arc<AtomicBool>, longest: Arc<std::sync::Mutex<Duration>>) {
     let mut last = Instant::now();
     for count in 0_u64.. {
@@ -196,7 +195,8 @@ async fn write_with_unknown_outcome_is_retried_by_request_id() {
         };
         let said = repeat(&one).await;
         if given.is_some() {
-            // An id of the caller's own is good on every node, one that a node made there only.
+            // A caller's request id works on every node. A generated one works only on its own
+            // node.
             for node in [&one, &two, &three] {
                 assert_eq!(repeat(node).await, said);
             }
@@ -232,7 +232,7 @@ async fn removed_member_rejoins_with_a_new_id() {
         .await;
     }
     say(&three, "without two").await;
-    // The removed machine is told, and serves nobody as if it belonged.
+    // The removed node learns of its removal, and says how to rejoin.
     two.launch(&[]);
     let ended = wait::until("the removed node's end, or word of it", TIMEOUT, async || {
         let log = two.log();
@@ -256,7 +256,8 @@ async fn removed_member_rejoins_with_a_new_id() {
     assert_eq!(texts(&two).await, ["with two", "without two"]);
 }
 
-/// Passes three clients on to a node, which hangs once it has proved itself to all of them.
+/// Proxies three clients to a node, and freezes the node once it has proved its identity to all of
+/// them.
 async fn hang_in_calls(node: &Node, front: TcpListener) {
     let address = node.http().url().strip_prefix("http://").unwrap();
     let mut pairs = Vec::new();
@@ -299,7 +300,7 @@ async fn call_to_a_hung_node_is_retried_with_the_reported_id() {
     node.thaw();
     assert_eq!(unsent.code(), 3, "{unsent}");
     assert!(unsent.stderr.contains("nothing was done"), "{unsent}");
-    // What only looks leaves nothing in doubt.
+    // A read has no unknown outcome.
     assert_eq!(looked.code(), 3, "{looked}");
     assert!(looked.stderr.contains("nothing was done"), "{looked}");
     assert_eq!((wrote.code(), json.code()), (4, 4), "{wrote}\n{json}");
@@ -340,7 +341,7 @@ async fn node_without_quorum_is_unready_and_reports_staleness() {
     }
     say(&one, "heard by all").await;
     converge(&[&one, &two, &three], TIMEOUT).await;
-    // A follower that hears no leader knows it by itself: nobody calls a tool here.
+    // A follower detects the lost quorum without any tool call.
     one.kill();
     three.kill();
     let body = wait_unready(&two, "no_quorum").await;
@@ -417,7 +418,7 @@ async fn nodes_recover_from_a_full_outage_and_address_changes() {
         node.start(&[]).await;
         wait_ready(node).await;
         say(node, &format!("{} moved", node.name())).await;
-        // Whoever moves next must have heard of this move, or it would look at the old place.
+        // The next node to move must know this address first.
         converge(&nodes.each_ref(), TIMEOUT).await;
     }
     let [one, ..] = &nodes;
@@ -429,7 +430,7 @@ async fn members_that_both_moved_meet_at_a_seed() {
     let mut first = Node::bootstrap("first").await;
     let mut second = Node::join("second", &first, &[]).await;
     converge(&[&first, &second], TIMEOUT).await;
-    // Neither is where the other knows it, so only the user's word brings them together.
+    // Neither knows the other's new address, so only a seed connects them.
     second.terminate().await;
     first.terminate().await;
     first.change_address();

@@ -1,7 +1,7 @@
-//! Real multicast between network namespaces: two desks on one switch, and one behind a wall.
+//! Real multicast between two network namespaces on one switch.
 //!
-//! Needs root and `ip`; says so when it is skipped. Each desk is this test binary again, run inside
-//! a namespace as one of the ignored tests below, and spoken to by lines.
+//! Needs root and `ip`, and is skipped without them. Each host is this test binary, run inside a
+//! namespace as the ignored test below, and controlled by lines on its standard input.
 
 #![cfg(target_os = "linux")]
 
@@ -18,9 +18,9 @@ use nexus_rt::{Jobs, SystemClock};
 use nexus_tests::network::Network;
 use nexus_tests::skip;
 
-/// A finding on a quiet switch takes well under a second; a busy machine may take longer.
+/// Discovery takes well under a second on a quiet switch, and longer on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(40);
-/// Tells a desk from a run of the ignored tests by hand.
+/// The environment variable that distinguishes a host from a manual run of the ignored test.
 const HOST_VARIABLE: &str = "NEXUS_DISCOVERY_DESK";
 
 /// This test binary inside a namespace.
@@ -79,7 +79,7 @@ impl Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
-        // The end of its orders ends the desk; the kill is for one that does not listen.
+        // Closing its input ends the host. The kill is for one that hangs.
         drop(self.commands.take());
         if std::thread::panicking() {
             drop(self.child.kill());
@@ -105,7 +105,7 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     inviter.command("announce 1 bbbb22");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
-    // Both lose their network and get it back; whoever notices rebuilds.
+    // Both lose their network and get it back, and then rebuild their sockets.
     for number in [1, 2] {
         switch.unplug(number);
         switch.plug_in(number);
@@ -116,7 +116,7 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     inviter.command("announce 1 cccc33");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
-    // A goodbye is heard at once, long before any record's time is over.
+    // A goodbye takes effect at once, long before the record's TTL ends.
     inviter.command("silence");
     assert_eq!(inviter.wait("silent"), "true");
     joiner.command("until-gone");
@@ -160,7 +160,7 @@ fn host_process() {
 }
 
 fn say(line: &str) {
-    // Beside the harness's capture, and nobody is left to hear when it fails.
+    // Bypasses the test harness's capture. A failure means that the parent is gone.
     drop(writeln!(std::io::stdout(), "\n{line}"));
 }
 

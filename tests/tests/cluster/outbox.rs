@@ -1,5 +1,5 @@
-//! Messages while no majority answers: they wait on the machine where they were written, say so,
-//! and arrive once when the others are back.
+//! Without a quorum, messages are queued on the sender's machine, and delivered once when the
+//! quorum returns.
 
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters};
@@ -168,7 +168,8 @@ async fn outbox_drains_when_the_caller_is_out_of_request_ids() {
     two.terminate().await;
 }
 
-/// A day without a majority: what was never tried ends, and its sender hears of it.
+/// After a day without a quorum, a message that was never attempted expires, and its sender is
+/// notified.
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
     let binary = match command::conformance_binary() {
@@ -181,7 +182,7 @@ async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
     let (a, b) = (codex("a"), codex("b"));
     register(&two, &a, "a").await;
     register(&one, &b, "b").await;
-    // A read brings this node up to there.
+    // A read makes this node catch up.
     call(&two, &a, "peers", json!({}), None).await;
     one.freeze();
     let mut ids = Vec::new();

@@ -1,5 +1,4 @@
-//! What people install: each package in an empty home, the line that brings a machine without nexus
-//! into a cluster, and what that line says where it cannot.
+//! Installation: each package in an empty home, and the invite's one-line command with its errors.
 //!
 //! Whatever would write outside a test's folder runs in a mount namespace, which needs root.
 
@@ -14,7 +13,7 @@ use nexus_tests::{skip, wait};
 use serde_json::json;
 use tempfile::TempDir;
 
-/// What somebody types who has the command, from the first start to the last.
+/// A user's first commands, from starting the node to stopping it.
 const FIRST_STEPS: &str = r#"
 set -eu
 command -v nexus | grep -q "^$1"
@@ -125,7 +124,7 @@ async fn each_package_installs_runs_and_uninstalls() {
     }
 }
 
-/// Runs the line in a shell of an empty home; `before` may change what it finds.
+/// Runs the invite's command in an empty home, after the shell commands in `before`.
 async fn paste(home: &Path, before: &str, line: &str) -> Output {
     let shims = home.join("shims");
     std::fs::create_dir_all(&shims).unwrap();
@@ -164,7 +163,7 @@ async fn invite_command_installs_nexus_and_joins() {
     let made = node.invite(&["--voter"]).await;
     let (line, code) = (text(&made["line"]), text(&made["code"]));
 
-    // What cannot work says so before it changes anything.
+    // Unsupported systems and bad codes fail with a clear error.
     let shim = |name: &str, says: &str| {
         format!(
             "printf '#!/bin/sh\\necho {says}\\n' >$HOME/shims/{name}; chmod +x $HOME/shims/{name}"
@@ -195,7 +194,7 @@ async fn invite_command_installs_nexus_and_joins() {
     assert!(ended.stderr.contains("This machine is in the cluster of desk"), "{ended}");
     assert!(ended.stdout.ends_with("nexus\nnexus-hook\n"), "{ended}");
 
-    // Once its invite is used, the program is not handed out any more.
+    // Once the invite is used, the binary is no longer served.
     let url = line.split(' ').find(|word| word.starts_with("http://")).unwrap().to_owned();
     wait::until("the end of the handout", TIMEOUT, async || {
         let answer = node.http().client().get(&url).send().await;

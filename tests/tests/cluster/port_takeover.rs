@@ -1,4 +1,4 @@
-//! A node has crashed, and another program has its port: it hears neither the token nor a message.
+//! Another program takes a crashed node's port, and gets neither the token nor a message.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -8,7 +8,7 @@ use nexus_tests::command::Running;
 use nexus_tests::process::{Node, TIMEOUT};
 use serde_json::json;
 
-/// Answers every request as a node of an older version does that wants the token, and notes it.
+/// Answers every request with 401, as an older node does, and records what it receives.
 fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
     let received = Arc::<Mutex<String>>::default();
     let notes = Arc::clone(&received);

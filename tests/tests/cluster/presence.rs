@@ -1,4 +1,4 @@
-//! Who is there, as every node shows it: machines that come and go.
+//! The presence of conversations while their machines go offline and return.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn call(node: &Node, by: &Caller, tool: &str, args: Value) -> Value {
     answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
 }
 
-/// Returns how people see a conversation on a node; null when it is not listed.
+/// Returns a conversation's entry in `/api/peers`, or null.
 async fn shown(node: &Node, id: &str) -> Value {
     let path = "/api/peers?includeOffline=true";
     let list = node.http().get(path).await.unwrap_or_else(|failed| panic!("peers: {failed}"));
@@ -62,7 +62,7 @@ async fn conversations_go_offline_and_return_with_their_machine() {
     // The exact delay is tested without a clock, in `raft/src/membership/nodes.rs`.
     assert!(took >= Duration::from_secs(9), "taken for gone after {took:?}");
     status(&[&one, &three, &four], &stays, "idle").await;
-    // Its name stays its own, and mail waits for it; the sender sees how it is.
+    // An offline conversation keeps its name and gets mail, and the sender sees its status.
     let sent = call(&one, &stays, "send", json!({"to": "goes", "text": "for later"})).await;
     assert_eq!(sent["to"], json!({"id": goes.id(), "name": "goes", "status": "offline"}));
 

@@ -1,5 +1,5 @@
-//! After a loss: a backup becomes a new cluster, and so does the machine that is left. The old
-//! machines join it again.
+//! Disaster recovery: a backup or a surviving machine becomes a new cluster, and the old machines
+//! rejoin.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -60,8 +60,7 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     let used = nodes[2].nexus(&["restore", path]).await;
     assert!(used.stderr.contains("is in use by the node") && used.code() == 2, "{used:?}");
 
-    // All machines are lost, and the file is elsewhere. The last one has taken a message for the
-    // others.
+    // All machines are lost, and only the backup remains. The last one had queued a message.
     nodes[0].kill();
     nodes[2].kill();
     say(&nodes[1], "waited".to_owned()).await;
@@ -78,7 +77,7 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     assert!(before.is_subset(&there), "missing: {:?}", before.difference(&there));
     assert_eq!(new.status().await["members"].as_array().unwrap().len(), 1);
 
-    // Two of the old machines come over, and one of them never saw the end of the old cluster.
+    // Two old machines join the new cluster.
     for node in nodes.iter_mut().take(2) {
         rejoin(node, &new).await;
     }
@@ -92,7 +91,7 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     .await;
 }
 
-/// A backup that was made when there first were any.
+/// Restores a golden backup of the first format.
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_backups_can_be_restored() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();

@@ -14,7 +14,7 @@ use serde_json::json;
 
 const SYSTEMD: &str = "/lib/systemd/systemd";
 
-/// What a user types, with a look after each step. `await` waits for a state.
+/// A user's commands, with a check after each step. `await` polls for a state.
 const SCRIPT: &str = r#"
 set -eu
 mount -t tmpfs none /run

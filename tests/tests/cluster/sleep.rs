@@ -1,4 +1,4 @@
-//! A lid that closes with notice: systemd-logind tells the node, which lets the others go on.
+//! Sleep with notice: systemd-logind tells the node, which lets the others continue without it.
 #![cfg(target_os = "linux")]
 #![expect(
     clippy::disallowed_types,
@@ -22,10 +22,10 @@ use serde_json::{Value, json};
 use zbus::OwnedFd;
 use zbus::object_server::SignalEmitter;
 
-/// A logind that has a node wait, and says when the machine sleeps.
+/// A fake logind that grants delay inhibitors and announces sleep.
 #[derive(Default)]
 struct Logind {
-    /// Our ends of what the node holds open.
+    /// Our ends of the inhibitors that the node holds.
     held: Arc<Mutex<Vec<UnixStream>>>,
 }
 
@@ -86,7 +86,7 @@ impl Bus {
         Some(Self { daemon, address, connection, held, jobs: Jobs::new() })
     }
 
-    /// Waits until the node has asked to be waited for.
+    /// Waits until the node holds an inhibitor.
     async fn wait_for_inhibitor(&self) {
         wait::until("a node that wants notice", TIMEOUT, async || {
             if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
@@ -99,7 +99,7 @@ impl Bus {
         Logind::prepare_for_sleep(&emitter, start).await.unwrap();
     }
 
-    /// Closes the lid: returns once the node lets the machine sleep.
+    /// Announces sleep, and waits until the node releases its inhibitor.
     async fn suspend(&self) {
         self.wait_for_inhibitor().await;
         let mut held = self.held.lock().unwrap().pop().unwrap();
@@ -177,7 +177,7 @@ async fn either_of_two_machines_can_sleep() {
     assert_eq!(one.0.http().history().await.unwrap().len(), 5);
 }
 
-/// What was written, and what the writers were told.
+/// The messages that were acknowledged or queued.
 #[derive(Default)]
 struct Written {
     answered: Mutex<Vec<String>>,
@@ -200,15 +200,14 @@ async fn write(node: &Node, written: &Written) {
     }
 }
 
-/// Writes a message; `None` if nobody can tell what became of it, since its machine slept
-/// meanwhile.
+/// Writes a message. Returns `None` if the outcome is unknown because the machine slept.
 async fn write_one(node: &Node, words: &str) -> Option<Value> {
     let args = json!({"message": words}).to_string();
     let ended = node.nexus(&["call", "send_message", &args, "--instance", node.name()]).await;
     (ended.code() == 0).then(|| ended.json())
 }
 
-/// Returns who decides now, and who does not.
+/// Returns the leader, and then the other node.
 async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
     let [one, two] = pair;
     let leader = wait::until("a machine that decides, and a copy", TIMEOUT, async || {
@@ -222,7 +221,7 @@ async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
     if one.0.name() == leader { [one, two] } else { [two, one] }
 }
 
-/// Closes lids with and without a word, while both machines write; looks what the other one can do.
+/// Suspends each machine with and without notice, and checks whether the other can still write.
 async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
     for _ in 0..2 {
         let [goes, stays] = leader_first(pair).await;
@@ -246,7 +245,7 @@ async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
     decides.0.freeze();
     let answer = write_one(&other.0, "only with notice").await.unwrap();
     assert_eq!(answer["state"], "queued-local", "{answer}");
-    // Besides that one, those of the writer there.
+    // The background writer queues messages too.
     wait::until("more that wait", TIMEOUT, async || {
         let queued = other.0.status().await["queued"].clone();
         if queued.as_u64() > Some(1) { Ok(()) } else { Err(queued) }
@@ -302,7 +301,7 @@ async fn two_machines_lose_nothing_to_sleep_or_a_lost_disk() {
         .await;
     }
 
-    // The machine that decides is lost with its disk, at once.
+    // The leader is lost together with its disk.
     let is_one = leader_first([&one, &two]).await[0].0.name() == "one";
     let (mut lost, mut left) = if is_one { (one, two) } else { (two, one) };
     lost.0.kill();

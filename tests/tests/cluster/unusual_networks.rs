@@ -1,5 +1,5 @@
-//! Networks in which something is missing that others have: IPv4, any address but the link-local
-//! one, or multicast, as between containers.
+//! Networks without IPv4, with only link-local addresses, or without multicast, as between
+//! containers.
 //!
 //! Skipped, with a line that says why, where network namespaces cannot be made.
 #![cfg(target_os = "linux")]
@@ -72,7 +72,7 @@ async fn link_local_machines_form_a_cluster() {
     let hosts = [1, 2, 3].map(|number| network.bare_host(number).unwrap()).to_vec();
     let mut nodes = by_code(hosts).await;
     all_serve(&nodes).await;
-    // They find each other again after a night.
+    // They find each other again after all were stopped.
     for node in &mut nodes {
         node.terminate().await;
     }
@@ -85,8 +85,8 @@ async fn link_local_machines_form_a_cluster() {
     all_serve(&nodes).await;
 }
 
-/// Containers get another address whenever they are made anew, hear no multicast, and know the
-/// others by a name or address that stays.
+/// A recreated container gets a new address and has no multicast, so it relies on a seed with a
+/// stable address.
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_find_each_other_by_seeds() {
     let Some(mut network) = network('x') else { return };

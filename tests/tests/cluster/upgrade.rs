@@ -1,5 +1,4 @@
-//! A machine takes the newer program of another one: it goes on as the same process, and nobody
-//! else notices.
+//! `nexus upgrade` installs the newer binary of another machine, and the node keeps its process id.
 
 use std::path::{Path, PathBuf};
 
@@ -7,14 +6,13 @@ use nexus_tests::command;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 
-/// Puts the program into a folder, as another version if `digit` is given: it stands in the place
-/// of the second number.
+/// Copies the binary into a folder. `digit` replaces its minor version.
 fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
     std::fs::create_dir(folder).unwrap();
     let to = folder.join("nexus");
     let mut bytes = std::fs::read(command::binary()).unwrap();
     let version = env!("CARGO_PKG_VERSION").as_bytes();
-    // Short texts are part of the code, in pieces of four bytes.
+    // The compiler inlines short strings, in pieces of four bytes.
     let number = version.get(..4).unwrap();
     let places: Vec<usize> =
         bytes.windows(4).enumerate().filter(|(_, part)| *part == number).map(|it| it.0).collect();
@@ -52,7 +50,7 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     let (before, after) = (version(&desk).await, version(&new.join("nexus")).await);
     assert_ne!(before, after);
 
-    // Everybody sees who lags, and what to type there.
+    // The status names the outdated machine, and the command to run there.
     let advice = format!("desk runs an older nexus than {after}: type `nexus upgrade` there");
     wait::until("the advice", TIMEOUT, async || {
         let shown = lap.nexus(&["status"]).await;
@@ -83,7 +81,7 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     let again = desk_node.nexus(&["upgrade"]).await.success();
     assert!(again.stdout.contains("is the newest"), "{again}");
 
-    // A program that somebody else put there is taken by a plain restart.
+    // A plain restart picks up a binary that was replaced by hand.
     std::fs::copy(command::binary(), old.join("next")).unwrap();
     std::fs::rename(old.join("next"), &desk).unwrap();
     let back = desk_node.nexus(&["restart"]).await.success();

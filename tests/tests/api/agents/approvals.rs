@@ -1,5 +1,4 @@
-//! Who says yes: somebody elsewhere for a machine at which nobody sits, and a person for a
-//! conversation.
+//! Approvals: of access requests to unattended machines, and of runs that agents request.
 
 use nexus_tests::agent::SESSION;
 use nexus_tests::browser::Browser;
@@ -46,7 +45,7 @@ async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     let allowed = answer(&sofa, &["allow", "lap", "read"]).await.success();
     assert!(allowed.stdout.contains("lap may read on desk") && can_read(&lap).await, "{allowed}");
 
-    // No is an answer, too; and a person who approves does not let themselves in from elsewhere.
+    // A request can also be denied.
     let prompt = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
     assert_eq!(outcome(&lap, "send", prompt.clone()).await, "not_allowed");
     let _ended = answer(&sofa, &["deny", "lap"]).await.success();
@@ -119,7 +118,7 @@ async fn confirm_orders_requires_approval_to_send_and_stop() {
         assert_eq!(call(&send, "later").await.unwrap()["runs"][0]["run_id"], run);
     }
 
-    // One yes is for one call.
+    // An approval covers one call.
     let (_in_time, _) = tokio::join!(call(&send, "again"), say("no"));
     assert!(call(&send, "again").await.unwrap_err().to_string().contains("says no"));
     assert_eq!(get(&desk.node, "/api/coding").await["runs"].as_array().unwrap().len(), 1);

@@ -1,4 +1,5 @@
-//! What programs get of coding agents: the records of the routes, the socket, and the tool's cuts.
+//! The interfaces to coding agents for programs: HTTP routes, the socket at `/ws`, and the tool's
+//! limits.
 
 use std::net::TcpStream;
 
@@ -35,7 +36,7 @@ fn session(desk: &Desk, id: &str, messages: usize) {
     std::fs::write(folder.join(format!("{id}.jsonl")), lines).unwrap();
 }
 
-/// Opens the socket of a node, and says something first.
+/// Connects to a node's `/ws`, and sends the first message.
 fn socket(node: &Node, first: &Value) -> WebSocket<TcpStream> {
     let address = node.http().url().trim_start_matches("http://");
     let stream = TcpStream::connect(address).unwrap();
@@ -92,7 +93,7 @@ async fn coding_routes_need_the_token_and_limit_their_results() {
     let known = get(node, &format!("/api/coding/sessions/claude/{SESSION}")).await;
     assert_eq!(known["runs"].as_array().unwrap().last().unwrap()["id"], run["id"]);
 
-    // A model gets less of each.
+    // The tool returns shorter lists and texts.
     let caller = Caller::Codex("other".to_owned());
     let tool = async |input| http.call_as(&caller, "coding_agents", input, None).await.unwrap();
     let sessions = tool(json!({"action": "sessions"})).await["sessions"].take();
@@ -127,7 +128,7 @@ async fn websocket_streams_runs_after_authentication() {
     let mut early = socket(&desk.node, &json!({"kind": "auth", "token": token}));
     assert_eq!(next(&mut early), json!({"kind": "ready"}));
     let (id, _) = start_run(&desk.node).await;
-    // Who comes late reads what was said so far, and follows from there.
+    // A late client reads the output so far, and then follows the stream.
     assert_eq!(get(&desk.node, "/api/coding").await["runs"][0]["output"], "Look");
     let mut late = socket(&desk.node, &json!({"kind": "auth", "token": token}));
     assert_eq!(
@@ -167,7 +168,7 @@ async fn remote_run_is_listed_locally_and_survives_an_outage() {
     let by_id = get(&sofa, "/api/coding?device=1").await;
     assert_eq!(by_id["runs"][0]["id"], id, "the first machine has the id 1");
 
-    // Its machine falls silent, and its agent works on.
+    // The machine becomes unreachable while its agent keeps working.
     let (id, path) = start_run(&sofa).await;
     assert_eq!(listed(&|_| true).await["output"], "Look");
     desk.node.freeze();

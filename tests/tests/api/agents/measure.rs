@@ -1,4 +1,4 @@
-//! How long a word of an agent takes to the page of another machine, in Chromium:
+//! Measures the latency of an agent's output to the web UI of another machine, in Chromium:
 //!
 //! ```text
 //! cargo test -p nexus-tests --test api -- --ignored --nocapture agents::measure
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::agents::remote::pair;
 
-/// Notes how old each time is that appears on the page, and returns 300 such ages in order.
+/// Records the age of each timestamp that appears on the page, and returns 300 ages, sorted.
 const AGES: &str = "new Promise((done) => { const ages = []; let last = Date.now(); \
     new MutationObserver(() => { const now = Date.now(); \
       for (const [, at] of document.body.textContent.matchAll(/@(\\d{13})/g)) \

@@ -1,5 +1,5 @@
-//! A session of a coding agent moves to another machine, with the files of its folder; and a lid
-//! closes without warning. The agent is a script that prints what Claude Code prints.
+//! Moving a session and its working directory to another machine, and resuming from a copy after a
+//! crash. The agent is a script that imitates Claude Code.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -67,7 +67,7 @@ fn git(folder: &Path, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Says something to the agent from a machine, and returns its answer.
+/// Sends a prompt to the session on the machine `on`, and returns the finished run.
 async fn say(node: &Node, words: &str, on: &str) -> Result<Value, String> {
     let prompt = json!({
         "agent": "claude", "text": words, "session_id": SESSION, "device": on, "wait": true,
@@ -75,7 +75,7 @@ async fn say(node: &Node, words: &str, on: &str) -> Result<Value, String> {
     node.http().post("/api/coding/send", &prompt).await.map_err(|error| error.to_string())
 }
 
-/// Returns what a hook of Claude Code is told when somebody types at its keyboard.
+/// Returns the hook output for a prompt that is typed into Claude Code.
 async fn prompt_hook(node: &Node) -> Value {
     let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION});
     let call = json!({"client": "claude", "input": input});
@@ -93,7 +93,7 @@ async fn session_moves_to_another_machine_and_back() {
     assert_eq!(std::fs::read_to_string(team.there().join("clock.rs")).unwrap(), "two\n");
     assert_eq!(git(&team.there(), &["status", "--short"]), " M clock.rs\n");
 
-    // It goes on there with its history, and nowhere else.
+    // The session resumes there with its history, and nowhere else.
     let run = say(desk, "mend it", "sofa").await.unwrap();
     assert_eq!((&run["status"], &run["resumed"]), (&json!("done"), &json!(true)), "{run}");
     let session = sofa.nexus(&["sessions", "5f0c", "--on", "sofa", "--json"]).await.json();
@@ -116,7 +116,7 @@ async fn session_moves_to_another_machine_and_back() {
     assert_eq!(say(sofa, "and now", "desk").await.unwrap()["status"], "done");
     assert_eq!(prompt_hook(desk).await["decision"], Value::Null);
 
-    // Hooks know that without their nodes.
+    // Hooks know about the move even when their node is down.
     let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION}).to_string();
     for (node, is_closed) in [(&mut team.desk, false), (&mut team.sofa, true)] {
         node.kill();
@@ -134,7 +134,7 @@ async fn session_resumes_from_a_copy_after_a_crash() {
     assert!(useless.stderr.contains("nexus agents allow third steer"), "{useless}");
     let copies = team.desk.nexus(&keep).await.json();
     assert!(copies["copies"][0]["as_of"].is_string(), "{copies}");
-    // Each turn brings a new one.
+    // Each turn updates the copy.
     assert_eq!(say(&team.desk, "mend it", "desk").await.unwrap()["status"], "done");
     let before = text(&copies["copies"][0]["as_of"]);
     wait::until("a new copy", TIMEOUT, async || {
@@ -156,7 +156,7 @@ async fn session_resumes_from_a_copy_after_a_crash() {
     assert_eq!(session["messages"], 4, "{session}");
     assert_eq!(say(&team.sofa, "go on", "sofa").await.unwrap()["status"], "done");
 
-    // The lid opens again: nobody writes there any more.
+    // The old machine returns, and its session is blocked.
     team.desk.start(&[]).await;
     wait::until("the desk knows", TIMEOUT, async || {
         let held = prompt_hook(&team.desk).await;
@@ -166,7 +166,7 @@ async fn session_resumes_from_a_copy_after_a_crash() {
     let refused = say(&team.desk, "mend it twice", "desk").await.unwrap_err();
     assert!(refused.contains("has moved to sofa"), "{refused}");
 
-    // Back at the desk, it is copied again without anybody saying so.
+    // After a move back to the desk, copying resumes automatically.
     wait_reachable(&team.desk, "sofa").await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
     assert_eq!(say(&team.desk, "once more", "desk").await.unwrap()["status"], "done");
@@ -198,7 +198,7 @@ async fn web_ui_resumes_a_copy_in_the_given_folder() {
     assert_eq!(say(&team.sofa, "go on", "sofa").await.unwrap()["workspace"], json!(folder));
 }
 
-/// Waits until the last run of a machine has said this.
+/// Waits until a machine's last run has this output.
 async fn wait_for_output(node: &Node, words: &str) -> Value {
     wait::until(words, TIMEOUT, async || {
         let mut view = node.http().get("/api/coding").await.unwrap();
@@ -207,7 +207,7 @@ async fn wait_for_output(node: &Node, words: &str) -> Value {
     .await
 }
 
-/// Has the agent at the desk work, with a message that waits behind that.
+/// Starts a blocking run on the desk, and queues a prompt behind it.
 async fn start_and_queue(desk: &Node, next: &str) {
     let prompt = |words: &str| {
         json!({
@@ -233,7 +233,7 @@ async fn begin_move(desk: &Node) -> Running {
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_prompts_survive_any_failure_during_a_move() {
     let mut team = Team::start().await;
-    // The target: the session is given back.
+    // The target dies: the session stays on the desk.
     start_and_queue(&team.desk, "one").await;
     let moving = begin_move(&team.desk).await;
     team.sofa.kill();
@@ -243,7 +243,7 @@ async fn queued_prompts_survive_any_failure_during_a_move() {
     team.sofa.start(&[]).await;
     wait_reachable(&team.desk, "sofa").await;
 
-    // The machine that leads the move: both sides are closed until somebody decides.
+    // The coordinator dies: the session is blocked on both sides until a person moves it.
     start_and_queue(&team.desk, "two").await;
     let _moving = begin_move(&team.desk).await;
     team.desk.kill();
@@ -254,7 +254,7 @@ async fn queued_prompts_survive_any_failure_during_a_move() {
     assert!(refused.contains("on its way"), "{refused}");
     let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
 
-    // Whoever has typed it: the move goes on, with no more rights than the work had.
+    // The command dies: the move completes, and the queued prompts keep their permission mode.
     start_and_queue(&team.desk, "three").await;
     drop(begin_move(&team.desk).await);
     let runs = wait_for_output(&team.sofa, "Looking at: three").await;

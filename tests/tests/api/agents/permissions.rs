@@ -1,4 +1,4 @@
-//! Single rights to the agents of a machine, their limits, and what is noted of their use.
+//! Individual permissions for a machine's agents, their scopes and limits, and the audit log.
 
 use std::path::PathBuf;
 
@@ -45,7 +45,7 @@ fn folder(desk: &Desk, name: &str) -> PathBuf {
 async fn each_permission_allows_only_its_own_actions() {
     let (desk, sofa) = pair().await;
     let (mut own, mut path) = start_run(&desk.node).await;
-    // Reading, sending, with full freedom, stopping another's run, ending a turn, moving.
+    // The letters: read, send, full mode, stop another's run, interrupt a turn, move.
     for (rights, may) in [
         ("", "------"),
         ("read", "r-----"),
@@ -86,7 +86,7 @@ async fn each_permission_allows_only_its_own_actions() {
         }
     }
 
-    // Who may only send follows and stops their own runs, sees no other, and has two at a time.
+    // With only `send`, a machine sees and stops just its own runs, and has two at a time.
     allow(&desk, &["send"]).await;
     let ((first, _), (second, path)) = (start_run(&sofa).await, start_run(&sofa).await);
     let third = prompt(json!({"by": "person:another"}));
@@ -100,7 +100,7 @@ async fn each_permission_allows_only_its_own_actions() {
     allow(&desk, &["read"]).await;
     assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
 
-    // Who may only stop names what is meant in full.
+    // With only `stop`, the full id of the run or session is required.
     allow(&desk, &["stop"]).await;
     for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing goes on there")] {
         let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.success();
@@ -133,7 +133,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     let events = desk.node.nexus(&["call", "list_events", "{}"]).await.success().stdout;
     assert!(events.contains("may read, send, stop with claude in /"), "{events}");
 
-    // The session that is there is about the home.
+    // The existing session's folder is the home, which is outside the grant.
     let session = format!("sessions/claude/{SESSION}");
     for path in [session.clone(), format!("{session}?since=1"), format!("{session}/changes")] {
         assert_eq!(get_outcome(&sofa, &path).await, "not_allowed", "{path}");
@@ -177,7 +177,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     assert_eq!(outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await, "not_allowed");
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["runs"].as_array().unwrap().len(), 1);
 
-    // A narrower right ends the runs that it does not cover.
+    // A narrower grant stops the runs that it does not cover.
     let (_, path) = start_run(&sofa).await;
     allow(&desk, &["send", "--folder", private.to_str().unwrap()]).await;
     assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
@@ -208,7 +208,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     }
     tool(used_in(SESSION).await).await.unwrap();
 
-    // What its agent asks is for those who steer.
+    // Answering the run's approvals requires `steer`.
     let asking = prompt(json!({"text": "ask", "session_id": SESSION, "wait": false}));
     let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
     let asked = wait::until("the question", TIMEOUT, async || {
@@ -221,7 +221,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     let stopped = desk.node.http().post("/api/coding/stop", &json!({"run": asking["id"]})).await;
     assert_eq!(stopped.unwrap()["stopped"], true, "the machine's own people stop anybody's");
 
-    // Its runs stay its own when the node has died.
+    // A run keeps its owner across a restart.
     allow(&desk, &["send"]).await;
     desk.node.kill();
     desk.node.start(&[]).await;
@@ -231,7 +231,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     })
     .await;
 
-    // It joins no turn of another, and nothing is typed for it into a session in the background.
+    // A guest's prompt neither joins another's turn nor goes into a background session.
     let own = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
     let own = desk.node.http().post("/api/coding/send", &own).await.unwrap();
     let now = prompt(json!({"session_id": SESSION, "now": true, "wait": false}));

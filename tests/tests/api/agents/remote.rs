@@ -1,4 +1,4 @@
-//! Runs on another machine, as programs and conversations have them.
+//! Runs on another machine, through the HTTP API and the tool.
 
 use nexus_tests::agent::SESSION;
 use nexus_tests::call::Caller;
@@ -110,7 +110,7 @@ async fn agent_reads_searches_and_sends_within_its_limits() {
     std::fs::write(desk.resume_file(), "").unwrap();
     wait_for_run(&sofa, &format!("/api/coding/runs/{of_person}"), |run| run["status"] == "done")
         .await;
-    // The log has who began what, and no word of it.
+    // The event log records the run, but not its output.
     let events = sofa.nexus(&["call", "list_events", "{}"]).await.success().stdout;
     assert!(events.contains(&first) && !events.contains("Look"), "{events}");
 }

@@ -11,13 +11,13 @@ use serde_json::json;
 
 use super::{CheckedNode, refused};
 
-/// A small file system of its own; gone with the value.
+/// A small tmpfs, unmounted on drop.
 struct Disk {
     folder: tempfile::TempDir,
 }
 
 impl Disk {
-    /// Mounts it.
+    /// Mounts the file system with these options.
     fn new(options: &str) -> Result<Self, String> {
         let folder = tempfile::tempdir_in(scratch()).unwrap();
         let mut command = Command::new("mount");
@@ -34,12 +34,12 @@ impl Disk {
         self.folder.path()
     }
 
-    /// Fills what is free, and returns the file that does.
+    /// Fills the free space, and returns the filler file.
     fn fill(&self) -> PathBuf {
         let path = self.path().join("filler");
         let mut file = std::fs::File::create(&path).unwrap();
         let block = vec![0_u8; 64 * 1024];
-        // It ends with the disk, which is what it is for.
+        // The write fails once the disk is full.
         while std::io::Write::write_all(&mut file, &block).is_ok() {}
         path
     }
@@ -47,7 +47,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // A file system that stays mounted harms nobody; its nodes are gone by then.
+        // A leftover mount is harmless, because its nodes have exited.
         Command::new("umount").arg("-l").arg(self.path()).status().ok();
     }
 }
@@ -120,14 +120,14 @@ async fn full_disk_loses_no_acknowledged_write() {
     };
     assert!(["disk_full", "internal"].contains(&failed.code()), "{failed}");
     assert!(names_the_disk(&failed.to_string()), "{failed}");
-    // A fault of the disk stops the node, with what to do.
+    // A disk fault stops the node with an explanation.
     let ended = node.wait_for_failure().await;
     assert_eq!(ended.code(), 1, "{ended}");
     assert!(!ended.stderr.contains("panicked"), "{ended}");
     let last = ended.stderr.lines().rev().take(3).collect::<String>();
     assert!(last.contains("error: ") && names_the_disk(&last), "{ended}");
     eprintln!("full after {answered} messages: {failed}");
-    // With room it has all that it answered.
+    // With free space again, every acknowledged write is there.
     std::fs::remove_file(filler).unwrap();
     node.start(&[]).await;
     let history = node.http().history().await.unwrap();
@@ -139,8 +139,8 @@ async fn full_disk_loses_no_acknowledged_write() {
     say(&node, usize::MAX).await.unwrap();
 }
 
-/// One machine of three whose disk is full stops, and says why; the others go on without it, and
-/// with room it comes back to what they have.
+/// The node with the full disk stops and says why. The other two continue, and it catches up once
+/// it has space.
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_stops_only_its_own_node() {
     let Some(disk) = disk("size=96m") else { return };
@@ -170,7 +170,7 @@ async fn full_disk_stops_only_its_own_node() {
             let instance = format!("writer-{}", answered / 500);
             let who = CallOptions { instance: &instance, request: Some(&request) };
             let message = json!({"message": format!("{answered} {text}")});
-            // The one beside it answers, whatever becomes of the full one.
+            // The healthy node keeps responding.
             one.http().call("send_message", message, who).await.unwrap_or_else(|failed| {
                 panic!("message {answered}, {role}: {failed}\n{}", cramped.log())
             });

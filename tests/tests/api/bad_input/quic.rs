@@ -59,7 +59,7 @@ async fn garbage_on_the_cluster_port_is_dropped() {
     socket.send_to(&[], &address).unwrap();
     intact.check("noise").await;
 
-    // Whoever speaks QUIC and none of our protocols is refused, and others still join.
+    // The noise does not keep a real node from joining.
     let node = &intact.node;
     let second = Node::join("second", node, &["--voter"]).await;
     say(&second, "joined among noise").await;

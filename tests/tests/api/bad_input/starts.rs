@@ -1,4 +1,4 @@
-//! Starts that must not succeed: codes, folders, ports and settings that are not right.
+//! Failed starts: invalid invite codes, data folders, ports and settings.
 
 use std::net::{TcpListener, UdpSocket};
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{CheckedNode, refused, say};
 
-/// Tries to join with a code; a refusal leaves nothing of the try behind.
+/// Asserts that a join is refused and leaves no pending join behind.
 async fn assert_join_refused(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
     let ended = joiner.wait_for_failure().await;
@@ -17,7 +17,7 @@ async fn assert_join_refused(joiner: &mut Node, code: &str, seed: &str, words: &
     assert!(!joiner.data().join("joining").exists(), "a begun join was left: {ended}");
 }
 
-/// As [`assert_join_refused`], with a code that is none: then the command line is wrong.
+/// As [`assert_join_refused`], for a malformed code, which is a usage error.
 async fn assert_invalid_code(joiner: &mut Node, code: &str, seed: &str, words: &[&str]) {
     joiner.launch(&["--join", code, "--seed", seed]);
     let ended = joiner.wait_for_failure().await;
@@ -138,7 +138,7 @@ async fn join_reports_missing_and_unresolvable_seeds() {
     other.launch(&["--join", &code]);
     refused(&other.wait_for_failure().await, 2, &nowhere);
     other.start(&[]).await;
-    // A seed that leads nowhere is named, with what it is.
+    // An unresolvable seed is named in the log.
     joiner.launch(&["--join", &code, "--seed", "nobody.invalid"]);
     let log = wait::until("words about the seed", TIMEOUT, async || {
         let log = joiner.log();
@@ -149,7 +149,7 @@ async fn join_reports_missing_and_unresolvable_seeds() {
     joiner.kill();
     joiner.start(&["--join", &code, "--seed", &seed]).await;
     intact.check_serving("a join after all").await;
-    // A member comes back with its code and nowhere to look: it is there already.
+    // A member that restarts with its code needs no seed.
     joiner.terminate().await;
     joiner.start(&["--join", &code]).await;
     assert!(joiner.log().contains("the code is ignored"), "{}", joiner.log());
@@ -209,12 +209,12 @@ async fn a_folder_of_another_cluster_is_left_as_it_is() {
     other.terminate().await;
     assert_join_refused(&mut other, &code, &seed, &["another cluster", "--discard"]).await;
     intact.check_serving("a folder of another cluster").await;
-    // It is whole, and goes on alone.
+    // The folder is intact, and its cluster still starts.
     other.start(&[]).await;
     assert_eq!(other.http().history().await.unwrap().len(), 1);
     other.terminate().await;
 
-    // The user's word sets it aside, and it is kept.
+    // `--discard` moves the old folder aside, and keeps it.
     other.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
     let parent = other.data().parent().unwrap();
     let kept = std::fs::read_dir(parent).unwrap().flatten();
@@ -234,7 +234,7 @@ async fn a_folder_of_another_cluster_is_left_as_it_is() {
     assert!(!lost.data().join("log").exists(), "a log was made");
 }
 
-/// Returns the names of the folders that lie beside a node's and are called after it.
+/// Returns the names of the sibling folders that start with the data folder's name.
 fn sibling_folders(node: &Node) -> Vec<String> {
     let parent = node.data().parent().unwrap().to_owned();
     let name = node.data().file_name().unwrap().to_string_lossy().into_owned();
@@ -243,8 +243,8 @@ fn sibling_folders(node: &Node) -> Vec<String> {
     names.filter(|it| it.starts_with(&format!("{name}."))).collect()
 }
 
-/// Begins a join, and tells it to stop when it has said these words; without any while it dials.
-/// Returns how it ended.
+/// Starts a join, and interrupts it once the log contains `words`, or once it has begun if `words`
+/// is empty.
 async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) -> Output {
     joiner.launch(&["--join", code, "--seed", seed]);
     let begun = joiner.data().join("joining");
@@ -294,7 +294,7 @@ async fn interrupted_join_stays_pending_once_a_member_saw_it() {
     let second = Node::join("second", &first, &["--learner"]).await;
     let (code, _, _) = invite(&first, &["--learner"]).await;
     let seed = text(&second.invite(&["--learner"]).await["addresses"][0]);
-    // Who answers has no leader to ask.
+    // The seed responds, but has no leader.
     first.kill();
     let mut alone = Node::bootstrap("alone").await;
     alone.terminate().await;
@@ -332,7 +332,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
     assert_join_refused(&mut fresh, &code, &seed, &["withdrawn", "this attempt was undone"]).await;
     assert!(!fresh.data().join("node.key").exists(), "the key of the join was left");
     fresh.start(&[]).await;
-    // A join that nobody answered stays open, and its refusal names the way back.
+    // An unanswered join stays pending, and the next start explains how to undo it.
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let nobody = silent.local_addr().unwrap().to_string();
     let mut open = Node::new("open");
@@ -370,7 +370,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
         if status["tolerance"] == 1 && signers == Some(3) { Ok(()) } else { Err(status) }
     })
     .await;
-    // Who votes is written down a moment after it is so.
+    // The new voters are recorded shortly after their promotion.
     wait::until("the removal", TIMEOUT, async || {
         let removed = second.nexus(&["node", "remove", "first"]).await;
         if removed.code() == 0 { Ok(()) } else { Err(removed) }
@@ -427,7 +427,7 @@ async fn ports_that_are_taken_are_named() {
     assert_eq!(ended.code(), 2, "{ended}");
     assert!(ended.stderr.contains("--http"), "{ended}");
     intact.check("taken ports").await;
-    // What failed left nothing behind that a good start stumbles over.
+    // The failed starts left nothing behind that breaks a valid one.
     late.start(&[]).await;
 }
 

@@ -1,4 +1,4 @@
-//! Nothing is lost with an answer or a node.
+//! No envelope is lost when a response or a node is.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -42,10 +42,10 @@ async fn unread_poll_response_is_redelivered() {
 
 /// Three agents, each of which polls one node and writes to the next agent.
 struct Ring {
-    /// Of each node; `None` while its port is not its own.
+    /// The bus of each node, or `None` while the node restarts.
     buses: RefCell<Vec<Option<Bus>>>,
     agents: Vec<Agent>,
-    /// The ids of what each has to get, and of what it has got.
+    /// The ids that each agent should receive; `got` has those that it received.
     due: RefCell<[Vec<String>; 3]>,
     got: RefCell<[Vec<String>; 3]>,
     is_over: Cell<bool>,

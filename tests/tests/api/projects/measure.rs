@@ -1,4 +1,5 @@
-//! What a long file costs, and whom; run by hand, prints and checks only that it comes back.
+//! Measures the latency and memory cost of a large file. Run by hand; it checks only the file's
+//! content.
 //!
 //! ```text
 //! cargo test -p nexus-tests --test api -- --ignored --nocapture projects::measure
@@ -17,11 +18,11 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// As long as an asset may be.
+/// The maximum size of an asset.
 const LENGTH: usize = 256 * 1024 * 1024;
-/// How long the chat is measured by itself.
+/// The duration of the baseline measurement.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
-/// How long a transfer may take.
+/// The timeout of a transfer.
 const TRANSFER: Duration = Duration::from_secs(600);
 
 /// Posts one message after the other until told to stop, and gives the time of each.

@@ -20,7 +20,7 @@ async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
     let full = put(three, ("web_shop", "b"), file.clone(), None).await.unwrap_err();
     assert_eq!(full.code(), "full", "{full}");
     assert!(full.to_string().contains("`nexus quota`"), "{full}");
-    // Below what is taken nothing goes, and nothing comes.
+    // A quota below the usage deletes nothing, and blocks new files.
     let low = one.nexus(&["quota", "0"]).await;
     assert!(low.stdout.contains("no new files are taken until there is room"), "{low}");
     assert_eq!(one.nexus(&["quota", "2MB"]).await.code(), 0);

@@ -1,4 +1,4 @@
-//! Long files on their way: one effect, no place taken for nothing, nobody buried.
+//! Large uploads: aborted requests, slow members and a leader crash.
 
 use nexus_rt::Jobs;
 use nexus_tests::api::projects::{bytes, create_project, fetch, get, manifest, put, sha256};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-/// Long enough that it is on its way for a while.
+/// Large enough that an upload takes a while.
 const LONG: usize = 24 * 1024 * 1024;
 
 async fn applied(node: &Node) -> u64 {
@@ -53,7 +53,7 @@ async fn aborted_upload_frees_its_slot_and_quota() {
     put(&one, ("web_shop", "c"), bytes(200_000, 6), None).await.unwrap();
     let assets = get(&one, "web_shop").await["assets"].clone();
     assert_eq!((&assets[0]["fileName"], assets.get(1)), (&json!("c"), None), "{assets}");
-    // Half of a file that stays away is nothing at all.
+    // A partial body writes nothing.
     let address = two.http().url().strip_prefix("http://").unwrap().to_owned();
     let index = applied(&two).await;
     let mut half = TcpStream::connect(&address).await.unwrap();
@@ -65,7 +65,7 @@ async fn aborted_upload_frees_its_slot_and_quota() {
     half.write_all(head.as_bytes()).await.unwrap();
     half.write_all(&long[..LONG / 2]).await.unwrap();
     drop(half);
-    // The same call again, under the id of the one that was given up, is done.
+    // A retry with the aborted upload's request id succeeds.
     let stored = put(&three, ("web_shop", "b"), long.clone(), Some("r-1")).await.unwrap();
     assert_eq!(stored["sha256"], sha256(&long).as_str());
     assert!(fetch(&one, "web_shop", "b").await.1 == long);
@@ -75,7 +75,7 @@ async fn aborted_upload_frees_its_slot_and_quota() {
     converge(&[&one, &two, &three], TIMEOUT).await;
 }
 
-/// Returns how a member is, as this node says, and how many entries it lacks.
+/// Returns a member's state and lag from a status.
 fn member(status: &Value, name: &str) -> (String, u64) {
     let members = status["members"].as_array().into_iter().flatten();
     let member = members.into_iter().find(|member| member["name"] == name);
@@ -88,7 +88,7 @@ async fn upload_waits_for_a_slow_member() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let file = bytes(LONG, 11);
-    // It says nothing, and counts as up until the leader notices.
+    // A frozen member counts as up until the leader notices.
     three.freeze();
     let sent = Jobs::new();
     let (http, body) = (two.http().clone(), file.clone());

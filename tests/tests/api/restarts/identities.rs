@@ -6,7 +6,7 @@ use nexus_tests::call::Caller;
 use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
-/// Has a session call a tool as Claude Code does: the hook tells first whose call it is.
+/// Calls a tool as Claude Code does, with a `PreToolUse` hook first.
 async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Value) -> Value {
     let tool_use = format!("toolu_{session}_{number}");
     let told = json!({"tool_use_id": tool_use, "tool_name": format!("mcp__n2n-nexus__{tool}")});
@@ -25,14 +25,14 @@ async fn backgrounded_session_keeps_its_name_and_inbox() {
     let moved = json!({"source": "fork", "continued_session": "front"});
     let told = hook(&node, "back", "SessionStart", moved).await.to_string();
     assert!(told.contains("called builder (claude:front)"), "{told}");
-    // The end of the session that it came from may be told later.
+    // The old session's end may be reported later.
     hook(&node, "front", "SessionEnd", json!({"reason": "prompt_input_exit"})).await;
     wait_for_status(&node, "claude:front", "idle").await;
     call(&node, &writer, "send", json!({"to": "builder", "text": "after"})).await;
     let read = call_of(&node, "back", 1, "read", json!({})).await;
     assert_eq!(texts(&read), ["before", "after"]);
 
-    // The node remembers it, and the session that was left is nobody's double.
+    // The mapping survives a restart, and the old session resumes under another identity.
     node.kill();
     node.start(&[]).await;
     let own = call_of(&node, "back", 2, "peers", json!({})).await["self"].clone();

@@ -1,4 +1,4 @@
-//! Three members on three nodes come to an agreement, and whoever leads dies at each step of it.
+//! Three members on three nodes reach a consensus, while the leader is killed at each step.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// The steps of an agreement, as the issue has them: who does it, and what.
+/// The steps to a consensus: the member's index, and the action.
 const STEPS: [(usize, &str); 9] = [
     (0, "start"),
     (1, "join"),
@@ -26,7 +26,7 @@ const STEPS: [(usize, &str); 9] = [
     (2, "endorse"),
 ];
 
-/// Calls under one request id, where its own node is or where another one is, until it is answered.
+/// Retries a call with one request id on each node in turn, starting at `own`, until it succeeds.
 async fn call_with_retry(
     nodes: &[Http],
     own: usize,
@@ -50,7 +50,7 @@ async fn call_with_retry(
     unreachable!("it is called until it is answered")
 }
 
-/// Returns the place of the node that leads, in the words of the node at `asked`.
+/// Returns the leader's index, according to the node at `asked`.
 async fn leader(nodes: &[Node], asked: usize) -> usize {
     wait::until("a leader", TIMEOUT, async || {
         let status = nodes[asked].status().await;
@@ -103,7 +103,7 @@ impl Meeting {
 /// Holds one meeting; with `killed`, the leader of that moment is killed while that step is made.
 async fn run_meeting(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     let topic = format!("killed at {killed:?}");
-    // Conversations of their own for each meeting: a home moves when its node is away.
+    // Each meeting has new conversations, because a conversation moves when its node is down.
     let callers = ["a", "b", "c"].map(|name| {
         codex(&format!("{name}-{}", killed.map_or_else(|| "none".to_owned(), |at| at.to_string())))
     });
@@ -137,10 +137,10 @@ async fn run_meeting(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     talk.meeting
 }
 
-/// Holds what every node shows of a meeting that came to its decision against how it must be.
+/// Checks a decided meeting on every node.
 async fn check_meeting(nodes: &[Node; 3], talk: &Meeting) {
     let Meeting { callers: [a, b, c], topic, meeting, .. } = talk;
-    // What members do hangs on their machines, and one that was killed is back in a moment.
+    // A member's status depends on its node, and a killed node takes a moment to return.
     let shown = wait::until("the same meeting everywhere", TIMEOUT, async || {
         let mut all = Vec::new();
         for node in nodes {
@@ -191,7 +191,7 @@ async fn meeting_reaches_consensus_when_the_leader_dies_at_any_step() {
         eprintln!("the leader died at {step:?}: {:.1} s", since.elapsed().as_secs_f32());
     }
     converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;
-    // Whatever was sent again: as many meetings as were held.
+    // The retries created no extra meetings.
     for node in &nodes {
         let list = call(node, &Caller::Anonymous, "list_meetings", json!({})).await;
         assert_eq!(ids(&list["meetings"]), meetings, "on {}", node.name());
@@ -216,7 +216,7 @@ async fn offline_approver_stays_required_and_keeps_its_cursor() {
     for (at, by) in [(0, &a), (1, &b)] {
         stance(&nodes[at], by, &meeting, number, "endorse").await;
     }
-    // The machine is away, and with it the conversation; nobody decides without it.
+    // The conversation goes offline with its machine, and is still required.
     nodes[2].kill();
     for node in &nodes[..2] {
         wait::until("a member that is away", TIMEOUT, async || {
@@ -228,7 +228,7 @@ async fn offline_approver_stays_required_and_keeps_its_cursor() {
         let proposal = get_meeting(node, &meeting).await["proposal"].clone();
         assert_eq!((&proposal["required"], &proposal["waiting"]), (&of(&[&a, &b, &c]), &of(&[&c])));
     }
-    // What it has not read waits for it on every node, and is read once, wherever it turns to.
+    // Its unread messages are available on every node, and are read once.
     assert_eq!(unread(&nodes[1], &c, &meeting).await, ["one"]);
     say(&nodes[0], &a, &meeting, "where are you?").await;
     assert_eq!(unread(&nodes[0], &c, &meeting).await, ["where are you?"]);
@@ -246,9 +246,9 @@ async fn offline_approver_stays_required_and_keeps_its_cursor() {
     }
 }
 
-/// A draft that nobody speaks about: after the minutes that the settings say, its approvers are
-/// reminded. No tool shows that, so it is seen by what the nodes hold, beside a node that reminds
-/// nobody and holds what it held. Who leads is another one than when the draft was published.
+/// Approvers of an idle draft are reminded after `stanceReminderMinutes`, even across a leader
+/// change. No tool shows a reminder, so the test watches the content digest, and compares with a
+/// node that has reminders off.
 #[tokio::test(flavor = "multi_thread")]
 async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let node = |name: &str, minutes: u32| {
@@ -282,7 +282,7 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let second = leader(&nodes, (first + 1) % 3).await;
     assert_ne!(first, second);
     nodes[first].start(&[]).await;
-    // What a node says of itself after a start changes what all hold too, long before the minute.
+    // The restart changes the digest too, but long before the minute is over.
     let almost = Duration::from_secs(55);
     let mut content = String::new();
     let took = wait::until("a reminder", 2 * TIMEOUT, async || {

@@ -48,7 +48,7 @@ async fn a_claim_has_one_winner_while_leaders_die() {
         let end = async |node: &Node, by: &Caller| {
             claim_with_retry(node, by, &task, &format!("r-{round}")).await
         };
-        // Whoever claims beside the leader goes on beside another node, under the same id.
+        // The leader's caller retries on another node, with the same request id.
         let beside_it = async {
             let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
             let request = format!("r-{round}");

@@ -1,4 +1,4 @@
-//! What gates cost, and how long a large board takes:
+//! Measures the cost of gates, and the latency of a large board:
 //!
 //! ```text
 //! cargo test -p nexus-tests --test api -- --ignored --nocapture --test-threads 1 team::measure

@@ -14,7 +14,7 @@ async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     let all: Vec<_> =
         names.iter().zip(nodes.iter().cycle()).map(|(name, at)| Agent(at, name)).collect();
     join_all(all.iter().map(|agent| agent.join(true))).await;
-    // Of two who have read everything and speak at once, one has not.
+    // Of two concurrent messages, the second is held because the first is unread.
     let (one, other) = tokio::join!(all[0].say("tabs"), all[1].say("blanks"));
     assert_ne!(one.is_ok(), other.is_ok());
     assert_has(&one.and(other).unwrap_err(), "held (unread)");
@@ -50,7 +50,7 @@ async fn held_message_shows_unread_ones_and_passes_on_retry() {
     assert_has(&one.say(" tabs\r\n").await.unwrap_err(), "held (repeated)");
     let off = json!({"action": "gates_off", "name": "dev"});
     assert_has(&one.try_call("room", off).await.unwrap_err(), "only a person");
-    // The chat of all has none until a person says so.
+    // The global chat has no gates until a person turns them on.
     for _ in 0..2 {
         one.call("send_message", json!({"message": "again"})).await;
     }

@@ -1,4 +1,4 @@
-//! What is due later happens once, whoever leads then.
+//! Timers fire exactly once across a leader change.
 
 use nexus_tests::process::{TIMEOUT, three_voters, wait_upgraded};
 use nexus_tests::wait;

@@ -1,5 +1,5 @@
-//! Agents that a machine starts for tasks. The agent is a script; `woken/board.rs` has the real
-//! ones.
+//! Workers, which start agents for tasks. The agent is a script; `clients/agents/board.rs` uses the
+//! real ones.
 
 use nexus_tests::agent::{Home, git, repository};
 use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
@@ -60,7 +60,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     .await;
     assert_eq!(git(&shop, &["branch", "--list", "nexus/*"]).await.lines().count(), 3);
     assert!(!shop.join("done.txt").exists());
-    // What an agent has written gets none until a person says so.
+    // A task that an agent created starts only after a person confirms it.
     wait_for_stage(&node, "1", "ready").await;
     anna(&node, &["task", "confirm", "1"]).await;
     wait_for_stage(&node, "1", "review").await;

@@ -1,5 +1,5 @@
-//! Claude Code asks its user for permission, or something else: whoever may steer it can answer on
-//! another machine, while the dialog stays on its own screen.
+//! Claude Code's permission requests and questions can be answered from a machine with `steer`,
+//! while the dialog stays on the local screen.
 
 use nexus_tests::command;
 use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
@@ -11,7 +11,7 @@ use crate::agents::terminal_client::{
     CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
 };
 
-/// Waits until a machine shows what an agent asks with a tool.
+/// Waits until a machine lists an approval for this tool.
 pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
     wait::until(&format!("a wish for {tool}"), CLIENT_TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
@@ -21,7 +21,7 @@ pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
     .await
 }
 
-/// Waits until nothing is asked any more.
+/// Waits until no approvals are pending.
 async fn settled(node: &Node) {
     wait::until("no open wishes", TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
@@ -64,7 +64,7 @@ async fn claude_code_approvals_are_answered_on_another_machine() {
     let client =
         TerminalClient::launch(&clients, Program::Claude, ("asking", steps), desk, folder).await;
 
-    // Nobody elsewhere sees it before somebody at the desk lets them.
+    // Another machine sees the approval only with a grant.
     client.terminal.enter("write one").await;
     let own = asked(desk, "Write").await;
     assert_eq!(own["input"]["content"], "hello", "{own}");
@@ -96,7 +96,7 @@ async fn claude_code_approvals_are_answered_on_another_machine() {
     answer(sofa, &seen, &["yes", "Blue"]).await;
     wait_for_marker(folder, "three", &[&client]).await;
 
-    // Whoever sits there is never held up, and the others see that it is done.
+    // The local user can always answer, which removes the approval elsewhere.
     client.terminal.enter("write four").await;
     asked(sofa, "Write").await;
     client.press_until(&["Enter"], || folder.join("four").exists()).await;

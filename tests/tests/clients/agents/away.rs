@@ -1,5 +1,5 @@
-//! Codex without its shared server shows its dialog only after its hooks. Whoever sits there never
-//! waits for them; who is away answers from elsewhere.
+//! Without its shared server, Codex shows a dialog only after its hooks return. So the hook waits
+//! for a remote answer only while the local user is away.
 
 use nexus_tests::command;
 use nexus_tests::process::text;
@@ -64,7 +64,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     .await;
     let id = text(&refuses().await["id"]);
 
-    // A turn that is stopped uses no tool any more; closed there, the session goes on elsewhere.
+    // A stopped turn uses no more tools. Once it is closed, the session can be resumed by a run.
     client.type_until("halted", || folder.join("thinks").exists()).await;
     assert_eq!(desk.nexus(&["runs", "stop", &id]).await.success().stdout.trim(), "stopped");
     std::fs::write(folder.join("late"), "").unwrap();

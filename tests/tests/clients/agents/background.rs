@@ -1,5 +1,5 @@
-//! A conversation that its user sends to the background goes on there, in a session with another
-//! id: whoever writes to its name still reaches it, and whoever may steer it writes as its user.
+//! A conversation that is sent to the background continues under a new session id. It still gets
+//! mail by its name, and prompts from those who may steer it.
 
 use std::process::Command;
 
@@ -14,7 +14,7 @@ use crate::agents::remote_control::{WORK, busy_step, last_run, machine, says, se
 use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program, TerminalClient, wait_for_marker};
 use crate::agents::{answers, clients, wait_for_status};
 
-/// What Claude Code runs in the background of a home; it ends with this.
+/// Stops Claude Code's background sessions on drop.
 struct Background(Command);
 
 impl Drop for Background {
@@ -66,7 +66,7 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), &desk).await;
     let id = text(&session(&desk, "desk", false).await["id"]);
     let _background = Background(clients.stop_background(&home));
-    // It goes on under another id, which nobody has seen yet.
+    // The session continues under a new id, which the node has not seen yet.
     client.type_until("/background", || client.terminal.has_ended()).await;
     wait::until("its start in the background", CLIENT_TIMEOUT, async || {
         let files = std::fs::read_dir(home.path().join(".claude/sessions")).unwrap().flatten();

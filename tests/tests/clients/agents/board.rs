@@ -1,6 +1,6 @@
-//! A person writes three tasks on the page. An agent that is started for them and a conversation on
-//! another machine do them in order, while the leader dies. A started agent that moves takes its
-//! task along.
+//! A person creates three tasks in the web UI. A worker's agent and a conversation on another
+//! machine do them in order, while the leader is killed. A worker's agent keeps its task when it
+//! moves.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ use crate::agents::terminal_client::{
 };
 use crate::agents::{clients, wait_for_status};
 
-/// The agents that are started: for the first task, its rework, and the third.
+/// Returns the script of the worker's agents: the first task, its rework, and the third task.
 fn started(of: Program, folder: &Path) -> Value {
     let dies = json!({"touch": folder.join("begun"), "wait_file": folder.join("killed")});
     json!([
@@ -31,7 +31,7 @@ fn started(of: Program, folder: &Path) -> Value {
     ])
 }
 
-/// The conversation: it judges the first task, and does the second.
+/// Returns the script of the conversation that reviews the first task and does the second.
 fn reviewer_script(of: Program, folder: &Path) -> Value {
     let woken = |by: &str| step(of.tool("read", json!({})), json!({"after": by}));
     let judge = |action: &str, why: &str, seen: &str| {
@@ -66,7 +66,7 @@ async fn work(new: Program, there: Program) {
     repository(&shop).await;
     repository(&folder.join("lap/project")).await;
     let model = Model::start(folder, "desk", &started(new, folder)).await;
-    // That writes the program's settings.
+    // Building the command writes the client's settings.
     drop(new.command(&clients, &home, &model));
     let desk = machine("desk", &clients, &home, &model);
     let (other, judge) = (Home::new(folder, "lap"), reviewer_script(there, folder));

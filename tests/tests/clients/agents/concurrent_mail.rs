@@ -1,5 +1,5 @@
-//! Two conversations of Claude Code in one folder write to each other at the same time: each keeps
-//! its identity, its name and its place in what it reads.
+//! Two Claude Code conversations in one folder message each other concurrently. Each keeps its
+//! identity, name and read cursor.
 
 use nexus_tests::command;
 use nexus_tests::process::{Node, text};
@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use crate::agents::terminal_client::{Program, TerminalClient, step, wait_for_marker};
 use crate::agents::{clients, wait_for_status};
 
-/// How many messages each of them sends.
+/// The number of messages that each sends.
 const MESSAGES: usize = 100;
-/// How many of them the model sends at once; it looks for news in between.
+/// The number of messages per batch. The model reads between batches.
 const AT_ONCE: usize = 10;
 
 /// Returns the message of a conversation with that number.

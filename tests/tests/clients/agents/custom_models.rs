@@ -1,4 +1,4 @@
-//! A model that was added to a machine works in the real Codex, and its key stays in one file.
+//! A custom model endpoint works with the real Codex, and its API key stays in one file.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -22,7 +22,7 @@ async fn add(desk: &Node, name: &str, url: &str, more: &[&str]) -> Value {
     Running::with_stdin(add, format!("{KEY}\n").as_bytes()).wait(TIMEOUT).await.success().json()
 }
 
-/// Gives the session of a run its next message, as the page does: without the name of its model.
+/// Sends the next prompt to a run's session without naming its model, as the web UI does.
 async fn resume(desk: &Node, run: &Value) -> Result<Value, String> {
     let id = &run["session_id"];
     let prompt = json!({"agent": "codex", "text": "more", "session_id": id, "wait": true});

@@ -1,4 +1,4 @@
-//! A machine with single rights has the real programs work, and comes to no more through them.
+//! A guest machine with limited permissions runs the real agents, and cannot escalate through them.
 
 use nexus_tests::command;
 use nexus_tests::process::{Node, text, wait_upgraded};
@@ -10,7 +10,7 @@ use crate::agents::clients;
 use crate::agents::remote_control::{machine, set_permissions};
 use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program};
 
-/// Has an agent on the desk do something, whose owner allows whatever it asks; returns the run.
+/// Runs a prompt on the desk, grants every approval, and returns the finished run.
 async fn run(desk: &Node, sofa: &Node, prompt: &Value) -> Value {
     let begun = sofa.http().post("/api/coding/send", prompt).await.unwrap();
     let path = format!("/api/coding/runs/{}", text(&begun["id"]));

@@ -1,5 +1,5 @@
-//! Turns that do not end by themselves: their user presses Esc, or the model's API refuses. Claude
-//! Code tells no hook of the first. Whoever was to be woken still is.
+//! An agent can still be woken after Esc or a model API error ends its turn. Claude Code fires no
+//! hook for Esc.
 
 use std::path::Path;
 
@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use crate::agents::terminal_client::{Program, TerminalClient, step};
 use crate::agents::{Fault, converse, wait_for_status};
 
-/// What the user types, and the model works on.
+/// The prompt of the interrupted turn.
 const WORK: &str = "count the stars";
-/// A file that says that the turn goes on.
+/// A file that marks the turn as running.
 const BUSY: &str = "busy";
 /// A file for which the model or its command waits.
 const LATE: &str = "late";
 
-/// What ends a turn.
+/// The cause of an interrupted turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Interruption {
     /// Esc, while the model answers.
@@ -32,7 +32,7 @@ impl Interruption {
     pub(crate) fn step(self, of: Program, folder: &Path) -> Value {
         let busy = folder.join(BUSY);
         let late = folder.join(LATE);
-        // Codex only looks away from a command that is interrupted: this one ends then.
+        // Codex does not kill an interrupted command, so this one ends when the file appears.
         let command = format!(
             "touch '{}'; until [ -e '{}' ]; do sleep 0.1; done",
             busy.display(),
@@ -49,7 +49,7 @@ impl Interruption {
         }
     }
 
-    /// Has a turn begin, and end like this; another node sees both.
+    /// Starts a turn and interrupts it, and checks that another node sees both.
     pub(crate) async fn trigger(self, client: &TerminalClient, node: &Node, folder: &Path) {
         client.type_until(WORK, || folder.join(BUSY).exists()).await;
         wait_for_status(node, "answerer", "working").await;

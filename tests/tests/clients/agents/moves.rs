@@ -1,5 +1,5 @@
-//! A conversation moves to another machine in the middle of a task, or its machine loses power: it
-//! goes on there with its history, its inbox and its files, and nothing is done twice.
+//! A conversation moves to another machine mid-task, or resumes from a copy after a power loss. It
+//! keeps its history, inbox and files, and nothing is done twice.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,12 +17,12 @@ use crate::agents::remote_control::{
 };
 use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program, TerminalClient, step};
 
-/// How the conversation leaves its machine.
+/// The reason why the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scenario {
-    /// Somebody moves it while it works.
+    /// A person moves it while it works.
     Moved,
-    /// The power goes; another machine has a copy.
+    /// The machine loses power, and another one has a copy.
     PowerLoss,
 }
 
@@ -94,7 +94,8 @@ async fn is_running(file: &Path) -> bool {
     processes.iter().flat_map(|it| &it.arguments).any(|it| it.contains(file.to_str().unwrap()))
 }
 
-/// Checks that each machine has used what its model was asked, though both files have more.
+/// Checks that each machine counts only its own model's tokens, although both session files have
+/// more.
 async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
     let used = node.nexus(&["usage", "--by", "machine", "--json"]).await.json();
     for (place, (machine, model)) in models.into_iter().enumerate() {
@@ -139,7 +140,7 @@ async fn check_move(program: Program, scenario: Scenario) {
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
         let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
     }
-    // What its user on the sofa has set up, without a session yet.
+    // The sofa has the client installed, but no session yet.
     let _command = program.command(&clients, &there, &model_there);
     program.connect(&sofa, &there).await;
     set_permissions(&there, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));

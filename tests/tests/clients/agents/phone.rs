@@ -1,4 +1,4 @@
-//! Somebody on the sofa, with the pages on a phone.
+//! The web UI on a phone.
 
 use std::path::Path;
 
@@ -7,14 +7,14 @@ use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use serde_json::json;
 
-/// A browser of that size, with the pages of one node.
+/// A phone-sized browser that is signed in to one node.
 pub(crate) struct Phone {
     browser: Browser,
     url: String,
 }
 
 impl Phone {
-    /// Opens the pages as anna, or says why there is no browser.
+    /// Signs in to the web UI as anna, or skips the test if there is no browser.
     pub(crate) async fn at(node: &Node) -> Option<Self> {
         let started = Browser::start().await;
         let mut browser = started.map_err(|why| skip("a phone", why)).ok()?;
@@ -31,7 +31,7 @@ impl Phone {
     pub(crate) fn shows(&mut self, words: &str) {
         let has = format!("document.querySelector('main').innerText.includes({})", json!(words));
         self.browser.wait_for(&has);
-        // To look at: NEXUS_TEST_PICTURES=FOLDER.
+        // Set NEXUS_TEST_PICTURES=FOLDER to save screenshots.
         if let Some(folder) = std::env::var_os("NEXUS_TEST_PICTURES") {
             let name = words.replace(|letter: char| !letter.is_alphanumeric(), "-");
             self.browser.screenshot(&Path::new(&folder).join(format!("phone-{name}.png")));

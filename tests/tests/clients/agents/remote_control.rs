@@ -1,5 +1,5 @@
-//! A session that somebody has begun in a terminal is read, stopped and continued on another
-//! machine's page, and what it asks is answered there.
+//! A session that was started in a terminal is read, stopped, resumed and approved from another
+//! machine's web UI.
 
 use std::path::Path;
 
@@ -16,13 +16,13 @@ use crate::agents::terminal_client::{
     CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
 };
 
-/// What the user types, and the agent works on.
+/// The prompt that starts a long command.
 pub(crate) const WORK: &str = "count the stars";
 
 /// Returns a step that runs a command until its turn is ended.
 pub(crate) fn busy_step(of: Program, folder: &Path) -> Value {
     let (busy, late) = (folder.join("busy"), folder.join("late"));
-    // Codex only looks away from a command that is interrupted: this one ends then.
+    // Codex does not kill an interrupted command, so this one ends when the file appears.
     let command = format!(
         "touch '{}'; until [ -e '{}' ]; do sleep 0.1; done",
         busy.display(),
@@ -75,7 +75,7 @@ pub(crate) fn approval_step(of: Program, folder: &Path, name: &str) -> Value {
     step(of.asking(&format!("mkdir '{}'", folder.join(name).display())), json!({"after": name}))
 }
 
-/// Has the agent ask twice, with its dialog on the screen: once it may, once not.
+/// Triggers two approval dialogs, and allows one and denies the other from the phone.
 async fn answer_approvals(
     program: Program,
     client: &TerminalClient,
@@ -133,7 +133,7 @@ async fn check_remote_control(program: Program) {
     phone.tap("button[value=interrupt]");
     session(sofa, "desk", false).await;
     std::fs::write(folder.join("late"), "").unwrap();
-    // Whoever sits there goes on as after a key of their own.
+    // The local user continues as after pressing Esc.
     client.type_until("go on", || folder.join("here").exists()).await;
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
     assert!(!client.model.requests().iter().any(went_on), "{client}");

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::agents::terminal_client::{Program, TerminalClient};
 use crate::agents::{clients, wait_for_status};
 
-/// How often the person says something.
+/// The seconds between two messages of the person.
 const ROUND: u64 = 60;
 
 fn reply_script(of: Program, name: &str) -> Value {

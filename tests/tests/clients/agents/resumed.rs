@@ -15,8 +15,8 @@ use crate::agents::{answers, clients, wait_for_status};
 
 const DAY_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The one that writes. Who is away has no name, so the first attempt is refused, and says what
-/// would be right.
+/// Returns the sender's script. An offline conversation has no name, so the first attempt fails,
+/// and the error gives its id.
 fn asks(of: Program, folder: &Path) -> Value {
     let file = |name: &str| json!(folder.join(name));
     let id = "(claude|codex):[0-9a-f-]{36}";
@@ -67,7 +67,7 @@ async fn check_resume(answerer: Program) {
     let (_, session) = id.split_once(':').unwrap();
     resume.args([if answerer == Program::Claude { "--resume" } else { "resume" }, session]);
     let answering = TerminalClient::start(answerer, "answering", model, &resume).await;
-    // The hooks of Codex say nothing before its user does.
+    // Codex runs no hook before its first prompt.
     if answerer == Program::Codex {
         answering.prompt("good morning").await;
     }

@@ -1,4 +1,4 @@
-//! A client in a terminal beside its node, with the model that answers it.
+//! A real client in a terminal, connected to a node and driven by a scripted model.
 
 use std::fmt;
 use std::path::Path;
@@ -13,12 +13,12 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// How long a client may take from one point of the script to the next.
+/// The timeout from one marker of a script to the next.
 pub(crate) const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
-/// How long a key may have no effect before it is pressed again.
+/// The delay after which a key without effect is pressed again.
 const KEY_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// What the clients are.
+/// A client, and the mode in which it runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Program {
     Claude,
@@ -34,7 +34,7 @@ impl Program {
         if self == Self::Claude { "claude" } else { "codex" }
     }
 
-    /// Returns what stands before the line where its user types.
+    /// Returns the symbol in front of the input line.
     fn prompt(self) -> &'static str {
         if self == Self::Claude { "❯" } else { "›" }
     }
@@ -106,7 +106,7 @@ pub(crate) struct TerminalClient {
     pub(crate) terminal: Terminal,
     pub(crate) model: Model,
     name: &'static str,
-    /// What Codex's terminals share; it ends with this one.
+    /// The shared Codex server, killed on drop.
     _server: Option<Running>,
 }
 
@@ -212,7 +212,7 @@ impl TerminalClient {
         assert_eq!(self.model.mismatch(), None, "{self}");
     }
 
-    /// Its user closes the terminal. The model stays, for whoever goes on with the conversation.
+    /// Closes the terminal, and returns the model so that the conversation can be resumed.
     pub(crate) fn close(self) -> Model {
         self.model
     }
@@ -221,7 +221,7 @@ impl TerminalClient {
     pub(crate) fn assert_read_once(&self, message: &str) -> Value {
         let steps = self.model.steps();
         let results = steps.iter().filter_map(|(_, result)| result.as_str());
-        // Codex says more than the result.
+        // Codex puts text before the JSON result.
         let read = results.filter_map(|text| Some(&text[text.find('{')?..]));
         let read = read.filter_map(|text| serde_json::from_str::<Value>(text).ok());
         let messages = read.filter_map(|read| read["messages"].as_array().cloned()).flatten();
@@ -238,7 +238,7 @@ impl fmt::Display for TerminalClient {
     }
 }
 
-/// All who take part, to be shown if they do not come to a point of the script.
+/// Displays all clients when a script does not reach its marker.
 struct All<'a>(&'a [&'a TerminalClient]);
 
 impl fmt::Display for All<'_> {
@@ -247,7 +247,7 @@ impl fmt::Display for All<'_> {
     }
 }
 
-/// Waits for a point of the script.
+/// Waits until a script creates the marker file `point`.
 pub(crate) async fn wait_for_marker(folder: &Path, point: &str, terminals: &[&TerminalClient]) {
     wait::until(point, CLIENT_TIMEOUT, async || {
         terminals.iter().for_each(|client| client.check());

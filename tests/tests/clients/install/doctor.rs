@@ -1,4 +1,4 @@
-//! `nexus doctor`: each thing that is wrong comes with what mends it, and then it is right.
+//! `nexus doctor` reports each problem with a fix, and the fix works.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -133,7 +133,7 @@ async fn doctor_reports_duplicate_mcp_servers() {
     }
 }
 
-/// Answers each path as a node did, over and over; returns where. The thread ends with the test.
+/// Serves canned responses by path, and returns the URL. The thread ends with the test.
 fn replay(answers: BTreeMap<&'static str, Value>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -145,14 +145,14 @@ fn replay(answers: BTreeMap<&'static str, Value>) -> String {
             let path = request.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
             let body = answers.get(path).unwrap_or(&Value::Null).to_string();
             let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
-            // Whoever has gone needs no answer.
+            // The client may have disconnected.
             write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).ok();
         }
     });
     format!("http://{address}")
 }
 
-/// No test can set the clock of a machine: the node's own words are changed.
+/// A test cannot set the machine's clock, so this one edits the node's responses.
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_reports_clock_skew() {
     let node = Node::bootstrap("desk").await;
@@ -181,8 +181,8 @@ async fn doctor_reports_clock_skew() {
     }
 }
 
-/// What the node says of conversations that nothing wakes, as after Esc in Codex without its shared
-/// server.
+/// Replays a node's report of conversations that cannot be woken, as after Esc in Codex without its
+/// shared server.
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_does_not_suggest_reinstalling_an_installed_client() {
     let folder = tempfile::tempdir().unwrap();

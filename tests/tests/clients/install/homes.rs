@@ -1,18 +1,18 @@
-//! Homes as people have them: what stands in the settings of their clients before nexus comes.
+//! Sample home folders, with client settings from before `nexus install`.
 
 /// A home before nexus comes.
 pub(super) struct Home {
-    /// What is special about it.
+    /// A description of the sample.
     pub(super) name: &'static str,
     /// Its files: the path, and what is in it.
     pub(super) files: &'static [(&'static str, &'static str)],
     /// Its links, and where they lead.
     pub(super) links: &'static [(&'static str, &'static str)],
-    /// Whether the files begin with a byte order mark, and their lines end as on Windows.
+    /// Set if the files have a byte order mark and CRLF line endings.
     pub(super) is_from_windows: bool,
-    /// What its user's shell sets, below the home.
+    /// Environment variables, with paths relative to the home.
     pub(super) environment: &'static [(&'static str, &'static str)],
-    /// What its user gives to `nexus install` and `nexus uninstall`; `~` is the home.
+    /// Arguments of `nexus install` and `nexus uninstall`; `~` is the home.
     pub(super) arguments: &'static [&'static str],
 }
 
@@ -25,7 +25,7 @@ const PLAIN: Home = Home {
     arguments: &[],
 };
 
-/// Ten of them.
+/// The samples.
 pub(super) const HOMES: [Home; 10] = [
     Home {
         name: "codex with comments, profiles and other servers",
