@@ -25,10 +25,10 @@
 //!   `requests/too_many_open`
 //! - **No retry makes a new id:** after a broken link, a new leader or a restart of the node, the
 //!   call is sent again under the same id. `raft/src/calls/propose.rs`, `adapter/src/client.rs`;
-//!   `a_write_without_an_answer_is_asked_for_again_by_its_id`,
+//!   `write_with_unknown_outcome_is_retried_by_request_id`,
 //!   `an_answer_that_a_relay_lost_is_asked_for_again_with_the_same_id`
 //! - **An unknown outcome names the id to ask with.** `node/core/src/errors.rs`;
-//!   `a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names`
+//!   `call_to_a_hung_node_is_retried_with_the_reported_id`
 //! - **A call's id is the client's:** `requestId` in HTTP; in `_meta`, `idempotencyKey`, Claude
 //!   Code's use of a tool or Codex's call. Otherwise `nexus mcp` makes one before the first
 //!   attempt. `adapter/src/caller.rs`; `each_client_names_its_calls_in_its_own_way`,
@@ -36,12 +36,12 @@
 //! - **At `/mcp`, a call without an id has no such promise, with one exception:** if its answer
 //!   could not be written, the next identical call to that node within 60 seconds takes over its
 //!   id, once. `adapter/src/lost_responses.rs`, `node/http/src/socket.rs`;
-//!   `the_next_identical_call_takes_over_what_was_lost`,
+//!   `identical_retry_after_a_lost_response_has_one_effect`,
 //!   `a_lost_response_is_taken_over_once_within_a_minute`
 //! - **A long text or file that is sent in parts is written once, too.**
 //!   `node/tools/src/content/uploads.rs`, decision 50;
-//!   `a_long_text_under_one_request_id_is_written_once_from_wherever_it_is_repeated`,
-//!   `a_request_id_stores_once_wherever_it_is_sent`
+//!   `long_document_retried_on_any_node_is_written_once`,
+//!   `upload_with_one_request_id_is_stored_once`
 
 use alloc::format;
 use alloc::string::{String, ToString};
