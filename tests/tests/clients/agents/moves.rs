@@ -19,7 +19,7 @@ use crate::agents::terminal_client::{CLIENT_TIMEOUT, Program, TerminalClient, st
 
 /// The reason why the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Scenario {
+enum Case {
     /// A person moves it while it works.
     Moved,
     /// The machine loses power, and another one has a copy.
@@ -110,8 +110,8 @@ async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
 
 /// Waits until the desk's session has the tokens of all responses, if the test checks them later.
 /// Codex may start a command before it has recorded the tokens of that response.
-async fn recorded(desk: &Node, model: &Model, scenario: Scenario) {
-    if scenario == Scenario::PowerLoss {
+async fn recorded(desk: &Node, model: &Model, case: Case) {
+    if case == Case::PowerLoss {
         return;
     }
     wait::until("the tokens of the last response", TIMEOUT, async || {
@@ -125,7 +125,7 @@ async fn recorded(desk: &Node, model: &Model, scenario: Scenario) {
     .await;
 }
 
-async fn check_move(program: Program, scenario: Scenario) {
+async fn check_move(program: Program, case: Case) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
@@ -147,26 +147,26 @@ async fn check_move(program: Program, scenario: Scenario) {
     let client = TerminalClient::launch_in(&clients, program, "desk", (&here, model), &desk).await;
     client.terminal.shows("ready").await;
     let id = text(&session(&sofa, "desk", false).await["id"]);
-    if scenario == Scenario::PowerLoss {
+    if case == Case::PowerLoss {
         let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.success();
     }
     client.type_until("add one", || folder.join("added").exists()).await;
     session(&sofa, "desk", false).await;
-    if scenario == Scenario::PowerLoss {
+    if case == Case::PowerLoss {
         copied(&sofa, &format!("{}-{id}", program.name()), "done: added").await;
     }
     client.type_until(WORK, || folder.join("busy").exists()).await;
-    recorded(&desk, &client.model, scenario).await;
+    recorded(&desk, &client.model, case).await;
     let (writer, ping) =
         (Caller::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
-    if scenario == Scenario::PowerLoss {
+    if case == Case::PowerLoss {
         desk.kill();
     }
     let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.success().json();
     third.http().call_as(&writer, "send", ping, None).await.unwrap();
     std::fs::write(folder.join("mailed"), "").unwrap();
-    assert_eq!(moved["as_of"].is_string(), scenario == Scenario::PowerLoss, "{moved}");
-    if scenario == Scenario::PowerLoss {
+    assert_eq!(moved["as_of"].is_string(), case == Case::PowerLoss, "{moved}");
+    if case == Case::PowerLoss {
         // Its file still names the folder at the desk.
         assert_eq!(session(&sofa, "sofa", false).await["workspace"], moved["workspace"]);
         prompt(&sofa, &moved, "look at what is done already").await;
@@ -177,22 +177,19 @@ async fn check_move(program: Program, scenario: Scenario) {
     // The model was shown what was said at the desk, where nothing has happened since.
     let input = json!(model_there.requests()).to_string();
     assert!(
-        input.contains("done: added") && (input.contains(WORK) || scenario == Scenario::PowerLoss),
+        input.contains("done: added") && (input.contains(WORK) || case == Case::PowerLoss),
         "{input}"
     );
-    if scenario == Scenario::Moved {
+    if case == Case::Moved {
         assert!(!is_running(&folder.join("late")).await, "the command goes on at the desk");
         let told = || client.terminal.screen().matches("has moved to sofa").count();
         let before = told();
         client.type_until("are you there", || told() > before).await;
     }
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
-    assert!(
-        scenario == Scenario::PowerLoss || !client.model.requests().iter().any(went_on),
-        "{client}"
-    );
+    assert!(case == Case::PowerLoss || !client.model.requests().iter().any(went_on), "{client}");
     std::fs::write(folder.join("late"), "").unwrap();
-    if scenario == Scenario::Moved {
+    if case == Case::Moved {
         // It comes back, though its old terminal is still open.
         let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.success();
         prompt(&desk, &moved, "back again").await;
@@ -205,20 +202,20 @@ async fn check_move(program: Program, scenario: Scenario) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_moves_to_another_machine_mid_task() {
-    check_move(Program::Claude, Scenario::Moved).await;
+    check_move(Program::Claude, Case::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_moves_to_another_machine_mid_task() {
-    check_move(Program::CodexWithServer, Scenario::Moved).await;
+    check_move(Program::CodexWithServer, Case::Moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn claude_code_resumes_from_a_copy_after_power_loss() {
-    check_move(Program::Claude, Scenario::PowerLoss).await;
+    check_move(Program::Claude, Case::PowerLoss).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_resumes_from_a_copy_after_power_loss() {
-    check_move(Program::CodexWithServer, Scenario::PowerLoss).await;
+    check_move(Program::CodexWithServer, Case::PowerLoss).await;
 }
