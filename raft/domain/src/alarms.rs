@@ -19,14 +19,14 @@ use crate::{agents, reminders, tasks};
 pub(crate) enum Alarm {
     /// A reminder, by its number.
     Reminder,
-    /// The promise of a task, by the task's.
+    /// A task's promise, by the task's number.
     Promise,
     /// The earliest expiry among a machine's temporary grants, by its node id. State version 7.
     Grant,
 }
 
 impl Alarm {
-    /// Returns its number in keys. These numbers never change.
+    /// Returns the kind's number in keys. These numbers never change.
     pub(crate) fn number(self) -> u8 {
         match self {
             Self::Reminder => 0,
@@ -36,7 +36,7 @@ impl Alarm {
     }
 }
 
-/// Returns a moment in milliseconds since 1970, or the refusal if it is too far ahead.
+/// Resolves a time to milliseconds since 1970. Refuses a time that is too far ahead.
 pub(crate) fn resolve_time(now: Clock, when: TimeSpec) -> Result<u64, Rejection> {
     let at = if when.is_from_now { now.at.saturating_add(when.millis) } else { when.millis };
     if at.saturating_sub(now.at) > team::AHEAD_MILLIS_MAX {

@@ -1,4 +1,4 @@
-//! `apply`: one entry in, one answer out, the same on every node.
+//! Applies a log entry to the state. Every node computes the same answer.
 //!
 //! The checks run in a fixed order, which is part of the contract (`tests/scripts/order/`):
 //!
@@ -8,7 +8,7 @@
 //!    again;
 //! 4. a node's request id that was answered and forgotten is refused;
 //! 5. the entry is not too late;
-//! 6. the actor may bring this command, through this node;
+//! 6. the actor may propose this command through this node;
 //! 7. there is room to record the answer;
 //! 8. the command runs on an overlay of its own; if it is refused, its writes and events are
 //!    discarded.
@@ -44,7 +44,7 @@ use crate::{
 /// was done.
 ///
 /// # Errors
-/// A fault if the state cannot be read or written, or needs a newer program.
+/// A fault if the state cannot be read or written, or needs a newer binary.
 pub fn apply(
     store: &mut impl Store,
     entry: &Entry,
@@ -119,7 +119,8 @@ fn run_new(
     } else {
         let outcome = run_command(store, entry, now, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
-            // These may have changed the floor: by a boot, a removal, or the first node.
+            // These may have changed the watermark: by a boot, a removal, or the founding of the
+            // cluster.
             *watermark = requests::watermark(store, entry.stamp.node)?;
         }
         outcome.map_err(Rejection::truncated)
@@ -135,8 +136,8 @@ fn run_new(
     Ok(outcome)
 }
 
-/// Checks that the actor may bring this command, through this node. Returns the row of the caller,
-/// if it is one that is registered.
+/// Checks that the actor may propose this command through this node. Returns the caller's row, if
+/// the caller is registered.
 fn authorize(
     store: &impl Store,
     entry: &Entry,

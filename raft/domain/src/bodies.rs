@@ -1,6 +1,6 @@
 //! Bodies: the bytes of assets and long texts, in chunks, each body under its own number.
 //!
-//! Whatever refers to a body (an asset, a document, a project's notes) holds its number and size,
+//! A row that refers to a body (an asset, a document, a project's notes) holds its number and size,
 //! so replacing or renaming it moves no bytes (decision 121). A body never changes. Once nothing
 //! refers to it, readers no longer see it. A few chunks are deleted by the same command, many by
 //! timers.
@@ -38,16 +38,16 @@ pub use crate::bodies::uploads::{Upload, UploadFor, upload, uploads};
 /// A body: its number, and how many bytes it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Body {
-    /// Its number, which is never reused.
+    /// The body's number, which is never reused.
     #[n(0)]
     pub number: u64,
-    /// Its bytes.
+    /// The size in bytes.
     #[n(1)]
     pub size: u64,
 }
 
 impl Body {
-    /// Returns how many chunks it has.
+    /// Returns the number of chunks.
     pub(crate) fn chunks(&self) -> u64 {
         self.size.div_ceil(limits::CHUNK_BYTES)
     }
@@ -56,7 +56,7 @@ impl Body {
 /// One chunk of a body.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Chunk {
-    /// Its bytes; every chunk but the last is full.
+    /// The data; every chunk but the last is full.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub(crate) bytes: Vec<u8>,
 }
@@ -73,7 +73,7 @@ pub struct Storage {
     /// The number of assets.
     #[n(2)]
     pub assets: u64,
-    /// Their bytes.
+    /// The total size of the assets, in bytes.
     #[n(3)]
     pub asset_bytes: u64,
     /// Bytes reserved for open uploads of assets.
@@ -180,7 +180,7 @@ pub(crate) enum Text<'a> {
     Uploaded(Body, Upload),
 }
 
-/// Checks a text that is to replace `replaced`: its length, its upload, and the room for it.
+/// Checks a text that is to replace `replaced`: its length, its upload, and the quota.
 pub(crate) fn check_text<'a>(
     context: &Context<'_, impl Store>,
     field: &str,
@@ -208,7 +208,7 @@ pub(crate) fn check_text<'a>(
     if size > room { Err(text_full(field, room).into()) } else { Ok(Text::Inline(text)) }
 }
 
-/// Returns the refusal of a text for which there is no room.
+/// Returns the refusal of a text that exceeds the quota.
 fn text_full(field: &str, room: u64) -> Rejection {
     Rejection::full(format!(
         "{field}: all texts have 256 MiB, {room} bytes are free; shorten documents or notes, or \

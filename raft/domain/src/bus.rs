@@ -59,7 +59,7 @@ pub struct Agent {
     /// The agent's self-description, as JSON.
     #[n(1)]
     pub card: Option<String>,
-    /// Its newest envelopes, oldest first: id, hash, answer.
+    /// The agent's newest envelopes, oldest first: id, hash and reply.
     #[n(2)]
     sent: Vec<(String, u64, Reply)>,
 }
@@ -315,7 +315,7 @@ fn move_task(
     let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
     let reply = tasks::run_board(context, &command)?;
     if let (Move::Submit(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
-        // An agent reads no answer to a response, and works only when it is asked.
+        // An agent does not read the reply to its response, and works only on request.
         let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));
         mail::notify(context, to, &Subject::Work(task, *epoch), &text, true)?;
     }

@@ -1,6 +1,6 @@
 //! Formats milliseconds since 1970 for people, always in UTC and the same on every node.
 //!
-//! The state holds numbers. This is for text that people read: ids and refusals.
+//! The state stores times as numbers. These formats appear in ids, refusals and notifications.
 
 use alloc::format;
 use alloc::string::String;

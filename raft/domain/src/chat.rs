@@ -1,10 +1,10 @@
 //! Chat rooms: numbered messages, and a cursor for each reader (decision 106).
 //!
 //! Reading unread messages moves a cursor, so it is a command. A cursor has two positions: `taken`,
-//! up to which messages were handed out, and `seen`, up to which they certainly arrived, because
-//! the same process called again afterwards. If another process takes over the conversation, it is
-//! offered whatever is between the two again. Replies never contain texts: they are loaded from a
-//! view, by range.
+//! up to which messages were returned, and `seen`, up to which they certainly arrived, because the
+//! same process called again afterwards. If another process takes over the conversation, the
+//! messages between the two positions are delivered again. Replies never contain texts: they are
+//! loaded from a view, by range.
 //!
 //! Every meeting is a room of its own. [`crate::meetings`] decides who may post there, and what
 //! else a message changes.
@@ -53,7 +53,7 @@ pub struct Message {
     /// The time of posting, in milliseconds since 1970.
     #[n(5)]
     pub at: u64,
-    /// The node through which it came.
+    /// The node that proposed the message.
     #[n(6)]
     pub node: NodeId,
     /// For a message of the cluster itself: the caller whose action it reports, and to whom it is
@@ -134,16 +134,16 @@ pub struct Pruning {
 /// A reader's position in a room: `seen` <= `taken` <= `offered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Cursor {
-    /// The last message handed to the current process.
+    /// The last message returned to the current process.
     #[n(0)]
     pub taken: u64,
     /// The last message that certainly arrived.
     #[n(1)]
     pub seen: u64,
-    /// The process that was given them.
+    /// The process that took those messages.
     #[n(2)]
     pub incarnation: u64,
-    /// The last message handed to any process. Messages up to it are marked `again`.
+    /// The last message returned to any process. Messages up to it are marked `again`.
     #[n(3)]
     pub offered: u64,
 }
@@ -200,7 +200,7 @@ pub fn last_pruning(state: &impl Read) -> Result<Option<Pruning>, Fault> {
     tables::PRUNING.get(state, ())
 }
 
-/// Returns up to which number messages were pruned.
+/// Returns the number of the last pruned message.
 fn pruned(state: &impl Read, room: &Room) -> Result<u64, Fault> {
     Ok(room_state(state, room)?.pruned.unwrap_or_default())
 }
@@ -272,7 +272,7 @@ pub fn after(state: &impl Read, room: &Room, id: u64, count: usize) -> Result<Ve
     read(state, room, id, Direction::Forward, count)
 }
 
-/// Reads messages after a number in either direction, as many as fit one answer.
+/// Reads messages after a number in either direction, as many as fit one page.
 fn read(
     state: &impl Read,
     room: &Room,
@@ -295,7 +295,7 @@ fn read(
     Ok(found.messages)
 }
 
-/// The messages of one answer.
+/// The messages that one query returns.
 struct Page {
     messages: Vec<Message>,
     count_max: usize,
@@ -340,7 +340,8 @@ pub fn unread(state: &impl Read, room: &Room, reader: &str) -> Result<bool, Faul
     Ok(has_gap || has_news(state, room, from, reader)?)
 }
 
-/// Returns what a `Take` with this limit would give the reader's current process, as one range.
+/// Returns the range of messages that a `Take` with this limit would give the reader's current
+/// process.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -385,7 +386,7 @@ pub(crate) fn read_up_to(state: &impl Read, room: &Room, reader: &str) -> Result
     Ok(reading.map_or(cursor.taken, |reading| resume_point(&cursor, reading.incarnation)))
 }
 
-/// A summary of what others said in a room after a number.
+/// A summary of other senders' messages in a room, after a message number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageSummary {
     /// The number of messages by others that were found.
@@ -402,9 +403,9 @@ pub struct MessageSummary {
     pub upto: u64,
 }
 
-/// Returns a summary of what is news to a reader after a number. It scans up to 4,096 messages or 4
-/// MiB of text for the first one, and stops after 512 messages or 1 MiB in all once it has found
-/// one.
+/// Summarizes the messages after a number that are news to a reader. It scans up to 4,096 messages
+/// or 4 MiB of text for the first one, and stops after 512 messages or 1 MiB in all once it has
+/// found one.
 pub(crate) fn news(
     state: &impl Read,
     room: &Room,

@@ -1,7 +1,7 @@
-//! The cluster's time: ticks for timers, and a clock for people (decision 104).
+//! The cluster's time: ticks for timers, and a wall-clock time for display (decision 104).
 //!
-//! A tick is a millisecond of the cluster's life. Ticks never run faster than real time, so a
-//! leader with a wrong wall clock makes nothing expire early. The clock for people follows the
+//! A tick is a millisecond of the cluster's uptime. Ticks never run faster than real time, so a
+//! leader with a wrong wall clock makes nothing expire early. The displayed time follows the
 //! leader's wall clock, but gains or loses at most a tenth of the ticks that have passed; a larger
 //! correction is an entry of its own.
 
@@ -18,10 +18,10 @@ const STEP_MILLIS_MIN: u64 = 2_000;
 /// The cluster's clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Clock {
-    /// Milliseconds of the cluster's life.
+    /// The cluster's uptime in milliseconds.
     #[n(0)]
     pub tick: u64,
-    /// Milliseconds since 1970, for people.
+    /// The displayed time, in milliseconds since 1970.
     #[n(1)]
     pub at: u64,
 }

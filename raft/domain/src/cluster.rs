@@ -83,13 +83,13 @@ pub struct Member {
     /// Its public key (SPKI, DER).
     #[cbor(n(2), with = "minicbor::bytes")]
     pub public_key: Vec<u8>,
-    /// Identifies its machine.
+    /// The id of the member's host.
     #[n(3)]
     pub host: String,
     /// The member's addresses, best first.
     #[n(4)]
     pub addresses: Vec<String>,
-    /// The role that it was invited to.
+    /// The role that the member's invite specified.
     #[n(5)]
     pub role: Role,
     /// The newest state version that its binary supports; 0 until its first start.
@@ -155,7 +155,7 @@ pub fn member(state: &impl Read, node: NodeId) -> Result<Option<Member>, Fault> 
     tables::MEMBERS.get(state, node)
 }
 
-/// Returns a member, or the refusal if there is no such one.
+/// Returns a member, or a `NotFound` refusal.
 pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, CommandError> {
     match member(state, node)? {
         Some(member) => Ok(member),
@@ -163,7 +163,7 @@ pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, Comman
     }
 }
 
-/// Returns a node's name for people.
+/// Returns a node's display name.
 pub(crate) fn display_name(state: &impl Read, node: NodeId) -> Result<String, Fault> {
     Ok(member(state, node)?.map_or_else(|| format!("node {node}"), |member| member.name))
 }

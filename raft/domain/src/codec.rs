@@ -1,8 +1,9 @@
 //! Encoding of proposals, entries and stored values. The bytes are fixed by `tests/golden/`.
 //!
 //! Each begins with a version byte. Proposals and entries are strict: they are decoded, encoded
-//! again and compared, because a field that one program skips and another obeys would make two
-//! states out of one log (decision 14). Stored values are lenient: unknown fields are ignored.
+//! again and compared, because a field that one binary ignores and another applies would produce
+//! different states from the same log (decision 14). Stored values are lenient: unknown fields are
+//! ignored.
 //!
 //! An entry is the version byte, the stamp, and the proposal as it was received. So a leader can
 //! stamp the bytes that a member sent without encoding them again.
@@ -53,7 +54,7 @@ pub fn encode_proposal(proposal: &Proposal) -> Vec<u8> {
 /// Decodes a proposal strictly.
 ///
 /// # Errors
-/// If it is too large, from a newer program, damaged, or not in canonical form.
+/// If it is too large, from a newer binary, damaged, or not in canonical form.
 pub fn decode_proposal(bytes: &[u8]) -> Result<Proposal, DecodeError> {
     let mut decoder = begin(bytes)?;
     proposal(&mut decoder)
@@ -72,7 +73,7 @@ pub fn encode_entry(stamp: &Stamp, proposal: &Proposal) -> Vec<u8> {
 /// Decodes the entry at a log index strictly.
 ///
 /// # Errors
-/// If it is too large, from a newer program, damaged, or not in canonical form.
+/// If it is too large, from a newer binary, damaged, or not in canonical form.
 pub fn decode_entry(index: u64, bytes: &[u8]) -> Result<Entry, DecodeError> {
     let mut decoder = begin(bytes)?;
     let stamp: Stamp = strict(&mut decoder)?;

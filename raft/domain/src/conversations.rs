@@ -1,9 +1,9 @@
 //! Conversations and instances: their identity, home node and status.
 //!
-//! A conversation is at home on the node through which it last registered; only entries of that
-//! node may speak for it (decision 115). Its id comes from its client and never changes. Its name
-//! is unique among those that are not offline. Its cursors and request ids belong to the id, so
-//! they move with it.
+//! A conversation's home is the node through which it last registered; only entries of that node
+//! may act for it (decision 115). Its id comes from its client and never changes. Its name is
+//! unique among the conversations that are not offline. Its cursors and request ids belong to the
+//! id, so they move with it.
 
 mod closed;
 mod commands;
@@ -69,7 +69,7 @@ pub struct CallerRow {
     /// The time of the last activity, to the minute, in milliseconds since 1970.
     #[n(11)]
     pub last_active_at: u64,
-    /// The tick of that.
+    /// The same time, as a tick.
     #[n(12)]
     pub last_active_tick: u64,
     /// True if the conversation waits for messages at the end of its turns; `None` means false.
@@ -94,7 +94,7 @@ impl CallerRow {
 /// The number of conversations and instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Totals {
-    /// All of them, including offline ones.
+    /// The number of callers, including offline ones.
     #[n(0)]
     pub(crate) count: u64,
 }
@@ -212,8 +212,8 @@ fn named(state: &impl Read) -> Result<Option<Vec<CallerRow>>, Fault> {
     Ok(Some(found))
 }
 
-/// Returns those of the most recently active conversations that are wanted and were active since a
-/// time: the latest of them, at most `limit`.
+/// Returns at most `limit` conversations that match `wanted` and were active since a time, most
+/// recently active first.
 fn recently_active(
     state: &impl Read,
     since: u64,

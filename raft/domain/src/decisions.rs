@@ -110,7 +110,7 @@ pub struct Reopening {
 }
 
 impl Decision {
-    /// Returns how many equal votes decide it.
+    /// Returns the number of votes that an option needs to win.
     #[must_use]
     pub fn needed(&self) -> usize {
         let percent = usize::try_from(self.motion.percent).unwrap_or(100);
@@ -123,7 +123,7 @@ impl Decision {
         self.votes.iter().filter(|vote| vote.option == option).count()
     }
 
-    /// Returns its one timer.
+    /// Returns the decision's timer.
     pub(crate) fn timer(&self) -> Due {
         Due {
             due: self.until_tick,
@@ -272,7 +272,7 @@ fn validated(given: &Motion) -> Result<Motion, Rejection> {
 /// Resolves an option by its text, or else by its number.
 fn resolve_option(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
     let given = given.trim();
-    // Among options that are numbers themselves, a number that is none of them is a slip.
+    // If an option is itself a number, a number that matches no option is a mistake.
     let counts = options.iter().all(|option| option.parse::<usize>().is_err());
     let numbered = || options.get(given.parse::<usize>().ok().filter(|_| counts)?.checked_sub(1)?);
     let found = options.iter().find(|option| option.eq_ignore_ascii_case(given)).or_else(numbered);

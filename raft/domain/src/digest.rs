@@ -4,8 +4,8 @@
 //! A digest is the sum modulo 2^256 of the SHA-256 of each row (length of the key, key, value). So
 //! an update costs only as much as it changes, and the order of changes does not matter. `content`
 //! covers the families' rows; `bookkeeping` covers clock, versions, request records and timers. The
-//! rows of the consensus side (table `00`) and the digests themselves are in neither. The record of
-//! a refusal counts by its code and not by its text, which two versions of the program may word
+//! rows of the Raft layer (table `00`) and the digests themselves are in neither. The record of a
+//! refusal counts by its code and not by its text, which two versions of the binary may word
 //! differently.
 
 use alloc::vec::Vec;
@@ -61,7 +61,7 @@ pub fn seal<R: Read>(batch: &mut Overlay<R>, last_index: u64) -> Result<(), Faul
     }
     let digests = sums.digests();
     batch.put(&[tables::DIGESTS], encode(&digests))?;
-    // There is nothing to compare at index 0: that entry is internal to the consensus side.
+    // There is nothing to compare at index 0: that entry is internal to the Raft layer.
     if last_index > 0 && last_index.checked_rem(DIGEST_STRIDE) == Some(0) {
         batch.put(&mark_key(last_index), encode(&digests))?;
         let kept = DIGEST_STRIDE.saturating_mul(DIGEST_MARKS_MAX);
@@ -95,7 +95,7 @@ pub fn kept(state: &impl Read, index: u64) -> Result<Option<Digests>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn history(state: &impl Read) -> Result<Vec<Mark>, Fault> {
-    // States of earlier programs may have a mark at index 0, which means nothing.
+    // States written by older binaries may have a mark at index 0, which means nothing.
     let marks = KeyRange { start: mark_key(1).into(), ..KeyRange::prefix(&[tables::DIGEST_MARKS]) };
     let rows = state.scan(marks, Direction::Forward);
     rows.map(|row| {
@@ -172,7 +172,7 @@ struct Sums {
 }
 
 impl Sums {
-    /// Returns the sum that a key counts towards; `None` for the consensus side and the digests.
+    /// Returns the sum that a key counts towards; `None` for the Raft layer and the digests.
     fn of(&mut self, key: &[u8]) -> Option<&mut Sum> {
         match key.first() {
             None | Some(0x00 | &tables::DIGESTS | &tables::DIGEST_MARKS) => None,

@@ -29,7 +29,7 @@ pub struct Document {
     /// Its title.
     #[n(1)]
     pub title: String,
-    /// Its text; [`content`] gives it.
+    /// The text's body; [`content`] loads it.
     #[n(2)]
     pub body: Body,
     /// The time of the last write, in milliseconds since 1970.
@@ -49,7 +49,7 @@ pub struct Document {
 /// The strategy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Strategy {
-    /// Its text; [`content`] gives it.
+    /// The text's body; [`content`] loads it.
     #[n(0)]
     pub body: Body,
     /// The time of the last write, in milliseconds since 1970.

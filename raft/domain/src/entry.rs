@@ -1,8 +1,8 @@
 //! Log entries: a proposal, and the stamp that the leader adds.
 //!
 //! A member makes the [`Proposal`], the leader adds the [`Stamp`] (the time, and the node whose
-//! certificate brought it), and the position in the log gives the index. The encoding of these
-//! types must never change: entries stay readable forever.
+//! certificate authenticated the proposal), and the position in the log gives the index. The
+//! encoding of these types must never change: entries stay readable forever.
 
 use alloc::string::String;
 
@@ -84,10 +84,10 @@ pub struct Proposal {
 /// The time and origin that the leader adds to a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stamp {
-    /// Milliseconds of the cluster's life (decision 104); never faster than real time.
+    /// The cluster's uptime in milliseconds (decision 104); never faster than real time.
     #[n(0)]
     pub tick: u64,
-    /// Milliseconds since 1970, for people; bounded by how far the tick moved.
+    /// The displayed time, in milliseconds since 1970; bounded by how far the tick moved.
     #[n(1)]
     pub at: u64,
     /// The node that made the proposal, as proved by its certificate or its signature.

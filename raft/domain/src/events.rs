@@ -23,7 +23,7 @@ pub struct EventRow {
     /// The time of the event, in milliseconds since 1970.
     #[n(0)]
     pub at: u64,
-    /// The tick of that.
+    /// The same time, as a tick.
     #[n(1)]
     pub tick: u64,
     /// The id of the acting conversation or instance, or a node's name.
@@ -35,10 +35,10 @@ pub struct EventRow {
     /// The target of the action.
     #[n(4)]
     pub target: Option<String>,
-    /// Details for people.
+    /// Human-readable details.
     #[n(5)]
     pub detail: Option<String>,
-    /// The node through which it was done.
+    /// The node that proposed the action.
     #[n(6)]
     pub node: NodeId,
 }

@@ -23,9 +23,9 @@
 //!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
 //!    which holds long texts and files. Pending information for a conversation is in one of three
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
-//!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
-//!    [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by mail;
-//!    [`bus`] lets the agents of 0xAgent take part in them.
+//!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
+//!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
+//!    agents of 0xAgent take part in them.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share.
 //!
@@ -41,7 +41,7 @@
 //! 3. Implement it in its family: a line in `run`, and a function that first makes all checks in a
 //!    fixed order, then all writes, and then adds the events that wake waiters. It depends on
 //!    nothing but its `Context`. If something is due later, add a `DueKind` and a line in `fire`
-//!    ([`system`]). Add queries for whoever reads the result.
+//!    ([`system`]). Add the queries that read the result.
 //! 4. Add to `invariants` what must hold between its rows and others.
 //! 5. Test it: one script for each situation, including every refusal, in
 //!    `tests/scripts/<family>/`; `tests/domain/script/` defines the words of the scripts. Teach

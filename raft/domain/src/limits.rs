@@ -1,8 +1,8 @@
 //! Every bound of the state machine, with its reason.
 //!
-//! Each says what happens when it is reached: a refusal that names the field, a cut, or work that
-//! is left to the next entry. Nothing is unbounded. They are grouped by family; `assertions` proves
-//! how they relate.
+//! Each bound says what happens when it is reached: a refusal that names the field, truncation, or
+//! work that is left to the next entry. Nothing is unbounded. The bounds are grouped by family;
+//! `assertions` checks the relations between them.
 
 mod assertions;
 pub mod team;
@@ -63,13 +63,13 @@ pub const MEMBERS_MAX: usize = 128;
 /// days.
 pub const GONE_TICKS: u64 = 30 * DAY_TICKS;
 
-/// Voters in one note: at most five are planned, and a joint change names both sets.
+/// Voters in one `Voters` command: at most five are planned, and a joint change names both sets.
 pub const VOTERS_MAX: usize = 16;
 
 /// Characters of a member's name, so that it fits a line of `nexus status`.
 pub const MEMBER_NAME_CHARS_MAX: usize = 48;
 
-/// Bytes of what identifies a machine.
+/// Bytes of a host id.
 pub const HOST_BYTES_MAX: usize = 200;
 
 /// Addresses of one member; a machine with more interfaces sends its best ones.
@@ -88,10 +88,10 @@ pub const AUTHORITY_BYTES_MAX: usize = 8 * 1024;
 pub const SIGNERS_MAX: usize = 8;
 
 /// Authorities that are remembered after they were replaced: a machine that was away for more of
-/// them still finds the members that it knows. Each makes every greeting of a connection longer.
+/// them still finds the members that it knows. Each one makes every connection handshake longer.
 pub const FORMER_AUTHORITIES_MAX: usize = 4;
 
-/// Bytes of the program's version.
+/// Bytes of the binary's version.
 pub const SOFTWARE_BYTES_MAX: usize = 100;
 
 /// Invites that are kept at once, including used ones; more would be a script out of control.
@@ -168,12 +168,12 @@ pub const WATCHES_MAX: usize = 64;
 /// The maximum duration of such a wait, in ticks: 24 hours, as in n2n-nexus.
 pub const WATCH_TICKS: u64 = DAY_TICKS;
 
-/// Callers that one `Fire` notifies of ended turns; each takes a notice and the two rows of a
+/// Watchers that one `Fire` notifies of ended turns; each takes a notice and the two rows of a
 /// watch.
 pub const WATCHERS_NOTIFIED_MAX: usize = 40;
 
-/// Conversations that one step looks at when a node is down, among those that somebody waits for.
-/// The ends of their turns are in one row until everybody was notified.
+/// Conversations that one step looks at when a node is down, among the watched ones. Their ended
+/// turns stay in one row until all watchers are notified.
 pub const DOWN_SCANNED_MAX: usize = 120;
 
 /// Characters of a chat message (n2n-nexus: 1 to 32,000).
@@ -246,14 +246,14 @@ pub const ASSETS_QUOTA: u64 = 1024 * 1024 * 1024;
 pub const ASSETS_QUOTA_MAX: u64 = 64 * 1024 * 1024 * 1024;
 
 /// Bytes of all texts and their uploads. They are counted apart from assets, so that large files
-/// never keep anybody from writing.
+/// never block the writing of texts.
 pub const TEXTS_QUOTA: u64 = 256 * 1024 * 1024;
 
-/// Open uploads. Beyond that a new one replaces the one that was silent for longest, or is refused
-/// if none is silent.
+/// Open uploads. Beyond that a new one replaces the one that was idle for longest, or is refused if
+/// none is idle.
 pub const UPLOADS_MAX: usize = 16;
 
-/// Asset uploads that may be moving at once (decision 41), so that they leave room in the log.
+/// Asset uploads that may be active at once (decision 41), so that they leave room in the log.
 pub const UPLOADS_ACTIVE_MAX: usize = 2;
 
 /// The time for which an upload counts as active after its last chunk, in ticks.
@@ -341,8 +341,7 @@ pub const TOPIC_CHARS_MAX: usize = 200;
 /// in a document.
 pub const SUMMARY_CHARS_MAX: usize = 8_000;
 
-/// Characters of a note with a stance: it is posted, and shown whenever somebody looks at the
-/// proposal.
+/// Characters of a note with a stance: it is posted, and shown with the proposal.
 pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 
 /// Meetings that are kept. Beyond that a new one replaces the archived one that started first, or
@@ -350,7 +349,7 @@ pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 pub const MEETINGS_MAX: u64 = 10_000;
 
 /// Active meetings that are searched, newest first, for one that a speaker has joined. More are
-/// never open in practice, and a message must not cost a look at all of them.
+/// never open in practice, and posting a message must not scan all of them.
 pub const OWN_MEETING_ROWS_MAX: usize = 1_024;
 
 /// The retention of an archived meeting, in ticks: a year, which leaves time to copy anything
@@ -364,26 +363,26 @@ pub const MEETING_MESSAGES_MAX: u64 = 100_000;
 /// Readers of one meeting, members or not: a cursor is kept as long as the meeting.
 pub const MEETING_READERS_MAX: u64 = 10_000;
 
-/// Members of one meeting: every look at a draft goes through all of them, and one reminder marks
-/// them all.
+/// Members of one meeting: every query of a draft scans all of them, and one reminder marks them
+/// all.
 pub const MEETING_MEMBERS_MAX: usize = 200;
 
 /// Meetings that may have news for a conversation when it joins another one: each of its hooks
-/// looks at all of them. Only active meetings can keep it from joining; of the ended ones with
-/// news, the oldest are dropped.
+/// scans all of them. Only active meetings can keep it from joining; of the ended ones with news,
+/// the oldest are dropped.
 pub const MEETINGS_JOINED_MAX: usize = 128;
 
 /// Meetings that may have news for a conversation in any case: reopening can take it beyond the
-/// number that it may join. One look for news goes through all of them.
+/// number that it may join. One query for news scans all of them.
 pub const NEWS_MEETINGS_MAX: usize = 512;
 
-/// Messages that one look for news counts; beyond that a notice says that there are more.
+/// Messages that one query for news counts; beyond that a notice says that there are more.
 pub const NEWS_ROWS_MAX: usize = 512;
 
 /// Senders that the news of a meeting name.
 pub const NEWS_SENDERS_MAX: usize = 5;
 
-/// Stances on one proposal: every look at it goes through all of them.
+/// Stances on one proposal: every query of the proposal scans all of them.
 pub const STANCES_MAX: usize = 500;
 
 /// Stances on one proposal beyond which only members can add more, so that they always can.
@@ -402,8 +401,8 @@ pub const MEETING_SHOWN_MAX: usize = 200;
 /// Meetings that one call lists (n2n-nexus `list_meetings`).
 pub const MEETINGS_LIST_MAX: usize = 200;
 
-/// Conversations in one `MarkDelivered`; each changes its membership, the meeting and the row that
-/// says that the meeting may have news.
+/// Conversations in one `MarkDelivered`; each changes its member row, the meeting, and its row in
+/// the news index.
 pub const DELIVERED_NEWS_MAX: usize = 240;
 
 /// Tasks that the cluster keeps; beyond that a new one is refused.
@@ -527,8 +526,8 @@ pub const APPROVAL_TICKS: u64 = DAY_TICKS;
 /// assumed to be finished.
 pub const SESSION_OWNERS_MAX: usize = 10_000;
 
-/// Characters of what a machine calls an agent, a session, a tool, a run or an approval: as long as
-/// a conversation's id.
+/// Characters of the name of an agent, a session, a tool, a run or an approval: as long as a
+/// conversation's id.
 pub const AGENT_NAME_CHARS_MAX: usize = ACTOR_ID_BYTES_MAX;
 
 /// The number of entries between kept digests, at which nodes compare them.

@@ -1,11 +1,11 @@
 //! Direct messages: each conversation has an inbox of numbered messages, which it reads in order.
 //!
-//! A receipt says how far a message has come, and never more than is known. It is accepted when it
-//! is in the inbox, announced when a hook showed its first line, taken when it was handed out, seen
-//! when the reader was active again afterwards, and answered when there was a reply. These steps
-//! are marks of the inbox, so a single row moves a thousand messages. If a message lies unread for
-//! a day in which the reader's node was up, the sender is notified, and nothing else changes
-//! (decisions 45, 46).
+//! A receipt gives a message's delivery state, and never claims more than is known. A message is
+//! accepted when it is in the inbox, announced when a hook showed its first line, taken when it was
+//! returned to the reader, seen when the reader was active again afterwards, and answered when
+//! there was a reply. These states are marks in the inbox's row, so one write updates a thousand
+//! messages. If a message stays unread for a day in which the reader's node was up, the sender is
+//! notified, and nothing else changes (decisions 45, 46).
 //!
 //! A text is deleted a day after it was seen, when no repeated call can ask for it any more. The
 //! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand
@@ -37,16 +37,16 @@ use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};
 
-/// Everything about a message except its text.
+/// A message's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Envelope {
     /// The message's id, unique in the cluster and rising.
     #[n(0)]
     pub id: u64,
-    /// The conversation that it is from.
+    /// The sender's id.
     #[n(1)]
     pub from: String,
-    /// The name that it had.
+    /// The sender's name at that time.
     #[n(2)]
     pub from_name: String,
     /// The id of the message that it answers.
@@ -55,7 +55,7 @@ pub struct Envelope {
     /// The time of arrival, in milliseconds since 1970.
     #[n(4)]
     pub at: u64,
-    /// The tick of that.
+    /// The same time, as a tick.
     #[n(5)]
     pub tick: u64,
     /// The total downtime of the reader's nodes at that time, in ticks.
@@ -70,10 +70,10 @@ pub struct Envelope {
     /// The length of its text in bytes.
     #[n(9)]
     pub bytes: u64,
-    /// The node through which it came.
+    /// The node that proposed the message.
     #[n(10)]
     pub node: NodeId,
-    /// The process that spoke for the reader then; to any other one the message is history.
+    /// The reader's process at that time. For any other process, the message is history.
     #[n(11)]
     pub incarnation: u64,
     /// The id of the first reply to it.
@@ -87,13 +87,13 @@ pub struct Envelope {
 /// The machine-readable subject of a message from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Subject {
-    /// A message names the reader: room, number.
+    /// A message mentions the reader: the room, and the message's number.
     #[n(0)]
     Mention(#[n(0)] Room, #[n(1)] u64),
-    /// A task is the reader's: its number, the epoch.
+    /// A task was assigned to the reader: the task's number, and the epoch.
     #[n(1)]
     Work(#[n(0)] u64, #[n(1)] u64),
-    /// A task waits for the reader to accept or settle it.
+    /// A task needs the reader's review or attention.
     #[n(2)]
     Review(#[n(0)] u64),
     /// Any other change of a task.
@@ -102,7 +102,7 @@ pub enum Subject {
     /// The reader is asked to promise a date for a task.
     #[n(4)]
     Promise(#[n(0)] u64),
-    /// A decision waits for the reader: its number, the round.
+    /// A decision needs the reader's vote: the decision's number, and the round.
     #[n(5)]
     Vote(#[n(0)] u64, #[n(1)] u32),
     /// A decision was made.
@@ -111,7 +111,7 @@ pub enum Subject {
     /// A reminder is due.
     #[n(7)]
     Reminder(#[n(0)] u64),
-    /// Its text is an envelope for an agent of the bus.
+    /// The message's text is an envelope for an agent of the bus.
     #[n(8)]
     Envelope,
 }
@@ -138,7 +138,7 @@ pub(crate) struct Location {
     /// The owner of the inbox.
     #[n(0)]
     pub(crate) owner: String,
-    /// Its number there.
+    /// The message's number in that inbox.
     #[n(1)]
     pub(crate) number: u64,
 }
@@ -162,7 +162,7 @@ pub(crate) struct MailTotals {
 pub struct Message {
     /// Its number in the reader's inbox.
     pub number: u64,
-    /// Everything else about it.
+    /// The message's metadata.
     pub envelope: Envelope,
     /// Its text.
     pub text: String,
@@ -173,7 +173,7 @@ pub struct Message {
 pub struct Heading {
     /// Its number in the reader's inbox.
     pub number: u64,
-    /// Everything else about it.
+    /// The message's metadata.
     pub envelope: Envelope,
     /// The first line of its text, at most 100 characters.
     pub first_line: String,
@@ -199,18 +199,19 @@ pub struct Waiting {
 /// The messages that a reader gets next, as ranges of inbox numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NextMessages {
-    /// Messages that were handed to an earlier process, which may never have received them.
+    /// Messages that were returned to an earlier process, which may never have received them.
     pub again: IdRange,
-    /// Messages that have not been handed out yet. This range begins where `again` ends.
+    /// Messages that no process has taken yet. This range begins where `again` ends.
     pub fresh: IdRange,
 }
 
-/// Messages that were handed out. The next sign of life of the reader shows that they arrived.
+/// Messages that were taken but are unconfirmed. The reader's next activity confirms that they
+/// arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unconfirmed {
     /// The newest one's number; to be reported at a later hook event.
     pub upto: u64,
-    /// The process that was given them; events of another one prove nothing.
+    /// The process that took the messages. Events of another process do not confirm them.
     pub incarnation: u64,
 }
 
@@ -221,7 +222,7 @@ pub enum ReceiptState {
     Accepted,
     /// Its first line was shown to the reader.
     Announced,
-    /// The message was handed to a process of the reader.
+    /// The message was returned to a process of the reader.
     Taken,
     /// The reader was active again afterwards.
     Seen,
@@ -234,7 +235,7 @@ pub enum ReceiptState {
 pub struct Receipt {
     /// The message's id.
     pub id: u64,
-    /// The conversation that it is for.
+    /// The recipient's id.
     pub to: String,
     /// The time of sending, in milliseconds since 1970.
     pub at: u64,
@@ -257,8 +258,8 @@ pub fn unread(state: &impl Read, reader: &str) -> Result<u64, Fault> {
     Ok(inbox.last.saturating_sub(start))
 }
 
-/// Returns whether messages were handed out that may not have arrived; a repeated request may ask
-/// for those.
+/// Returns whether messages were taken that may not have arrived; a repeated request may ask for
+/// those.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -266,7 +267,7 @@ pub fn has_unconfirmed(state: &impl Read, reader: &str) -> Result<bool, Fault> {
     Ok(unconfirmed(state, reader)?.is_some())
 }
 
-/// Returns the messages that were handed out and may not have arrived, if there are any.
+/// Returns the messages that were taken and may not have arrived, if there are any.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

@@ -1,11 +1,11 @@
-//! Meetings: conversations that end, with drafts, stances and decisions.
+//! Meetings: time-limited discussions, with drafts, stances and decisions.
 //!
-//! A meeting is active, then closed, by somebody or by consensus, and then archived; it can be
+//! A meeting is active, then closed by a caller or by consensus, and then archived; it can be
 //! reopened. Its messages are a room of the chat. The rows of its members say how they take part
-//! and what they were told. The list of approvers that a draft needs is not stored, but follows
-//! from those rows: members that are conversations, are required, and joined before the draft was
-//! published. So the list only changes when a member leaves or changes how it takes part, and then
-//! its new version is posted.
+//! and which news was delivered to them. The list of approvers that a draft needs is not stored,
+//! but follows from those rows: members that are conversations, are required, and joined before the
+//! draft was published. So the list only changes when a member leaves or changes how it takes part,
+//! and then its new version is posted.
 //!
 //! A conversation's pending news (messages, ends, stances on its draft, reminders) follows from
 //! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
@@ -186,7 +186,7 @@ pub struct Draft {
     /// draft.
     #[n(6)]
     pub reminded_at: Option<u64>,
-    /// The last stance that the author was told about (see `taken`).
+    /// The last stance that the author was told about (see [`Stance::taken`]).
     #[n(7)]
     pub delivered_stances: u64,
     /// True if the author was told whose stances are missing.
@@ -209,7 +209,7 @@ pub struct Member {
     /// The member's role in approving drafts.
     #[n(3)]
     pub approver: Approver,
-    /// The entry with which it joined.
+    /// The index of the entry in which the member joined.
     #[n(4)]
     pub joined: u64,
     /// The time of joining, in milliseconds since 1970.
@@ -218,13 +218,13 @@ pub struct Member {
     /// The number of times that the meeting woke the member or held its turn.
     #[n(6)]
     pub wakes: u64,
-    /// The last time, milliseconds since 1970.
+    /// The time of the last wake, in milliseconds since 1970.
     #[n(7)]
     pub last_woken_at: Option<u64>,
     /// The last message that the member was notified of.
     #[n(8)]
     pub delivered_messages: u64,
-    /// The last end of the meeting that the member was notified of (see `ended`).
+    /// The last end of the meeting that the member was notified of (see [`Meeting::ended`]).
     #[n(9)]
     pub delivered_end: u64,
     /// The last draft on which its stance was missing when the meeting had been quiet.
@@ -250,7 +250,7 @@ pub struct Stance {
     /// True for an instance, whose objection blocks but whose endorsement does not count.
     #[n(3)]
     pub instance: bool,
-    /// The entry with which it was taken.
+    /// The index of the entry that recorded the stance.
     #[n(4)]
     pub taken: u64,
     /// The time of the stance, in milliseconds since 1970.
@@ -345,7 +345,7 @@ pub(crate) fn exists(state: &impl Read, id: &str) -> Result<bool, Fault> {
     Ok(id.len() <= limits::MEETING_ID_BYTES_MAX && tables::MEETINGS.has(state, id)?)
 }
 
-/// Returns a meeting, or the refusal if there is no such one.
+/// Returns a meeting, or a `NotFound` refusal.
 pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     if id.is_empty() {
         return Err(Rejection::invalid("meetingId", "must name a meeting").into());
@@ -365,7 +365,8 @@ fn active(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     Err(conflict.refusal(id).into())
 }
 
-/// Returns an active meeting, or the refusal if it has no room for another message.
+/// Returns an active meeting. Refuses if the meeting is not active, or has reached its message
+/// limit.
 pub(crate) fn active_with_capacity(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
     let meeting = active(state, id)?;
     if chat::last_id(state, &meeting.room())? >= limits::MEETING_MESSAGES_MAX {

@@ -40,7 +40,7 @@ pub enum Fact {
     /// there.
     #[n(0)]
     Unread {
-        /// The conversation that they are for.
+        /// The recipient of the messages.
         #[n(0)]
         to: String,
         /// The first one's id.
@@ -53,7 +53,7 @@ pub enum Fact {
     /// Messages were deleted after 30 days without having been read.
     #[n(1)]
     Deleted {
-        /// The conversation that they were for.
+        /// The recipient of the messages.
         #[n(0)]
         to: String,
         /// The first one's id.
@@ -167,7 +167,7 @@ pub(crate) fn notify(
     Ok(())
 }
 
-/// Notes up to which number notices were shown.
+/// Marks the notices up to a number as shown.
 pub(crate) fn mark_shown(state: &mut impl Store, to: &str, upto: u64) -> Result<(), Fault> {
     let Some(mut window) = tables::NOTICE_WINDOWS.get(state, to)? else { return Ok(()) };
     let shown = upto.min(window.last);

@@ -30,13 +30,15 @@ pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a 
     }
 }
 
-/// Returns the conversation or person with an id or a name. People keep theirs while they are away.
+/// Finds a conversation or person by id or name. A person's name also resolves while they are
+/// offline.
 pub(crate) fn find(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     if name.contains(':') {
         return caller_row(state, name);
     }
     let lowercase = name.to_ascii_lowercase();
-    // People first: else a conversation could take the name of one, and be asked in their place.
+    // People come first. Otherwise a conversation could take a person's name, and be asked in their
+    // place.
     if let Some(person) = caller_row(state, &format!("{PERSON}{lowercase}"))? {
         return Ok(Some(person));
     }

@@ -30,7 +30,7 @@ pub struct Lesson {
     /// The lesson's text.
     #[n(2)]
     pub text: String,
-    /// The first tasks in which it was seen.
+    /// The first tasks from which the lesson was learned.
     #[n(3)]
     pub tasks: Vec<u64>,
     /// The lesson's rank.
@@ -45,10 +45,10 @@ pub enum Rank {
     /// The lesson was seen once, or the project has no room for another principle.
     #[n(0)]
     Lesson,
-    /// New conversations are shown it.
+    /// The lesson is shown to new conversations.
     #[n(1)]
     Principle,
-    /// A person has taken it back.
+    /// A person retired the lesson.
     #[n(2)]
     Retired,
 }
@@ -167,8 +167,8 @@ fn has_room(all: &[Lesson], new: &Lesson) -> bool {
     all.iter().filter(is_other).count() < team::PRINCIPLES_MAX
 }
 
-/// Returns the words by which two lessons are compared. Beyond ASCII, letter case differs between
-/// versions of Unicode.
+/// Returns the words by which two lessons are compared. Only ASCII is lowercased, because case
+/// mapping differs between versions of Unicode.
 fn words(text: &str) -> impl Iterator<Item = String> {
     text.trim_end_matches(['.', '!']).split_whitespace().map(str::to_ascii_lowercase)
 }

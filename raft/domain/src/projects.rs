@@ -61,7 +61,7 @@ pub(crate) struct Head {
     /// The number of assets.
     #[n(4)]
     pub(crate) assets: u64,
-    /// Their bytes.
+    /// The total size of the assets, in bytes.
     #[n(5)]
     pub(crate) asset_bytes: u64,
     /// The time of the last change to the project or its assets, in milliseconds since 1970.

@@ -14,7 +14,7 @@ use crate::entry::NodeId;
 /// The reason why a command was refused. The variant numbers never change.
 ///
 /// The texts may improve: digests cover the code of a recorded refusal, and not its text, so that
-/// nodes with different versions of the program still agree.
+/// nodes with different versions of the binary still agree.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum Rejection {
     /// The command needs a newer state version than the cluster has.
@@ -53,7 +53,7 @@ pub enum Rejection {
         #[n(0)]
         limit: u32,
     },
-    /// The actor is at home on another node.
+    /// The actor's home is another node.
     #[n(4)]
     #[error("caller: is {}; register it here first", describe_home(*home))]
     NotHere {
@@ -83,7 +83,7 @@ pub enum Rejection {
         /// Its id, as given in the command.
         #[n(0)]
         id: String,
-        /// Its kind; `None` in records of programs that did not write it down.
+        /// Its kind; `None` in records written by older binaries.
         #[n(1)]
         thing: Option<EntityKind>,
     },
@@ -169,7 +169,7 @@ pub enum Rejection {
     },
 }
 
-/// The kinds of things that a command can refer to and that may not exist. The numbers never
+/// The kinds of entities that a command can refer to and that may not exist. The numbers never
 /// change.
 ///
 /// A binary that does not know a number cannot read an answer that contains it. So a new kind needs
@@ -285,12 +285,12 @@ impl Rejection {
         Self::Busy { what: what.into() }
     }
 
-    /// Returns the refusal for lack of room.
+    /// Returns the refusal for a storage limit.
     pub(crate) fn full(what: impl Into<String>) -> Self {
         Self::Full { what: what.into() }
     }
 
-    /// Returns the refusal with its texts cut, so that its record stays small.
+    /// Returns the refusal with its texts truncated, so that its record stays small.
     pub(crate) fn truncated(self) -> Self {
         match self {
             Self::Invalid { field, rule } => {
@@ -344,18 +344,18 @@ impl Rejection {
     }
 }
 
-/// Returns how the id of a thing is introduced.
+/// Returns the words that precede an entity's id in a message.
 fn kind_prefix(thing: Option<EntityKind>) -> String {
     thing.map(|thing| alloc::format!("{thing} ")).unwrap_or_default()
 }
 
-/// Cuts a text to a number of bytes, at a character boundary.
+/// Truncates a text to a number of bytes, at a character boundary.
 fn truncate(mut text: String, bytes_max: usize) -> String {
     text.truncate(text.floor_char_boundary(bytes_max));
     text
 }
 
-/// Describes where a conversation is at home.
+/// Describes a conversation's home node.
 fn describe_home(home: NodeId) -> String {
     match home {
         0 => "not registered".into(),

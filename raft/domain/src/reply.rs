@@ -136,7 +136,7 @@ pub enum Reply {
         /// The message's id.
         #[n(0)]
         id: u64,
-        /// The conversation that it is for.
+        /// The recipient's id.
         #[n(1)]
         to: String,
     },
@@ -189,7 +189,7 @@ pub enum Reply {
         #[n(2)]
         pruned: u64,
     },
-    /// A message was not posted. That is no refusal, since gates remember it.
+    /// A gate blocked a message. This is not a refusal, because the gate's state changes.
     #[n(22)]
     Held {
         /// The gate that held the message.
@@ -215,14 +215,14 @@ pub enum Reply {
         /// The task's new stage.
         #[n(0)]
         stage: Stage,
-        /// Its latest assignment.
+        /// The task's current epoch.
         #[n(1)]
         epoch: u64,
     },
 }
 
 impl Reply {
-    /// Returns the answer of a timer that changed so many rows.
+    /// Returns the reply of a timer that changed this many rows.
     pub(crate) fn fired(changed: usize) -> Self {
         Self::Fired { changed: u32::try_from(changed).unwrap_or(u32::MAX) }
     }

@@ -1,8 +1,9 @@
 //! Request ids: one effect and one answer for each, in tables that stay small (decisions 107, 108).
 //!
 //! Records of a node's own ids are deleted when the node says that they were answered. Below this
-//! floor, a request either has a record or is refused; it never runs. A client's ids are kept for
-//! 24 hours of ticks, and if an actor has too many, new ones are refused. Nothing is evicted early.
+//! watermark, a request either has a record or is refused; it never runs. A client's ids are kept
+//! for 24 hours of ticks, and if an actor has too many, new ones are refused. Nothing is evicted
+//! early.
 //!
 //! # In detail
 //!
@@ -14,7 +15,7 @@
 //! - **The same id with the same call gets the first answer,** even if that was a refusal; with
 //!   another call it is a `conflict`. `requests.rs` `look_up`, by a hash of the command;
 //!   `requests/repeat_is_one_effect`, `order/reused_before_everything_behind`
-//! - **`busy` is not kept:** if a command was refused only because others were in the way, its id
+//! - **`busy` is not kept:** if a command was refused only because a resource was in use, its id
 //!   stays free. `raft/domain/src/apply.rs`; `requests/busy_leaves_the_id_free`
 //! - **A client's id is kept for 24 hours of ticks.** An actor has 1,000 of them; then its next
 //!   *new* write is refused, and none is forgotten early. `requests.rs`;
@@ -96,8 +97,8 @@ pub(crate) fn refused_code(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     Some([record.hash.as_slice(), rejection.code().as_bytes()].concat())
 }
 
-/// The floor (low watermark) of a node's answered requests. Each member has one, and a removed
-/// member keeps it until its records are deleted.
+/// The low watermark of a node's answered requests. Each member has one, and a removed member keeps
+/// it until its records are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Watermark {
     /// The node's current boot.
@@ -141,7 +142,7 @@ fn actor_key(actor: &Actor, node: NodeId) -> String {
     }
 }
 
-/// Returns a node's floor; `None` if it is not a member and has no records.
+/// Returns a node's watermark; `None` if it is not a member and has no records.
 pub(crate) fn watermark(state: &impl Read, node: NodeId) -> Result<Option<Watermark>, Fault> {
     tables::WATERMARKS.get(state, node)
 }
@@ -163,8 +164,9 @@ pub fn is_answered(
     Ok(record(state, actor, node, request)?.is_some())
 }
 
-/// Returns the first of these commands that an answered request made, if any did. For a node that
-/// works out a command from the state: repeated later, the same call would give another one.
+/// Returns the first of these commands that an answered request made, if any did. A node that
+/// derives a command from the state needs this, because a later retry would derive a different
+/// command.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -197,7 +199,7 @@ fn record(
     }
 }
 
-/// Looks up a request: first its record, then the floor.
+/// Looks up a request: first its record, then the watermark.
 pub(crate) fn look_up(
     state: &impl Read,
     entry: &Entry,
@@ -219,7 +221,7 @@ pub(crate) fn look_up(
 }
 
 /// Returns whether an id without a record was answered, which its node has reported for all ids
-/// below its floor.
+/// below its watermark.
 fn is_forgotten(request: &RequestId, watermark: Option<&Watermark>) -> bool {
     match (request, watermark) {
         (RequestId::Node { boot, counter, .. }, Some(watermark)) => {
@@ -287,7 +289,8 @@ fn arm_hour_timer(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) ->
     if due::is_armed(state, &due)? { Ok(()) } else { due::arm(state, &due, events) }
 }
 
-/// Notes which requests a node has answered, and deletes a bounded number of their records.
+/// Advances a node's watermark over its answered requests, and deletes a bounded number of their
+/// records.
 pub(crate) fn advance_watermark(
     state: &mut impl Store,
     node: NodeId,
@@ -308,7 +311,7 @@ pub(crate) fn advance_watermark(
     }
 }
 
-/// Deletes them one by one: the usual case, in which an iterator would cost more than it finds.
+/// Deletes answered records by key. This is the usual case, in which an iterator would cost more.
 fn sweep_points(
     state: &mut impl Store,
     node: NodeId,
@@ -328,7 +331,7 @@ fn sweep_points(
     Ok(())
 }
 
-/// Deletes them by a scan: after a new boot, or if there is a wide gap.
+/// Deletes answered records by a scan: after a new boot, or if there is a wide gap.
 fn sweep_range(
     state: &mut impl Store,
     node: NodeId,
@@ -361,7 +364,7 @@ pub(crate) fn admit(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
     tables::WATERMARKS.put(state, node, &Watermark::default())
 }
 
-/// Notes a node's new boot: requests of earlier boots without a record will never run.
+/// Records a node's new boot: requests of earlier boots without a record will never run.
 pub(crate) fn start(state: &mut impl Store, node: NodeId, boot: u64) -> Result<(), Fault> {
     let mut watermark = watermark(state, node)?.unwrap_or_default();
     if boot > watermark.boot {

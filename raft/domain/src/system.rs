@@ -44,7 +44,8 @@ pub fn supported_by_all(state: &impl Read, now_tick: u64) -> Result<u32, Fault> 
 /// Returns the state version, if this binary supports it.
 ///
 /// # Errors
-/// A fault that says which program does ([`Fault::is_too_old`]), or that the state cannot be read.
+/// A fault that names the required binary version ([`Fault::is_too_old`]), or a fault if the state
+/// cannot be read.
 pub fn known_version(state: &impl Read) -> Result<u32, Fault> {
     let version = state_version(state)?;
     if version > SUPPORTED { Err(too_old(state, version)?) } else { Ok(version) }
@@ -178,7 +179,8 @@ fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Comm
     }
     let gone = gone(context.state, context.now.tick)?;
     for member in cluster::members(context.state)? {
-        // The node that proposes this is up, whatever was noted, so at least one is asked.
+        // The node that proposes this is up, whatever was recorded, so at least one member is
+        // checked.
         let asked = member.id == context.node || !gone.contains(&member.id);
         if member.supports < to && asked {
             return Err(Rejection::conflict(format!(

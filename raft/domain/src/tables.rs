@@ -1,6 +1,6 @@
 //! Typed tables over the key-value space, and the list of all of them.
 //!
-//! The first byte of a key is its table. `00` belongs to the consensus side (applied log id,
+//! The first byte of a key is its table. `00` belongs to the Raft layer (applied log id,
 //! membership), `01` to `0f` to the bookkeeping (clock, versions, request records, timers,
 //! digests), and everything from `10` on is content, family by family. The two digests are divided
 //! at the same number (see [`crate::digest`]), so a table's number decides whether a refusal may
@@ -45,7 +45,7 @@ pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);
 pub(crate) const VERSION: Table<(), u32> = Table::new(0x02);
 /// Records of node ids: node, boot, counter.
 pub(crate) const NODE_RECORDS: Table<(u64, u64, u64), Record> = Table::new(0x03);
-/// The floor of each node's answered requests.
+/// The low watermark of each node's answered requests.
 pub(crate) const WATERMARKS: Table<u64, Watermark> = Table::new(0x04);
 /// Records of client ids: actor, id.
 pub(crate) const CLIENT_RECORDS: Table<(String, String), Record> = Table::new(0x05);
@@ -87,7 +87,7 @@ pub(crate) const NOTICES: Table<(String, u64), Notice> = Table::new(0x1c);
 pub(crate) const NOTICE_WINDOWS: Table<String, NoticeWindow> = Table::new(0x1d);
 /// Subscriptions to the end of a turn: watched conversation, subscriber.
 pub(crate) const WATCHES: Table<(String, String), Watch> = Table::new(0x1e);
-/// Turns that an entry ended, until everybody was notified: its index.
+/// Turns that an entry ended, by the entry's index, until all watchers are notified.
 pub(crate) const TURNS: Table<u64, EndedTurns> = Table::new(0x1f);
 
 /// Rooms by their key.
@@ -96,7 +96,7 @@ pub(crate) const ROOMS: Table<RoomKey, RoomState> = Table::new(0x20);
 pub(crate) const MESSAGES: Table<(RoomKey, u64), Message> = Table::new(0x21);
 /// Cursors: room, reader.
 pub(crate) const CURSORS: Table<(RoomKey, String), Cursor> = Table::new(0x22);
-/// The state of nodes, if anything was noted.
+/// The state of nodes, if anything was recorded.
 pub(crate) const NODES: Table<u64, NodeRow> = Table::new(0x23);
 /// The last pruning of the global chat, one row.
 pub(crate) const PRUNING: Table<(), Pruning> = Table::new(0x24);
@@ -221,7 +221,7 @@ pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 /// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no idle
 /// candidate are also under 255.
 pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
-/// Tasks in progress: who works on it, the task.
+/// Tasks in progress: worker, task.
 pub(crate) const IN_PROGRESS: Table<(String, u64), ()> = Table::new(0x71);
 /// Dependents: the task, the task that depends on it.
 pub(crate) const DEPENDENTS: Table<(u64, u64), ()> = Table::new(0x72);
@@ -233,14 +233,14 @@ pub(crate) const HISTORIES: Table<String, History> = Table::new(0x74);
 pub(crate) const WORKER_CONFIGS: Table<u64, WorkerConfig> = Table::new(0x75);
 /// Alarms: wall-clock time, kind, number.
 pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
-/// The tick of the timer for the first of those, one row.
+/// The tick of the timer for the earliest alarm, one row.
 pub(crate) const ALARM_TICK: Table<(), u64> = Table::new(0x77);
 
 /// Agents of the bus, by their conversation.
 pub(crate) const BUS_AGENTS: Table<String, Agent> = Table::new(0x78);
 /// The envelopes of their newest broadcasts: the time of the message, its number, its room.
 pub(crate) const BROADCASTS: Table<(u64, u64, String), String> = Table::new(0x79);
-/// The keys of those, in a ring.
+/// The keys of those broadcasts, in a ring buffer.
 pub(crate) const BROADCAST_ORDER: Table<u64, (u64, u64, String)> = Table::new(0x7a);
 
 /// A room in a key: its kind and its id (empty for the global chat).
@@ -284,7 +284,7 @@ impl<K: Key, V> Table<K, V> {
         KeyRange::prefix(&prefix)
     }
 
-    /// Returns the range of its keys that begin with a text that begins with these characters.
+    /// Returns the range of the keys whose first part is a text with this prefix.
     pub(crate) fn text_prefix_range(&self, characters: &str) -> KeyRange {
         let KeyRange { start, .. } = self.prefix_range::<String>(characters);
         // Without the end of the text, so that longer texts are included.
@@ -303,7 +303,7 @@ impl<K: Key, V> Table<K, V> {
         state.delete(&self.key(key))
     }
 
-    /// Deletes a row if it is there, and else changes nothing.
+    /// Deletes a row if it exists, and otherwise records no change.
     pub(crate) fn delete_if_present(
         &self,
         state: &mut impl Store,

@@ -14,7 +14,7 @@ pub fn all(state: &impl Read) -> Result<BTreeMap<String, u64>, Fault> {
     TALLY.rows(state, TALLY.all(), Direction::Forward).collect()
 }
 
-/// Counts one more, and returns how many that makes.
+/// Increments a counter, and returns its new value.
 pub(crate) fn count(state: &mut impl Store, name: &'static str) -> Result<u64, Fault> {
     let count = TALLY.get(state, name)?.unwrap_or_default().saturating_add(1);
     TALLY.put(state, name, &count)?;

@@ -81,7 +81,7 @@ pub struct Task {
     /// Its progress, in millionths.
     #[n(2)]
     pub progress: u32,
-    /// The meeting that it came out of.
+    /// The meeting in which the task originated.
     #[n(3)]
     pub source_meeting: Option<String>,
     /// Its metadata, a JSON object as given.
@@ -332,7 +332,7 @@ fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
     tables::IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
 }
 
-/// Returns the tasks that depend on one.
+/// Returns a task's dependents.
 fn dependents(state: &impl Read, task: u64) -> Result<Vec<u64>, Fault> {
     let range = tables::DEPENDENTS.prefix_range::<u64>(task);
     tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()

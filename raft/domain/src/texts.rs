@@ -6,7 +6,8 @@ use alloc::string::String;
 use crate::limits;
 use crate::rejection::Rejection;
 
-/// Returns whether a text has at most so many characters, without counting all those of a long one.
+/// Returns whether a text has at most `chars_max` characters, without counting all those of a long
+/// one.
 pub(crate) fn has_at_most(text: &str, chars_max: usize) -> bool {
     text.len() <= chars_max || text.chars().nth(chars_max).is_none()
 }
@@ -47,7 +48,7 @@ pub(crate) fn trimmed_line<'a>(
     check_line(field, text, chars_max).map(|()| text)
 }
 
-/// Returns whether a character shows nothing.
+/// Returns whether a character is whitespace or invisible.
 pub(crate) fn is_blank(character: char) -> bool {
     character.is_whitespace()
         || matches!(character, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
@@ -61,7 +62,7 @@ pub(crate) fn check_length(field: &str, text: &str, chars_max: usize) -> Result<
     Err(Rejection::invalid(field, format!("must have at most {chars_max} characters")))
 }
 
-/// Returns the beginning of a text, with a mark if there is more.
+/// Truncates a text, and appends an ellipsis if it was longer.
 pub(crate) fn truncate(text: &str, chars_max: usize) -> String {
     if has_at_most(text, chars_max) { text.into() } else { format!("{text:.chars_max$}…") }
 }

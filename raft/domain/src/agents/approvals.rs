@@ -28,7 +28,7 @@ pub struct Approval {
     /// The machine of the agent.
     #[n(0)]
     pub node: NodeId,
-    /// Identifies it on that machine.
+    /// The approval's id, unique on that machine.
     #[n(1)]
     pub id: String,
     /// The agent, such as `claude`.
@@ -37,13 +37,13 @@ pub struct Approval {
     /// The agent's session.
     #[n(3)]
     pub session: String,
-    /// The tool that it wants to use.
+    /// The tool that the agent wants to use.
     #[n(4)]
     pub tool: String,
     /// The time of the request, in milliseconds since 1970.
     #[n(5)]
     pub asked_at: u64,
-    /// The tick of that.
+    /// The same time, as a tick.
     #[n(6)]
     pub asked_tick: u64,
     /// The answer, once there is one.
@@ -51,7 +51,7 @@ pub struct Approval {
     pub answer: Option<Answer>,
 }
 
-/// The answer that counts.
+/// The first answer to an approval. Later answers are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Answer {
     /// The decision.
@@ -88,7 +88,7 @@ pub fn approvals(state: &impl Read, node: NodeId) -> Result<Vec<Approval>, Fault
     rows.map(|row| Ok(row?.1)).collect()
 }
 
-/// Returns one of them; `None` once it is closed.
+/// Returns an approval; `None` once it is closed.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -188,7 +188,7 @@ pub(super) fn close(
     end: End,
 ) -> Result<Reply, CommandError> {
     let Some(approval) = approval(context.state, context.node, id)? else {
-        // Its day was over, or it is closed a second time.
+        // The approval has expired, or is already closed.
         return Ok(Reply::Done);
     };
     forget(context, &approval)?;

@@ -91,7 +91,7 @@ pub fn level(
     level_at(state, machine, through, person, 0)
 }
 
-/// Returns the same as [`level`], without the grants that have expired by the reader's clock.
+/// Like [`level`], but ignores the grants that have expired by the reader's clock.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

@@ -89,7 +89,7 @@ pub(super) fn take(
     Ok(taken.map(|grant| grant.terms))
 }
 
-/// Removes the grant of a machine that expires first. The alarm rings again for any other.
+/// Removes the grant of a machine that expires first. The alarm fires again for the next one.
 pub(crate) fn expire_grant(
     context: &mut Context<'_, impl Store>,
     machine: NodeId,
@@ -141,7 +141,7 @@ fn change<T>(
         return Ok(result);
     }
     permissions::put(context.state, &tables::TEMPORARY_GRANTS, machine, &after)?;
-    // Two grants can expire at the same time, and the alarm that rang for one is already deleted.
+    // Two grants can expire at the same time, and the alarm that fired for one is already deleted.
     alarms::set(context, Alarm::Grant, machine, first_expiry(&before), None)?;
     alarms::set(context, Alarm::Grant, machine, None, first_expiry(&after))?;
     Ok(result)

@@ -22,7 +22,7 @@ impl From<Level> for Terms {
 }
 
 impl Terms {
-    /// Returns the highest level that they hold in whole.
+    /// Returns the highest level that these permissions fully include.
     pub(super) fn level(&self) -> Option<Level> {
         let has = |right| self.rights.contains(&right) && !self.is_limited();
         [(Right::Steer, Level::Steer), (Right::Read, Level::Read)]
@@ -30,7 +30,7 @@ impl Terms {
             .find_map(|(right, level)| has(right).then_some(level))
     }
 
-    /// Checks that they are within their bounds, and promise no limit that would not hold.
+    /// Checks the size limits, and rejects a scope that `steer` or `approve` would bypass.
     pub(crate) fn check(&self) -> Result<(), Rejection> {
         if self.rights.is_empty() {
             return Err(Rejection::invalid("rights", "must name one at least"));

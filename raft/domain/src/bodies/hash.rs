@@ -2,7 +2,7 @@
 //!
 //! Between chunks of whole blocks, the hash depends only on the standard's intermediate value (FIPS
 //! 180-4, 6.2.2). That value is part of the replicated state, so it must not be the internal format
-//! of a library: every version of this program has to write the same bytes.
+//! of a library: every version of this binary has to write the same bytes.
 
 use alloc::vec::Vec;
 

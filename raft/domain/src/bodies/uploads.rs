@@ -52,16 +52,16 @@ pub struct Upload {
     /// The id of the caller that began the upload.
     #[n(1)]
     pub owner: String,
-    /// All its bytes.
+    /// The total size in bytes.
     #[n(2)]
     pub size: u64,
-    /// Their SHA-256, as stated by the owner.
+    /// The content's SHA-256, as stated by the owner.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub sha256: [u8; 32],
     /// The number of bytes received.
     #[n(4)]
     pub received: u64,
-    /// The SHA-256 state after them; the hash itself once all have arrived.
+    /// The SHA-256 state of the bytes received; the final hash once the upload is complete.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub(crate) hash_state: [u8; 32],
     /// The first bytes of a character that was split at the end of the last chunk of a text.
@@ -92,7 +92,7 @@ impl Upload {
         now.tick.saturating_sub(self.last_chunk_tick) >= limits::UPLOAD_IDLE_TICKS
     }
 
-    /// Returns whether it counts towards the two asset uploads that may be moving at once.
+    /// Returns whether the upload counts towards the limit of two active asset uploads.
     #[must_use]
     pub fn is_active(&self, now: Clock) -> bool {
         self.target != UploadFor::Text && !self.is_complete() && !self.is_idle(now)
@@ -124,9 +124,9 @@ pub fn upload(state: &impl Read, number: u64) -> Result<Option<Upload>, Fault> {
 pub(crate) struct NewUpload<'a> {
     /// The destination, already validated.
     pub(crate) target: UploadFor,
-    /// All its bytes.
+    /// The total size in bytes.
     pub(crate) size: u64,
-    /// Their SHA-256.
+    /// The content's SHA-256.
     pub(crate) sha256: &'a [u8],
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn begin(
     Ok(Reply::Uploading { upload: number, next: 0 })
 }
 
-/// Returns the refusal of an asset for which there is no room.
+/// Returns the refusal of an asset that exceeds the quota.
 pub(crate) fn asset_full(field: &str, room: u64, quota: u64) -> Rejection {
     Rejection::full(format!(
         "{field}: all assets have {quota} bytes, {room} are free; delete assets or projects first, \
@@ -190,8 +190,7 @@ pub(crate) fn asset_full(field: &str, room: u64, quota: u64) -> Rejection {
     ))
 }
 
-/// Checks that there is room for another upload. Returns the one that has to be dropped for it, if
-/// any.
+/// Checks the limits on open uploads. Returns the idle upload that must be evicted, if any.
 fn make_room(
     state: &impl Read,
     now: Clock,
@@ -211,7 +210,7 @@ fn make_room(
     }
 }
 
-/// Checks that at most one other asset upload is moving.
+/// Checks that at most one other asset upload is active.
 fn check_active_limit(state: &impl Read, now: Clock, own: u64) -> Result<(), CommandError> {
     let open = uploads(state)?;
     let others = open.iter().filter(|(number, upload)| *number != own && upload.is_active(now));
@@ -284,8 +283,8 @@ pub(crate) fn chunk(
     Ok(Reply::Uploading { upload: number, next: upload.next() })
 }
 
-/// Checks that `part` continues the UTF-8 text that ended with the bytes `cut`. Returns the first
-/// bytes of a character that is split at its end; `None` if this is not UTF-8.
+/// Checks that `part` continues the UTF-8 text that ended with the bytes `partial_char`. Returns
+/// the first bytes of a character that is split at its end; `None` if this is not UTF-8.
 fn continue_utf8(partial_char: &[u8], part: &[u8]) -> Option<Vec<u8>> {
     let mut all = partial_char.to_owned();
     all.extend_from_slice(part);

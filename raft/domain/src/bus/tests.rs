@@ -7,7 +7,7 @@ use crate::{
     invariants,
 };
 
-/// A cluster of one, in which a minute passes with each entry.
+/// A single-node cluster in which a minute passes with each entry.
 struct Log {
     state: MemoryStore,
     index: u64,

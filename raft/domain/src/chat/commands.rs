@@ -30,7 +30,7 @@ pub(crate) fn run(
     }
 }
 
-/// Posts a message of the caller; returns its number, or the answer if a gate holds it.
+/// Posts a message of the caller; returns its number, or the `Held` reply if a gate blocks it.
 pub(crate) fn send(
     context: &mut Context<'_, impl Store>,
     room: &Room,
@@ -109,8 +109,8 @@ pub(crate) fn append(
     Ok(id)
 }
 
-/// Returns the sender's cursor after it sent a message. A call of the same process proves that what
-/// it took has arrived. If it had taken everything, its own message is read, too.
+/// Returns the sender's cursor after it sent a message. A call from the same process confirms the
+/// messages that it took. If the sender had taken all messages, its own message counts as read too.
 fn after_sending(before: Cursor, incarnation: u64, id: u64) -> Cursor {
     if before.incarnation != incarnation {
         return before;
@@ -211,8 +211,8 @@ fn take(
     })
 }
 
-/// Returns up to which number a reader gets messages: `limit` messages of others, and the reader's
-/// own between and after them, as far as one call scans.
+/// Returns the number of the last message that a reader takes: `limit` messages of others, and the
+/// reader's own between and after them, as far as one call scans.
 pub(super) fn last_to_take(
     state: &impl Read,
     room: &Room,

@@ -1,5 +1,5 @@
-//! Pruning the global chat (n2n-nexus `host_maintenance`): at once for every reader, in bounded
-//! steps for the rows.
+//! Pruning of the global chat (n2n-nexus `host_maintenance`). Messages disappear for all readers at
+//! once, and their rows are deleted in bounded steps.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
 /// The only room that can be pruned.
 const ROOM: Room = Room::Global;
 
-/// Its name in timers.
+/// The room's id in timers.
 const TIMER_ID: &str = "global";
 
 pub(super) fn prune(

@@ -1,6 +1,6 @@
-//! Invites, for one use and a limited time. A used invite stays until it expires, so that a machine
-//! that missed its answer gets the same one again. It stays for another day so that people can see
-//! its outcome.
+//! Single-use invites with an expiry. A used invite is kept until it expires, so that a machine
+//! that missed the reply gets the same one again. It is kept for another day, so that people can
+//! see its outcome.
 
 use alloc::format;
 use alloc::string::String;
@@ -58,7 +58,7 @@ pub struct Invite {
     /// The time at which it expires; whichever comes first counts.
     #[n(5)]
     pub expires_at: u64,
-    /// The node that made it.
+    /// The node that created the invite.
     #[n(6)]
     pub by: NodeId,
     /// Its state.
@@ -70,7 +70,7 @@ pub struct Invite {
 }
 
 impl Invite {
-    /// Marks it as used by a node.
+    /// Marks the invite as used by a node.
     pub(super) fn mark_used(&mut self, node: NodeId) {
         self.state = InviteState::Used;
         self.used_by = Some(node);
@@ -87,7 +87,7 @@ impl Invite {
         Due { due: self.expires_tick, kind: DueKind::Invite, id: self.id.clone(), generation: 1 }
     }
 
-    /// Returns the timer that comes after that and deletes it.
+    /// Returns the timer that deletes the invite, a day after its expiry.
     fn deletion_timer(&self) -> Due {
         let due = self.expires_tick.saturating_add(limits::INVITE_KEPT_TICKS);
         Due { due, kind: DueKind::Invite, id: self.id.clone(), generation: 2 }

@@ -30,7 +30,7 @@ pub struct NewCluster<'a> {
     pub public_key: &'a [u8],
     /// The member's name.
     pub name: &'a str,
-    /// Identifies the member's machine.
+    /// The id of the member's host.
     pub host: &'a str,
     /// The time of that machine, milliseconds since 1970.
     pub at: u64,
@@ -91,7 +91,7 @@ fn replace_members(
     let row = ClusterRow { cluster: new.cluster.into(), authority: new.authority.into(), ..before };
     tables::CLUSTER.put(context.state, (), &row)?;
     if tables::SIGNERS.has(context.state, ())? {
-        // The new authority has one signer, which is what a missing row says.
+        // The new authority has one signer, which a missing row implies.
         tables::SIGNERS.delete(context.state, ())?;
     }
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
@@ -122,8 +122,7 @@ mod tests {
         action: "cluster.restore",
     };
 
-    /// Rebuilds the cluster in any state that a log leads to: all that must hold still does, and
-    /// nothing that people put in is gone.
+    /// Rebuilding any reachable state preserves the invariants and all user content.
     #[test]
     fn any_state_can_be_rebuilt_as_a_new_cluster() {
         for seed in 0..12 {

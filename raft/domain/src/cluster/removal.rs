@@ -1,5 +1,4 @@
-//! Removing a member: it is cut off at once, and what it leaves behind is cleaned up in bounded
-//! steps.
+//! Removal of a member. It loses access at once, and its data is deleted in bounded steps.
 //!
 //! First its conversations go offline, which frees their names and ends all waiting for them; they
 //! can come back on any other node. Then its request records are deleted. Its id is never reused.
@@ -41,7 +40,7 @@ pub(super) fn remove(
     Ok(Reply::Done)
 }
 
-/// Cuts a member off, and sets the timer that cleans up what it leaves behind.
+/// Revokes a member's access, and sets the timer that deletes its remaining data.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;

@@ -26,7 +26,7 @@ pub struct Signers {
     /// The number of authorities before the current one.
     #[n(0)]
     pub generation: u32,
-    /// The members that shall hold its key, in the order of their ids.
+    /// The members appointed to hold the authority's key, in the order of their ids.
     #[n(1)]
     pub appointed: Vec<NodeId>,
     /// The appointed members that have the key on disk.
@@ -35,7 +35,7 @@ pub struct Signers {
     /// True if a former member may know the key.
     #[n(3)]
     pub exposed: bool,
-    /// The authorities before, latest first.
+    /// The former authorities, newest first.
     #[n(4)]
     pub former: Vec<FormerAuthority>,
 }
@@ -46,8 +46,8 @@ pub struct FormerAuthority {
     /// Its certificate (DER).
     #[cbor(n(0), with = "minicbor::bytes")]
     pub authority: Vec<u8>,
-    /// The certificate that it issued to its successor (DER): by this, members that have not heard
-    /// of the change accept the new authority.
+    /// The certificate that it issued to its successor (DER). With it, members that missed the
+    /// change accept the new authority.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub link: Vec<u8>,
 }
@@ -133,7 +133,7 @@ pub(super) fn replace(
     Ok(Reply::Done)
 }
 
-/// Notes that a removed node is no signer any more, but knows the key.
+/// Removes a former member from the signers, and marks the key as exposed.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
     if context.version < VERSION_SIGNERS {
         return Ok(());
@@ -156,7 +156,7 @@ fn check_generation(signers: &Signers, generation: u32) -> Result<(), Rejection>
     Err(Rejection::conflict(format!("authority: has been replaced {has} times, not {asked}")))
 }
 
-/// Adds a node at its place, and returns whether it was missing.
+/// Inserts a node in sorted order, and returns whether it was missing.
 fn add(nodes: &mut Vec<NodeId>, node: NodeId) -> Result<bool, Rejection> {
     let Err(index) = nodes.binary_search(&node) else { return Ok(false) };
     if nodes.len() >= limits::SIGNERS_MAX {

@@ -74,13 +74,13 @@ pub enum Right {
     /// See the agents' activity.
     #[n(0)]
     Read,
-    /// Give them work, and stop that.
+    /// Start runs, and stop one's own runs.
     #[n(1)]
     Send,
     /// Stop runs that others have started.
     #[n(2)]
     Stop,
-    /// Have them do everything without asking.
+    /// Let the agents act without asking for approval.
     #[n(3)]
     Full,
     /// Approve access requests.
@@ -136,7 +136,7 @@ pub enum End {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Outcome {
-    /// The agent has done its turn.
+    /// The agent finished its turn.
     #[n(0)]
     Done,
     /// The run failed.
@@ -147,7 +147,7 @@ pub enum Outcome {
     Stopped,
 }
 
-/// Commands about coding agents. Those of a member are about the agents on its own machine.
+/// Commands about coding agents. A member's commands refer to the agents on its own machine.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AgentCommand {
     /// Grants an access level for the agents of the proposing machine.
@@ -167,10 +167,10 @@ pub enum AgentCommand {
         #[n(0)]
         who: Grantee,
     },
-    /// Notes that an agent waits for permission, or for the answer to a question.
+    /// Records that an agent waits for permission, or for the answer to a question.
     #[n(2)]
     Ask {
-        /// Identifies it on its machine.
+        /// The approval's id, unique on its machine.
         #[n(0)]
         id: String,
         /// The agent, such as `claude`.
@@ -196,7 +196,7 @@ pub enum AgentCommand {
         #[n(2)]
         verdict: Verdict,
     },
-    /// Notes that the agent does not wait any more.
+    /// Records that the agent has stopped waiting.
     #[n(4)]
     Close {
         /// The id of the approval.
@@ -206,7 +206,7 @@ pub enum AgentCommand {
         #[n(1)]
         end: End,
     },
-    /// Notes that an agent was given work.
+    /// Records the start of a run.
     #[n(5)]
     RunStarted {
         /// The run.
@@ -222,7 +222,7 @@ pub enum AgentCommand {
         #[n(3)]
         by: String,
     },
-    /// Notes that it is done with that.
+    /// Records the end of a run.
     #[n(6)]
     RunEnded {
         /// The run.
@@ -285,7 +285,7 @@ pub enum AgentCommand {
 }
 
 impl AgentCommand {
-    /// Returns whether it needs state version 7.
+    /// Returns whether the command needs state version 7.
     pub(super) fn needs_temporary_grants_version(&self) -> bool {
         matches!(
             self,
@@ -312,7 +312,7 @@ impl AgentCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Allow { .. } => "agents_allow",

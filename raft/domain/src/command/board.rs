@@ -27,13 +27,13 @@ pub struct Plan {
     /// The approver, by name or id. If absent, the author or a person approves.
     #[n(4)]
     pub approver: Option<String>,
-    /// The tasks that have to be done before.
+    /// The task's dependencies.
     #[n(5)]
     pub needs: Vec<u64>,
     /// True if a person must confirm the task before work begins.
     #[n(6)]
     pub is_risky: bool,
-    /// The name of the folder in which it is done; empty for any.
+    /// The name of the task's project folder; empty for any.
     #[n(7)]
     pub project: String,
     /// The room or meeting among whose members the task is assigned.
@@ -45,7 +45,7 @@ pub struct Plan {
     /// The token budget, after which a person is asked.
     #[n(10)]
     pub tokens_max: Option<u64>,
-    /// As for any task.
+    /// The task's metadata.
     #[n(11)]
     pub metadata: Option<Metadata>,
 }
@@ -70,16 +70,16 @@ pub enum Move {
     /// Allows work to begin, including by an agent started for the task. Only a person may confirm.
     #[n(0)]
     Confirm,
-    /// Takes a ready one.
+    /// Claims a ready task.
     #[n(1)]
     Claim,
-    /// Begins the owner's lease anew.
+    /// Renews the owner's lease.
     #[n(2)]
     Renew,
-    /// Gives it back.
+    /// Releases the task.
     #[n(3)]
     Release,
-    /// Asks for its acceptance.
+    /// Submits the work for review.
     #[n(4)]
     Submit(#[n(0)] Evidence),
     /// Accepts the submission.
@@ -94,14 +94,14 @@ pub enum Move {
         /// The new owner, by name or id. If absent, the scheduler assigns the task.
         #[n(0)]
         owner: Option<String>,
-        /// Its new limit.
+        /// The new token budget.
         #[n(1)]
         tokens_max: Option<u64>,
     },
     /// Replaces the task's dependencies.
     #[n(8)]
     Depend(#[n(0)] Vec<u64>),
-    /// Calls it off.
+    /// Cancels the task.
     #[n(9)]
     Cancel,
     /// Reopens a finished task.
@@ -137,13 +137,13 @@ pub struct TimeSpec {
 /// A node's observation of the work on a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Observation {
-    /// Its owner has used a tool.
+    /// The task's owner used a tool.
     #[n(0)]
     Progress,
     /// Only the token count.
     #[n(1)]
     Cost,
-    /// The agent that was started for it is this conversation.
+    /// The agent that was started for the task has this conversation id.
     #[n(2)]
     Began(#[n(0)] String),
     /// The started agent has ended its turn.
@@ -166,7 +166,7 @@ pub enum Observation {
         #[n(1)]
         was_stopped: bool,
     },
-    /// Its worktree begins at this commit.
+    /// The task's worktree is based on this commit.
     #[n(5)]
     Prepared(#[n(0)] String),
 }
@@ -183,7 +183,7 @@ pub struct Offer {
     /// The coding agent to start.
     #[n(2)]
     pub agent: String,
-    /// None is started while so many work on that machine; 0 ends the offer.
+    /// The maximum number of agents that work on the machine at once; 0 withdraws the offer.
     #[n(3)]
     pub max_agents: u32,
     /// True if the agents run commands without asking for approval.
@@ -200,10 +200,10 @@ pub enum BoardCommand {
     /// Applies an action to a task.
     #[n(1)]
     Move {
-        /// Its number.
+        /// The task's number.
         #[n(0)]
         task: u64,
-        /// The assignment that the caller means; refused if that is over.
+        /// The expected epoch. The command is refused if the task has another one.
         #[n(1)]
         epoch: Option<u64>,
         /// The caller's comment.
@@ -216,10 +216,10 @@ pub enum BoardCommand {
     /// Reports an observation of a task; from the node on which the work is done.
     #[n(2)]
     Observe {
-        /// Its number.
+        /// The task's number.
         #[n(0)]
         task: u64,
-        /// The assignment.
+        /// The epoch of the assignment.
         #[n(1)]
         epoch: u64,
         /// The tokens used so far, if the agent has reported them.
@@ -251,7 +251,7 @@ impl BoardCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Create(_) => "board_create",

@@ -11,7 +11,7 @@ use super::{DecisionCommand, MailCommand, ReminderCommand, Room};
 /// An agent's acknowledged positions in its inbox and its rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ReadPositions {
-    /// The number in its inbox; 0 if it got no mail.
+    /// The last message number in the inbox; 0 if the agent got no mail.
     #[n(0)]
     pub mail: u64,
     /// Rooms, each with the number of a message.
@@ -38,13 +38,13 @@ pub enum BusAction {
     /// A direct message.
     #[n(1)]
     Mail(#[n(0)] MailCommand),
-    /// A move on the board.
+    /// An action on a board task.
     #[n(2)]
     Move {
         /// The task.
         #[n(0)]
         task: u64,
-        /// The assignment.
+        /// The expected epoch.
         #[n(1)]
         epoch: Option<u64>,
         /// The agent's comment.
@@ -60,7 +60,7 @@ pub enum BusAction {
     /// A reminder.
     #[n(4)]
     Remind(#[n(0)] ReminderCommand),
-    /// An envelope for the agent's own inbox: its node answers a request.
+    /// The node's response to a request, as an envelope for the agent's own inbox.
     #[n(5)]
     Answer(#[n(0)] String),
 }
@@ -68,7 +68,7 @@ pub enum BusAction {
 /// Commands of the bus. The actor is an agent, but anybody may open and close a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum BusCommand {
-    /// Puts the caller into the directory, where it waits for messages.
+    /// Adds the caller to the directory, and marks it as listening.
     #[n(0)]
     Register {
         /// The requested name. A taken name gets a numeric suffix.
@@ -81,7 +81,7 @@ pub enum BusCommand {
         #[n(2)]
         card: Option<String>,
     },
-    /// Takes it out of the directory and its rooms.
+    /// Removes the caller from the directory and from its rooms.
     #[n(1)]
     Unregister {
         /// True if the agent was evicted for inactivity.
@@ -91,20 +91,20 @@ pub enum BusCommand {
     /// Opens a named room unless it is open; an agent joins it.
     #[n(2)]
     Open {
-        /// Its name.
+        /// The room's name.
         #[n(0)]
         room: String,
         /// The channel's name, as agents use it.
         #[n(1)]
         channel: String,
     },
-    /// Closes a named room, and takes the agents out.
+    /// Closes a named room, and removes its agents.
     #[n(3)]
     Close(#[n(0)] String),
     /// Applies an envelope's action, unless the envelope is a duplicate.
     #[n(4)]
     Send {
-        /// The envelope's id; without one it is always new.
+        /// The envelope's id; an empty id disables deduplication.
         #[n(0)]
         id: String,
         /// Distinguishes the envelope from others with the same id.
@@ -120,7 +120,7 @@ pub enum BusCommand {
 }
 
 impl BusCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Register { .. } => "bus_arrive",

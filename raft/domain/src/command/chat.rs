@@ -17,10 +17,10 @@ pub enum Category {
     /// A decision.
     #[n(2)]
     Decision,
-    /// News about work.
+    /// A progress update.
     #[n(3)]
     Update,
-    /// Talk.
+    /// Casual conversation.
     #[n(4)]
     Chat,
     /// Reserved.
@@ -78,7 +78,7 @@ pub enum ChatCommand {
 }
 
 impl ChatCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Send { .. } => "chat_send",

@@ -56,7 +56,7 @@ pub enum ClusterCommand {
         /// Node 1's name.
         #[n(3)]
         name: String,
-        /// Identifies its machine.
+        /// The id of the machine's host.
         #[n(4)]
         host: String,
     },
@@ -86,26 +86,26 @@ pub enum ClusterCommand {
     /// Admits a machine; its node id is this entry's index. Leader only, after checking the secret.
     #[n(3)]
     Admit {
-        /// The invite that it uses.
+        /// The id of the invite.
         #[n(0)]
         invite: String,
         /// The machine's public key (SPKI, DER).
         #[cbor(n(1), with = "minicbor::bytes")]
         public_key: Vec<u8>,
-        /// The name that it asks for; if it is taken, `-2` is appended.
+        /// The requested name; if it is taken, `-2` is appended.
         #[n(2)]
         name: String,
-        /// Identifies its machine.
+        /// The id of the machine's host.
         #[n(3)]
         host: String,
     },
     /// Updates a node's description: name, host and addresses.
     #[n(4)]
     Describe {
-        /// The name that it asks for; empty to keep the present one.
+        /// The requested name; empty to keep the present one.
         #[n(0)]
         name: String,
-        /// Identifies its machine.
+        /// The id of the machine's host.
         #[n(1)]
         host: String,
         /// The node's addresses, best first; never link-local.
@@ -140,14 +140,14 @@ pub enum ClusterCommand {
         #[n(0)]
         voters: Vec<NodeId>,
     },
-    /// Appoints a member that shall hold the authority's key. Leader only; state version 3.
+    /// Appoints a member to hold the authority's key. Leader only; state version 3.
     #[n(9)]
     Appoint {
         /// The node's id.
         #[n(0)]
         node: NodeId,
     },
-    /// Notes that the node has the authority's key on its disk. State version 3.
+    /// Records that the node has the authority's key on its disk. State version 3.
     #[n(10)]
     HoldKey {
         /// The authority's generation: the number of authorities before it.
@@ -188,7 +188,7 @@ impl ClusterCommand {
         }
     }
 
-    /// Returns whether it came with state version 3.
+    /// Returns whether the command needs state version 3.
     pub(super) fn needs_signers_version(&self) -> bool {
         match self {
             Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => true,
@@ -204,7 +204,7 @@ impl ClusterCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Found { .. } => "found",

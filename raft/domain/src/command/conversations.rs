@@ -48,7 +48,8 @@ pub enum Status {
 /// Commands about conversations and instances; the actor is the one concerned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ConversationCommand {
-    /// Registers the caller at home on the entry's node, or moves it there from another one.
+    /// Registers the caller with the proposing node as its home, or moves it there from another
+    /// node.
     #[n(0)]
     Register {
         /// The client that the conversation runs in.
@@ -63,7 +64,7 @@ pub enum ConversationCommand {
         #[n(2)]
         incarnation: u64,
     },
-    /// Changes of status of conversations at home on the node; from the node itself.
+    /// Changes the status of the node's conversations. The node itself proposes this.
     #[n(1)]
     Transition {
         /// Conversation id and new status, at most 240.
@@ -98,7 +99,7 @@ pub enum ConversationCommand {
         #[n(0)]
         on: bool,
     },
-    /// Notes which nodes are up, asleep or down (decision 53). Leader only.
+    /// Records which nodes are up, asleep or down (decision 53). Leader only.
     #[n(5)]
     Nodes {
         /// Nodes and their new states, at most 128.
@@ -144,7 +145,7 @@ impl ConversationCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Register { .. } => "register",

@@ -33,16 +33,16 @@ pub struct Motion {
     pub criterion: String,
 }
 
-/// Commands about decisions. An option is given by its words, or by its number from 1.
+/// Commands about decisions. An option is given by its text, or by its number from 1.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum DecisionCommand {
     /// Starts a vote among the members that are present.
     #[n(0)]
     Open(#[n(0)] Motion),
-    /// Votes, once in a round.
+    /// Casts a vote. Each voter has one per round.
     #[n(1)]
     Vote {
-        /// Its number.
+        /// The decision's number.
         #[n(0)]
         decision: u64,
         /// The round in which the caller was asked.
@@ -55,10 +55,10 @@ pub enum DecisionCommand {
         #[n(3)]
         why: String,
     },
-    /// Decides without the votes. Only a person may.
+    /// Decides without the votes. Only a person may do this.
     #[n(2)]
     Settle {
-        /// Its number.
+        /// The decision's number.
         #[n(0)]
         decision: u64,
         /// The chosen option.
@@ -68,7 +68,7 @@ pub enum DecisionCommand {
     /// Begins another round of a decided decision.
     #[n(3)]
     Reopen {
-        /// Its number.
+        /// The decision's number.
         #[n(0)]
         decision: u64,
         /// The new information that justifies reopening.
@@ -78,7 +78,7 @@ pub enum DecisionCommand {
 }
 
 impl DecisionCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Open(_) => "decision_open",

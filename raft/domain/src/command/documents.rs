@@ -39,7 +39,7 @@ pub enum DocumentCommand {
 }
 
 impl DocumentCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Sync { .. } => "doc_sync",

@@ -52,7 +52,7 @@ pub enum MailCommand {
 }
 
 impl MailCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Send { .. } => "mail_send",

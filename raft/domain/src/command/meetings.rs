@@ -11,7 +11,7 @@ use super::{Category, Origin};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Mode {
-    /// Others' messages wake it or hold its turn.
+    /// Messages from others wake the member or hold its turn.
     #[n(0)]
     Active,
     /// The member sees messages at its next prompt or tool call.
@@ -23,7 +23,7 @@ pub enum Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Approver {
-    /// There is no consensus without it.
+    /// Consensus requires the member's endorsement.
     #[n(0)]
     Required,
     /// The member may take a stance, but does not have to.
@@ -181,14 +181,14 @@ pub struct DeliveredNews {
     /// The last message delivered.
     #[n(2)]
     pub messages: u64,
-    /// The last delivered stance on the conversation's own draft (see `taken`).
+    /// The last delivered stance on the conversation's own draft (see `Stance::taken`).
     #[n(3)]
     pub stances: u64,
-    /// The draft whose reminder was delivered; 0 for none. An approver is told that its stance is
-    /// missing, and the author whose stances are.
+    /// The draft whose reminder was delivered; 0 for none. The reminder tells an approver that its
+    /// stance is missing, and tells the author whose stances are missing.
     #[n(4)]
     pub reminder: u64,
-    /// The end of the meeting that was delivered (see `ended`); 0 for none.
+    /// The delivered end of the meeting (see `Meeting::ended`); 0 for none.
     #[n(5)]
     pub ended: u64,
     /// True if the news woke the conversation or held its turn.
@@ -213,7 +213,7 @@ impl MeetingCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Start { .. } => "meeting_start",

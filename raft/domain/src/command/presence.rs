@@ -23,7 +23,7 @@ pub struct Report {
     /// True if the conversation is offline because its client said so, not because it was silent.
     #[n(3)]
     pub ended: bool,
-    /// Silent since this tick. It does not go offline if it was active later.
+    /// The tick since which the conversation was inactive. Later activity keeps it online.
     #[n(4)]
     pub silent_since: u64,
     /// The last inbox message announced to the conversation (0: none).

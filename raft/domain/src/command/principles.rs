@@ -10,23 +10,24 @@ pub enum PrincipleCommand {
     /// Records a lesson from a finished task.
     #[n(0)]
     Learn {
-        /// Its number.
+        /// The task's number.
         #[n(0)]
         task: u64,
         /// The lesson, on one line.
         #[n(1)]
         text: String,
     },
-    /// Makes a lesson a principle, however often it was seen. Only a person may.
+    /// Promotes a lesson to a principle, regardless of its number of source tasks. Only a person
+    /// may do this.
     #[n(1)]
     Pin(#[n(0)] u64),
-    /// Takes one back, until it is pinned. Only a person may.
+    /// Retires a principle until it is pinned again. Only a person may do this.
     #[n(2)]
     Retire(#[n(0)] u64),
 }
 
 impl PrincipleCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Learn { .. } => "principle_learn",

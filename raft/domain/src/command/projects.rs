@@ -35,10 +35,10 @@ pub enum ProjectCommand {
     /// Gives a project another id; references follow.
     #[n(2)]
     Rename {
-        /// Its id.
+        /// The project's id.
         #[n(0)]
         from: String,
-        /// Its new id.
+        /// The new id.
         #[n(1)]
         to: String,
     },
@@ -78,10 +78,10 @@ pub enum ProjectCommand {
         /// The upload's destination.
         #[n(0)]
         target: UploadTarget,
-        /// All its bytes.
+        /// The total size in bytes.
         #[n(1)]
         size: u64,
-        /// Their SHA-256.
+        /// The content's SHA-256.
         #[cbor(n(2), with = "minicbor::bytes")]
         sha256: Vec<u8>,
     },
@@ -112,7 +112,7 @@ pub enum ProjectCommand {
         #[n(0)]
         upload: u64,
     },
-    /// Sets how many bytes the assets of all projects may have. From a node.
+    /// Sets the quota for the assets of all projects. A node proposes this.
     #[n(10)]
     SetQuota {
         /// The new quota, in bytes.
@@ -139,7 +139,7 @@ impl ProjectCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Sync { .. } => "project_sync",
@@ -181,7 +181,7 @@ pub enum Content {
     /// The text itself, at most one chunk.
     #[n(0)]
     Inline(#[n(0)] String),
-    /// The number of the upload that has it.
+    /// The number of the upload that contains the text.
     #[n(1)]
     Uploaded(#[n(0)] u64),
 }
@@ -189,7 +189,7 @@ pub enum Content {
 /// A project's self-description.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Manifest {
-    /// Its id.
+    /// The project's id.
     #[n(0)]
     pub id: String,
     /// Its name.
@@ -330,13 +330,13 @@ pub struct Relation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RelationKind {
-    /// This one needs it.
+    /// A dependency of this project.
     #[n(0)]
     Dependency,
-    /// Its parent.
+    /// The parent of this project.
     #[n(1)]
     Parent,
-    /// Its child.
+    /// A child of this project.
     #[n(2)]
     Child,
     /// Any other relation.

@@ -28,7 +28,7 @@ pub enum ReminderCommand {
 }
 
 impl ReminderCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Set { .. } => "reminder_set",

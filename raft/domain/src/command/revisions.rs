@@ -55,7 +55,7 @@ impl Revise {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match &self.change {
             Revision::Project(command) => command.kind(),

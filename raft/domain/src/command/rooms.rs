@@ -1,4 +1,5 @@
-//! Commands about rooms, from state version 5 on. Everything else is done there as in a meeting.
+//! Commands about rooms, from state version 5 on. For everything else, rooms use the commands of
+//! meetings.
 
 use alloc::string::String;
 
@@ -10,7 +11,7 @@ use super::meetings::Mode;
 /// Commands about rooms.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RoomCommand {
-    /// Joins a named room, which is opened if it is not there or was closed.
+    /// Joins a named room, and creates or reopens it if necessary.
     #[n(0)]
     Enter {
         /// Its name: a lower-case letter, then up to 47 of `a-z 0-9 - _`.
@@ -23,7 +24,7 @@ pub enum RoomCommand {
         #[n(2)]
         mode: Mode,
     },
-    /// Turns the gates on or off. Only a person may.
+    /// Turns the gates on or off. Only a person may do this.
     #[n(1)]
     Gates {
         /// The room. Meetings without their own setting follow the global chat.
@@ -36,7 +37,7 @@ pub enum RoomCommand {
 }
 
 impl RoomCommand {
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Enter { .. } => "room_enter",

@@ -25,7 +25,7 @@ pub enum SystemCommand {
         #[n(3)]
         software: String,
     },
-    /// Sets the clock for people forward by more than the ticks allow (decision 104). Leader only.
+    /// Advances the displayed time by more than the ticks allow (decision 104). Leader only.
     #[n(1)]
     ClockStep {
         /// The new time, milliseconds since 1970.
@@ -88,7 +88,7 @@ pub enum DueKind {
     /// An open task's time to live is over, or a finished task has been kept for long enough.
     #[n(8)]
     Task,
-    /// Messages lay unread for a day in which their reader's node was up.
+    /// Messages stayed unread for a day in which their reader's node was up.
     #[n(9)]
     Unread,
     /// In one inbox, texts that were read or messages that are 30 days old are to be deleted.
@@ -112,13 +112,13 @@ pub enum DueKind {
     /// Notifies the watchers of turns on a node that is down.
     #[n(16)]
     NodeDown,
-    /// An agent has waited for a day. State version 4.
+    /// An approval expires after a day. State version 4.
     #[n(17)]
     Approval,
     /// Assigns the tasks that are ready. State version 5, as are those below.
     #[n(18)]
     AssignTasks,
-    /// The time of a decision is up.
+    /// A decision's phase ends.
     #[n(19)]
     Decision,
     /// An alarm is due at a wall-clock time.
@@ -135,18 +135,18 @@ impl SystemCommand {
         }
     }
 
-    /// Returns whether it came with state version 4.
+    /// Returns whether the command needs state version 4.
     pub(super) fn needs_agents_version(&self) -> bool {
         matches!(self, Self::Fire { kind: DueKind::Approval, .. })
     }
 
-    /// Returns whether it came with state version 5.
+    /// Returns whether the command needs state version 5.
     pub(super) fn needs_teams_version(&self) -> bool {
         use DueKind::{Alarm, AssignTasks, Decision};
         matches!(self, Self::Fire { kind: AssignTasks | Decision | Alarm, .. })
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Started { .. } => "started",

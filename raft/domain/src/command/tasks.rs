@@ -156,7 +156,7 @@ pub enum TaskCommand {
     /// Creates a pending task with the next number.
     #[n(0)]
     Create {
-        /// The meeting that it came out of.
+        /// The meeting in which the task originated.
         #[n(0)]
         source_meeting: Option<String>,
         /// The task's metadata.
@@ -175,7 +175,7 @@ pub enum TaskCommand {
     /// Changes the given fields of a task.
     #[n(1)]
     Update {
-        /// Its number.
+        /// The task's number.
         #[n(0)]
         task: u64,
         /// The expected current state.
@@ -188,7 +188,7 @@ pub enum TaskCommand {
     /// Cancels a pending or running task.
     #[n(2)]
     Cancel {
-        /// Its number.
+        /// The task's number.
         #[n(0)]
         task: u64,
         /// The expected current state.
@@ -198,7 +198,7 @@ pub enum TaskCommand {
 }
 
 impl TaskCommand {
-    /// Returns whether it gives a title or a text, which state version 1 does not keep.
+    /// Returns whether the command sets a title or a text, which state version 1 does not store.
     pub(super) fn has_title_or_text(&self) -> bool {
         match self {
             Self::Create { title, text, .. }
@@ -209,7 +209,7 @@ impl TaskCommand {
         }
     }
 
-    /// Returns its name for logs, never its contents.
+    /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Create { .. } => "task_create",

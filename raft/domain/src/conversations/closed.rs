@@ -3,8 +3,8 @@
 //! stances) belongs to the meetings and is kept with them. So inactivity never changes a list of
 //! approvers, and a conversation that returns under the same id resumes where it was.
 //!
-//! When a conversation goes offline, it sets a timer for a day one month ahead, one for all of that
-//! day. The timer walks through the index of activity from its oldest end, in bounded steps.
+//! When a conversation goes offline, it sets a timer one month ahead, which all conversations of
+//! that day share. The timer scans the activity index from its oldest entry, in bounded steps.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -19,7 +19,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::{chat, clock, limits, mail, notices, reminders, tables};
 
-/// Schedules a check for when today's conversations have been silent for 30 days.
+/// Schedules a check for when today's conversations have been inactive for 30 days.
 pub(super) fn check_in_a_month(state: &mut impl Store) -> Result<(), Fault> {
     let now = clock::clock(state)?;
     let month = limits::CLOSED_TICKS.saturating_add(limits::DAY_TICKS);
@@ -139,7 +139,7 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
         .saturating_add(team_rows(state, id)?))
 }
 
-/// Returns how many rows gates, the board and the bus have of a conversation.
+/// Returns the number of a conversation's rows in the tables of gates, the board and the bus.
 fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
     let has_speaker_state =
         tables::SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;

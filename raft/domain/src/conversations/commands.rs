@@ -108,7 +108,7 @@ fn should_record_move(before: &CallerRow, now: Clock) -> bool {
     before.client != Client::Instance && silent >= limits::MOVE_EVENT_IDLE_TICKS
 }
 
-/// Returns whether others see a difference.
+/// Returns whether a change is visible to other callers.
 fn is_visible_change(before: &CallerRow, after: &CallerRow) -> bool {
     (before.home, before.status, before.incarnation, &before.name, &before.cwd)
         != (after.home, after.status, after.incarnation, &after.name, &after.cwd)

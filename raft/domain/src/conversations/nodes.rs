@@ -2,12 +2,12 @@
 //! unread limit of its mail (decision 46), and a wait for all members skips one that is gone
 //! (decision 103).
 //!
-//! The leader notes what it sees. The tick of a note survives changes of leader and restarts, and
-//! is later than the last sign of life of the node, so no node counts as gone too early. If leaders
-//! change too often to note anything, the others just wait longer.
+//! The leader records its observations. The tick of a record survives leader changes and restarts,
+//! and is later than the node's last sign of life, so no node counts as gone too early. If leaders
+//! change too often to record anything, the other members just wait longer.
 //!
-//! A node without a note is up. A conversation's time away is the sum over the nodes that it was at
-//! home on, so it stays right when the conversation moves.
+//! A node without a record is up. A conversation's downtime is the sum over its home nodes, so it
+//! stays correct when the conversation moves.
 //!
 //! While a node is down, its conversations look offline to everybody, although their rows and names
 //! stay unchanged. So callers that wait for the end of a turn on that node are notified.
@@ -34,7 +34,7 @@ pub(crate) struct NodeRow {
     /// The current state.
     #[n(0)]
     pub(crate) state: NodeState,
-    /// The tick since which it is up, or away; asleep and down are one absence.
+    /// The tick since which the node is up or away. Asleep and down count as one absence.
     #[n(1)]
     pub(crate) since: u64,
     /// The total downtime before that, in ticks.
@@ -46,7 +46,7 @@ pub(crate) struct NodeRow {
 }
 
 impl NodeRow {
-    /// Returns for how many ticks it has been away in total.
+    /// Returns the node's total downtime, in ticks.
     pub(crate) fn away(&self, tick: u64) -> u64 {
         let now = match self.state {
             NodeState::Up => 0,
@@ -55,7 +55,7 @@ impl NodeRow {
         self.away.saturating_add(now)
     }
 
-    /// Returns for how many ticks of the cluster's life it was up.
+    /// Returns the node's total uptime, in ticks.
     pub(crate) fn awake(&self, tick: u64) -> u64 {
         tick.saturating_sub(self.away(tick))
     }
@@ -73,7 +73,8 @@ pub struct NodeRecord {
 }
 
 impl NodeRecord {
-    /// Returns whether it has been away for so long that the others no longer wait for it.
+    /// Returns whether the node has been away for so long that the other members stop waiting for
+    /// it.
     #[must_use]
     pub fn is_gone(&self, now_tick: u64) -> bool {
         self.state != NodeState::Up && now_tick.saturating_sub(self.since) >= limits::GONE_TICKS
@@ -91,7 +92,7 @@ pub fn nodes(state: &impl Read) -> Result<Vec<NodeRecord>, Fault> {
     rows.map(|row| row.map(record)).collect()
 }
 
-/// Returns a node's state, as last noted by the leader; `Up` if it noted nothing.
+/// Returns a node's state, as last recorded by the leader; `Up` if there is no record.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -99,8 +100,8 @@ pub fn node_state(state: &impl Read, node: NodeId) -> Result<NodeState, Fault> {
     Ok(row(state, node)?.state)
 }
 
-/// The progress of a walk through the conversations of a node, as in the name of its timer: those
-/// up to `after` were looked at.
+/// The progress of a scan of a node's conversations, stored in its timer's name. Ids up to `after`
+/// are done.
 pub(crate) struct Walk {
     pub(crate) node: NodeId,
     pub(crate) after: String,
@@ -155,7 +156,7 @@ pub(super) fn record_changes(
     Ok(Reply::Done)
 }
 
-/// Notes that a node is up because it has just started.
+/// Records that a node is up because it has just started.
 pub(crate) fn mark_up(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
     set(context, NodeChange { node, state: NodeState::Up })
 }

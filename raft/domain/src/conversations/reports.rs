@@ -50,7 +50,8 @@ pub(super) fn report(
     Ok(Reply::Done)
 }
 
-/// Sets a conversation's status. A report of silence is ignored if it was active in the meantime.
+/// Sets a conversation's status. A report of inactivity is ignored if it was active in the
+/// meantime.
 fn set_status(
     context: &Context<'_, impl Store>,
     report: &Report,

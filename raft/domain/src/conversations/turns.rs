@@ -1,8 +1,8 @@
 //! Notifications for the end of a conversation's turn. Each is sent once, at the next end of a turn
 //! within a day.
 //!
-//! One entry may end many turns, and many may wait for each. So the entry only notes which turns
-//! ended, and timers notify those who wait, a bounded number at a time.
+//! One entry may end many turns, and each turn may have many watchers. So the entry only records
+//! which turns ended, and timers notify the watchers in bounded batches.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -26,7 +26,7 @@ use crate::{limits, tables};
 /// A request to be notified when a conversation's turn ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Watch {
-    /// The entry that made it; turns that ended earlier do not count.
+    /// The index of the entry that created the watch; turns that ended earlier do not count.
     #[n(0)]
     pub(crate) index: u64,
     /// The tick at which it expires.
@@ -34,7 +34,7 @@ pub(crate) struct Watch {
     pub(crate) due: u64,
 }
 
-/// Turns that one entry ended and that somebody waited for.
+/// The watched turns that one entry ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct EndedTurns {
     /// The time at which the turns ended, in milliseconds since 1970.

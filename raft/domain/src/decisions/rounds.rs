@@ -223,7 +223,7 @@ fn deadline_text(decision: &Decision) -> String {
     calendar::text(decision.at.saturating_add(decision.motion.ticks))
 }
 
-/// Posts to the room of a decision, unless that has ended meanwhile.
+/// Posts to a decision's room, unless the room has ended or is full.
 fn announce(
     context: &mut Context<'_, impl Store>,
     decision: &Decision,

@@ -103,7 +103,7 @@ fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
     if dependents.values().any(|count| *count > team::DEPENDENTS_MAX) {
         found.push("board: too many depend on one task".into());
     }
-    // Taking away those on which none depends leaves only cycles.
+    // Repeatedly removing the tasks without dependents leaves only cycles.
     let mut free: Vec<_> = all.keys().filter(|id| !dependents.contains_key(id)).collect();
     while let Some(id) = free.pop() {
         for needed in all.get(id).into_iter().flat_map(|work| &work.needs) {
@@ -119,7 +119,7 @@ fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
 
 fn assignments(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if timers(state, DueKind::AssignTasks)?.len() > 1 {
-        found.push("board: several timers hand out tasks".into());
+        found.push("board: several timers assign tasks".into());
     }
     for row in rows!(tables::HISTORIES, state) {
         let (id, _) = row?;

@@ -199,10 +199,10 @@ fn watches(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let ((conversation, subscriber), watch) = row?;
         let timer = conversations::turns::expiry(&conversation, &subscriber, &watch);
         if !due::is_armed(state, &timer)? {
-            found.push(format!("wish of {subscriber} about {conversation}: nothing ends it"));
+            found.push(format!("watch of {subscriber} on {conversation}: has no timer"));
         }
         if conversations::caller_row(state, &conversation)?.is_none() {
-            found.push(format!("wish of {subscriber}: there is no conversation {conversation}"));
+            found.push(format!("watch of {subscriber}: there is no conversation {conversation}"));
         }
         let number = waiting.entry(conversation).or_default();
         *number = number.saturating_add(1);

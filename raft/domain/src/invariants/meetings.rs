@@ -54,7 +54,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     orphaned_rows(state, found)
 }
 
-/// Its phase must agree with its end.
+/// Checks that a meeting's phase is consistent with its ending.
 fn lifecycle(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let open = meeting.phase == Phase::Active;
@@ -211,7 +211,7 @@ fn orphaned_rows(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault
         let id = key?;
         let waits = meetings::meeting(state, &id)?.and_then(|meeting| meeting.draft);
         if !waits.is_some_and(|draft| draft.quiet_ticks > 0 && draft.reminded_at.is_none()) {
-            found.push(format!("meeting {id}: a pulse that nobody waits for"));
+            found.push(format!("meeting {id}: has an activity row and no reminder"));
         }
     }
     Ok(())

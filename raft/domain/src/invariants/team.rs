@@ -55,7 +55,7 @@ fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
             tables::MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?
         };
         if !is_owned {
-            found.push(format!("voice of {speaker} in {room:?}: nothing removes it"));
+            found.push(format!("speaker state of {speaker} in {room:?}: nothing removes it"));
         }
     }
     Ok(())

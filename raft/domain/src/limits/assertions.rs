@@ -32,7 +32,7 @@ const _: () = assert!(REFERENCES_MAX * 6 + 16 + 60 <= COMMAND_ROWS_MAX);
 const _: () = assert!(RENAME_REFERRERS_MAX * 3 + 60 <= COMMAND_ROWS_MAX as u64);
 // The assets of one step of a sweep, each with a chunk and a timer.
 const _: () = assert!(SWEEP_CHUNKS_MAX * 3 + 8 <= FIRE_ROWS_MAX as u64);
-// A command that begins an upload can also drop the longest silent one.
+// A command that begins an upload can also drop the longest idle one.
 const _: () = assert!(UPLOADS_ACTIVE_MAX < UPLOADS_MAX);
 const _: () = assert!(ASSET_NAME_BYTES_MAX + 32 <= OUTCOME_BYTES_MAX);
 const _: () = assert!(ACTOR_ID_BYTES_MAX + 32 <= OUTCOME_BYTES_MAX);

@@ -161,7 +161,7 @@ fn reply(
     Ok(Reply::Sent { id, to: recipient.id })
 }
 
-/// The recipient's inbox and the counters as they are, and what must be swept to make room for a
+/// The recipient's current inbox and the counters, and the last text to delete to make room for a
 /// message.
 struct Capacity {
     before: Option<Inbox>,
@@ -299,8 +299,8 @@ pub(super) fn next_messages(
     })
 }
 
-/// Returns up to which number a reader gets messages, within the bounds of number and length;
-/// always at least one.
+/// Returns the number of the last message that a reader takes, within the limits on count and size.
+/// The reader always gets at least one message.
 fn last_to_take(state: &impl Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
     let (mut upto, mut bytes) = (range.after, 0u64);
     let most = usize::try_from(limit).unwrap_or(usize::MAX);

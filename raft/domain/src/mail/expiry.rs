@@ -12,8 +12,8 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Store};
 use crate::{limits, tables};
 
-/// A node's timer: notifies the senders of messages that lay unread there for a day, one inbox at a
-/// time.
+/// A node's timer: notifies the senders of messages that stayed unread there for a day, one inbox
+/// at a time.
 pub(crate) fn report_unread(
     context: &mut Context<'_, impl Store>,
     due: &Due,

@@ -45,7 +45,7 @@ pub(crate) struct Inbox {
     /// pending.
     #[n(6)]
     pub(crate) sweep_to: u64,
-    /// The tick of that.
+    /// The same time, as a tick.
     #[n(7)]
     pub(crate) sweep_at: u64,
     /// The bytes of the texts that are kept.
@@ -78,12 +78,12 @@ pub(crate) struct UnreadEntry {
 }
 
 impl Inbox {
-    /// Returns for how many ticks the reader's nodes were away since the inbox was made.
+    /// Returns the downtime of the reader's nodes since the inbox was created, in ticks.
     pub(super) fn away(&self, node: &nodes::NodeRow, tick: u64) -> u64 {
         self.away.saturating_add(node.away(tick).saturating_sub(self.away_mark))
     }
 
-    /// Returns up to which number messages were taken, or their senders notified.
+    /// Returns the last message that was taken, or whose sender was notified.
     fn settled(&self) -> u64 {
         self.notified.max(self.cursor.offered)
     }
@@ -95,7 +95,7 @@ impl Inbox {
         came.saturating_sub(self.away_mark).saturating_sub(envelope.away)
     }
 
-    /// Returns how far a message has come.
+    /// Returns a message's delivery state.
     pub(super) fn receipt_state(&self, number: u64, envelope: &Envelope) -> ReceiptState {
         if envelope.answered_by.is_some() {
             ReceiptState::Answered
@@ -110,14 +110,14 @@ impl Inbox {
         }
     }
 
-    /// Notes up to which number messages have certainly arrived.
+    /// Marks the messages up to a number as seen.
     pub(super) fn mark_seen(&mut self, upto: u64, tick: u64) {
         self.cursor.seen = upto;
         self.plan_sweep(tick);
     }
 
     /// Schedules the deletion of the texts that were seen by now, a day from now. If earlier texts
-    /// are still waiting, they come first, and whatever deletes them schedules the next.
+    /// are still waiting, they come first, and their deletion schedules the next batch.
     pub(super) fn plan_sweep(&mut self, tick: u64) {
         if self.sweep_to == self.swept && self.cursor.seen > self.swept {
             self.sweep_to = self.cursor.seen;
@@ -125,7 +125,7 @@ impl Inbox {
         }
     }
 
-    /// Notes that everything up to a number is deleted.
+    /// Marks the messages up to a number as deleted.
     pub(super) fn mark_deleted(&mut self, upto: u64) {
         self.deleted = upto;
         self.swept = self.swept.max(upto);

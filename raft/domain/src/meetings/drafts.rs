@@ -1,6 +1,6 @@
 //! Drafts, stances, consensus, and reminders of missing stances.
 //!
-//! # The way of a draft, up to its decision
+//! # From a draft to its decision
 //!
 //! 1. `send_message` with `draft` makes a `MeetingCommand::Draft`, which includes after how many
 //!    minutes to remind, from this node's settings. `raft/domain/src/meetings/drafts.rs` `publish`
@@ -13,12 +13,12 @@
 //!    the `DECISION` and closes the meeting (`meetings/lifecycle.rs` `close`) in the same entry. So
 //!    whichever node dies, no draft is ever endorsed by all and left undecided.
 //! 3. `Reply::Stanced` has the decision's number. The proposal's status is read from a state that
-//!    includes the entry (`Service::read_after_write`). If this node does not get the entry in
+//!    includes the entry (`Context::read_after_write`). If this node does not get the entry in
 //!    time, `stances.rs` `apply_stance` adds the stance to what is known here, and the answer is
 //!    marked.
 //! 4. When a meeting has gone quiet, the leader finds the timer due (`raft/src/jobs/duties.rs`
-//!    `next_duty`) and proposes `Fire`. `drafts.rs` `remind` marks those who have said nothing,
-//!    once per draft, or looks again later. `meetings/news.rs` `news` derives each conversation's
+//!    `next_duty`) and proposes `Fire`. `drafts.rs` `remind` marks the approvers without a stance,
+//!    once per draft, or checks again later. `meetings/news.rs` `news` derives each conversation's
 //!    news from the marks.
 
 use alloc::format;
@@ -86,7 +86,7 @@ pub(super) fn publish(
         Err(held) => return Ok(held),
     };
     members::drop_news(context.state, &caller.id, &displaced)?;
-    // This ends the previous draft: its timer, and what its author waits for.
+    // Supersede the previous draft: cancel its timer, and release its author.
     cancel_reminder(context.state, &before)?;
     let mut meeting = existing(context.state, &id)?;
     meeting.draft = Some(Draft {
@@ -173,7 +173,8 @@ pub(super) fn stance(
     Ok(Reply::Stanced { draft, counted: !instance, decision })
 }
 
-/// Checks that there is room for another stance on a proposal; guests leave room for the members.
+/// Checks the limit on a proposal's stances. It is lower for non-members, so that members can
+/// always add theirs.
 fn check_capacity(
     state: &impl Read,
     id: &str,
@@ -249,7 +250,8 @@ fn close_if_agreed(
 }
 
 /// Follows up on a change to the list of required approvers: posts its new version, and closes the
-/// meeting if those who are left agree. Returns the decision's number, or 0. Writes the meeting.
+/// meeting if the remaining approvers agree. Returns the decision's number, or 0. Writes the
+/// meeting.
 pub(super) fn approvers_changed(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
@@ -375,8 +377,8 @@ pub(super) fn cancel_reminder(state: &mut impl Store, meeting: &Meeting) -> Resu
     tables::MEETING_ACTIVITY.delete(state, &meeting.id)
 }
 
-/// Handles the timer of a draft's reminder. If the meeting was quiet, it reminds everybody whose
-/// stance is missing, once for each draft; otherwise it sets the timer again.
+/// Handles the timer of a draft's reminder. If the meeting was quiet, it reminds every approver
+/// whose stance is missing, once for each draft; otherwise it sets the timer again.
 pub(crate) fn remind(
     context: &mut Context<'_, impl Store>,
     due: &Due,

@@ -14,7 +14,7 @@ pub(super) fn make(at_millis: u64, topic: &str, index: u64) -> String {
     format!("{}-{}-{}", calendar::digits(at_millis), slug(topic), number(index))
 }
 
-/// Cuts an id that was given, so that it can be shown.
+/// Truncates a caller's id for an error message.
 pub(super) fn shown(id: &str) -> &str {
     id.get(..id.floor_char_boundary(limits::MEETING_ID_BYTES_MAX)).unwrap_or_default()
 }

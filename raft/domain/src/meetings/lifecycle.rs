@@ -35,7 +35,7 @@ pub(super) fn start(
     Ok(Reply::Meeting { id })
 }
 
-/// Creates the meeting that a named room is, without members.
+/// Creates the meeting behind a named room, without members.
 pub(crate) fn create(
     context: &mut Context<'_, impl Store>,
     name: &str,
@@ -50,7 +50,7 @@ pub(crate) fn create(
     begin(context, name, topic, oldest)
 }
 
-/// Writes a new meeting, in the place of the oldest one if that has to go.
+/// Writes a new meeting, and evicts `oldest` if it is given.
 fn begin(
     context: &mut Context<'_, impl Store>,
     id: &str,
@@ -180,7 +180,7 @@ pub(super) fn reopen(
     Ok(Reply::Meeting { id: id.to_owned() })
 }
 
-/// Makes a meeting active again that has ended.
+/// Reactivates an ended meeting.
 pub(crate) fn activate(
     context: &mut Context<'_, impl Store>,
     before: &Meeting,

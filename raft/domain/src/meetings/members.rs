@@ -254,7 +254,7 @@ pub(super) fn add(state: &mut impl Store, id: &str, member: &Member) -> Result<(
     if member.instance { Ok(()) } else { add_to_news_index(state, id, &member.id) }
 }
 
-/// Notes that a meeting may have news for a conversation.
+/// Records that a meeting may have news for a conversation.
 pub(super) fn add_to_news_index(
     state: &mut impl Store,
     id: &str,
@@ -296,8 +296,7 @@ pub(super) fn release_after_end(
     }
 }
 
-/// Notes that a meeting has no more news for a conversation, if that is so. An active meeting may
-/// always have some later.
+/// Removes a meeting from a conversation's news index, if it has ended and has no pending news.
 pub(crate) fn release(
     state: &mut impl Store,
     meeting: &Meeting,

@@ -28,7 +28,7 @@ pub(super) fn arm_expiry(
     context.arm(&expiry(meeting))
 }
 
-/// Cancels that timer, if the meeting is archived.
+/// Cancels the expiry timer, if the meeting is archived.
 pub(super) fn disarm_expiry(state: &mut impl Store, meeting: &Meeting) -> Result<(), Fault> {
     if meeting.phase == Phase::Archived { due::disarm(state, &expiry(meeting)) } else { Ok(()) }
 }
@@ -49,7 +49,7 @@ pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Com
     Ok(super::meeting(state, &id)?)
 }
 
-/// Removes an archived meeting: from now on nothing shows it.
+/// Removes an archived meeting from all queries, and schedules the deletion of its rows.
 pub(super) fn remove(
     context: &mut Context<'_, impl Store>,
     meeting: Meeting,

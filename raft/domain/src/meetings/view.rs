@@ -28,7 +28,7 @@ pub struct View {
     pub proposal: Option<Approvals>,
 }
 
-/// A member as people see it.
+/// A member, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
     /// The conversation or instance.
@@ -51,7 +51,7 @@ pub struct MemberView {
     pub joined_at: u64,
     /// The number of times that the meeting woke the member or held its turn.
     pub wakes: u64,
-    /// The last time, milliseconds since 1970.
+    /// The time of the last wake, in milliseconds since 1970.
     pub last_woken_at: Option<u64>,
 }
 
@@ -80,7 +80,7 @@ pub fn list(
     newest(state, phase, before)?.take(limit.min(limits::MEETINGS_LIST_MAX)).collect()
 }
 
-/// Returns the same without a limit; each meeting is loaded when it is asked for.
+/// Like [`list`], but without a limit. Meetings are loaded lazily.
 ///
 /// # Errors
 /// A fault if the state cannot be read. Each item may also be one, for instance if an index refers

@@ -23,10 +23,10 @@ pub struct Asset {
     /// Its file name.
     #[n(0)]
     pub name: String,
-    /// Its bytes; [`crate::bodies::read`] loads them.
+    /// The content; [`crate::bodies::read`] loads it.
     #[n(1)]
     pub body: Body,
-    /// Their SHA-256.
+    /// The content's SHA-256.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub sha256: [u8; 32],
     /// The upload time, in milliseconds since 1970.
@@ -139,7 +139,7 @@ fn check_name(name: &str) -> Result<String, Rejection> {
     })
 }
 
-/// Returns a project, or the refusal if there is no such one.
+/// Returns a project, or a `NotFound` refusal.
 fn existing(state: &impl Read, project: &str) -> Result<Head, CommandError> {
     let head = tables::PROJECTS.get(state, project)?;
     Ok(head.ok_or_else(|| Rejection::not_found(EntityKind::Project, project))?)
@@ -155,7 +155,7 @@ pub(super) fn written(
     Ok(asset(state, project, name)?.map(Asset::written))
 }
 
-/// Does the same for the asset of an upload.
+/// Like [`written`], for the asset that an upload would replace.
 pub(super) fn written_before(
     context: &Context<'_, impl Store>,
     upload: u64,
@@ -165,14 +165,15 @@ pub(super) fn written_before(
     Ok(tables::ASSETS.get(context.state, (*project, name))?.map(Asset::written))
 }
 
-/// The name of a file, as it was given and as it is kept.
+/// A file's original name and its stored name.
 struct Names<'a> {
     given: Option<&'a str>,
     kept: &'a str,
 }
 
 impl Names<'_> {
-    /// Returns the name that a file was given, which it keeps when it is replaced under the other.
+    /// Returns the original name to store. A file that is replaced under its stored name keeps its
+    /// original name.
     fn first_given(&self, before: Option<&Asset>) -> Option<String> {
         match before {
             Some(before) if self.given == Some(self.kept) => before.given.clone(),
@@ -222,7 +223,7 @@ pub(super) fn target(
     Ok(UploadFor::Asset { project: head.number, name, given: given.map(String::from) })
 }
 
-/// Returns the name that a file is given, if this state version notes it.
+/// Returns a file's original name, if this state version records it.
 fn recorded_name<'a>(context: &Context<'_, impl Store>, given: &'a str) -> Option<&'a str> {
     (context.version >= VERSION_REVISIONS).then_some(given)
 }
@@ -359,7 +360,7 @@ pub(super) fn delete(
     Ok(Reply::Done)
 }
 
-/// Drops the assets of a deleted project: for readers at once, their rows by timers.
+/// Removes the assets of a deleted project. They disappear at once, and timers delete their rows.
 pub(super) fn delete_all(context: &mut Context<'_, impl Store>, head: &Head) -> Result<(), Fault> {
     if head.assets == 0 {
         return Ok(());

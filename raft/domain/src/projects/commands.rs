@@ -96,7 +96,7 @@ fn totals(state: &impl Read) -> Result<ProjectTotals, Fault> {
     Ok(tables::PROJECT_TOTALS.get(state, ())?.unwrap_or_default())
 }
 
-/// Returns a project, or the refusal if there is no such one.
+/// Returns a project, or a `NotFound` refusal.
 fn existing(state: &impl Read, id: &str) -> Result<Stored, CommandError> {
     Ok(stored(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Project, id))?)
 }

@@ -19,7 +19,7 @@ pub struct Project {
     pub docs: Body,
     /// The number of assets; [`super::assets()`] lists them.
     pub assets: u64,
-    /// Their bytes.
+    /// The total size of the assets, in bytes.
     pub asset_bytes: u64,
     /// The creation time, in milliseconds since 1970.
     pub created_at: u64,

@@ -122,7 +122,7 @@ pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>
     Ok(Some(found))
 }
 
-/// Returns a label, and remembers it.
+/// Returns a label, and caches it.
 fn cached_label(
     state: &impl Read,
     known: &mut BTreeMap<u64, Label>,

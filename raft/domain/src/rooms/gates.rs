@@ -25,7 +25,7 @@ use crate::{VERSION_TEAMS, conversations, events, meetings, people, tables, tall
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Gate {
-    /// Its sender has tried more than 30 within a minute.
+    /// The sender has made more than 30 attempts within a minute.
     #[n(0)]
     Rate,
     /// The message repeats the last one of its sender or of the room.
@@ -43,7 +43,7 @@ pub enum Gate {
 }
 
 impl Gate {
-    /// All of them.
+    /// All gates.
     pub const ALL: [Self; 5] = [Self::Rate, Self::Repeated, Self::Unread, Self::Lapping, Self::Cap];
 
     /// Returns the name of its counter.
@@ -207,8 +207,8 @@ pub(super) fn set_enabled(
     Ok(Reply::Done)
 }
 
-/// Takes the caller's message through the gates; `id` is the number that it would get. Returns the
-/// answer if it is held.
+/// Checks the caller's message against the gates; `id` is the number that it would get. Returns the
+/// `Held` reply if a gate blocks it.
 pub(crate) fn check_message(
     context: &mut Context<'_, impl Store>,
     room: &Room,
@@ -301,7 +301,7 @@ impl SpeakerState {
 }
 
 impl Round {
-    /// Returns whether it has kept its bounds; for the invariants.
+    /// Returns whether the round is within its bounds; for the invariants.
     #[cfg(feature = "testing")]
     pub(crate) fn is_bounded(&self) -> bool {
         self.earlier.iter().chain([&self.messages]).all(|count| *count <= team::ROUND_MAX)
@@ -310,7 +310,7 @@ impl Round {
             && self.motions <= team::MOTIONS_MAX
     }
 
-    /// Begins a new one: a person has spoken.
+    /// Begins a new round, after a person's message.
     fn begin(&mut self, tick: u64) {
         if self.messages > 0 {
             self.earlier.push(self.messages);

@@ -56,8 +56,8 @@ pub fn first_unknown<'a>(state: &impl Read, text: &'a str) -> Result<Option<&'a 
     Ok(None)
 }
 
-/// Counts a mention by an agent, and returns whether it wakes. Where gates are off, two that name
-/// each other would otherwise never rest.
+/// Counts a mention by an agent, and returns whether it wakes the recipient. Where gates are off,
+/// two agents that mention each other would otherwise loop forever.
 fn may_wake(context: &mut Context<'_, impl Store>, room: &Room) -> Result<bool, Fault> {
     let mut round = gates::round(context.state, room)?;
     if context.now.tick.saturating_sub(round.mention_tick) >= team::PRESENT_TICKS {

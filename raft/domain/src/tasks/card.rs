@@ -40,7 +40,7 @@ impl Card {
         Ok(Self { task, work, by })
     }
 
-    /// Returns whether a person acts.
+    /// Returns whether the caller is a person.
     pub(super) fn is_by_person(&self) -> bool {
         people::is_person(&self.by)
     }
@@ -94,7 +94,7 @@ impl Card {
         (work.reviewer, work.attention_reason, work.reason) = (None, None, None);
     }
 
-    /// Gives it as much time as a lease has, from now.
+    /// Sets the task's deadline to one lease from now.
     pub(super) fn set_deadline(&mut self, tick: u64) {
         self.work.until_tick = Some(tick.saturating_add(self.work.lease_ticks));
     }
@@ -114,7 +114,7 @@ impl Card {
         notifications::assigned(context, self)
     }
 
-    /// Gives it to a conversation or person.
+    /// Assigns the task to a conversation or person.
     pub(super) fn assign_to(
         &mut self,
         context: &mut Context<'_, impl Store>,
@@ -160,7 +160,7 @@ impl Card {
         }
     }
 
-    /// Leaves it to a person.
+    /// Escalates the task to a person, and notifies its author.
     pub(super) fn escalate(
         &mut self,
         context: &mut Context<'_, impl Store>,
@@ -170,7 +170,7 @@ impl Card {
         notifications::notify_escalated(context, self, why)
     }
 
-    /// Does the same without a notification.
+    /// Escalates the task without a notification.
     fn escalate_silently(
         &mut self,
         context: &mut Context<'_, impl Store>,
@@ -182,7 +182,7 @@ impl Card {
         self.add_step(context, StepKind::Escalated, why, None)
     }
 
-    /// Counts how it has ended for its owner.
+    /// Records a success or failure in the owner's history.
     pub(super) fn record_outcome(
         &self,
         state: &mut impl Store,
@@ -251,7 +251,7 @@ impl Card {
             context.state.put(key, crate::codec::encode_value(&()))?;
         }
         if let Some(owner) = self.task.work.as_ref().and_then(|work| work.owner.clone()) {
-            // Its focus may have ended.
+            // The owner may have no task in progress any more, which releases its deferred news.
             context.events.push(Event::Inbox { conversation: owner });
         }
         tasks::save(context, Some(&self.task), &after)?;

@@ -75,7 +75,7 @@ fn check_metadata(metadata: &Metadata) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Checks that the meeting that a task came out of exists; the task may outlive it.
+/// Checks that a task's source meeting exists; the task may outlive it.
 fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), CommandError> {
     match meeting {
         Some(id) if !meetings::exists(state, id)? => {

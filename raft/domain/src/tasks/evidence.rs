@@ -25,7 +25,7 @@ const CHINESE_INTENTION_PREFIXES: &str = "我会 我會 我们会 我們會 我�
                                           我马上 我馬上 我这就 我這就 我现在就 我現在就 我稍后 我稍後 我来 我來 \
                                           我打算 马上去 馬上去 马上开始 馬上開始 这就去 這就去";
 
-/// Checks its size.
+/// Checks the size of the evidence.
 pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
     if evidence.files.len() > team::FILES_MAX {
         return Err(Rejection::invalid("files", "must be at most 100; name their folders"));
@@ -42,7 +42,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
     texts::check_length("output", &evidence.output, team::OUTPUT_CHARS_MAX)
 }
 
-/// Returns whether any of it is more than a nod or an intention.
+/// Returns whether the evidence contains more than acknowledgements and statements of intent.
 pub(super) fn shows_something(evidence: &Evidence, version: u32) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
     let is_empty = |line: &str| {

@@ -23,7 +23,7 @@ pub(super) fn check_epoch(card: &Card, epoch: u64) -> Result<(), Rejection> {
     Err(card.conflict(&format!("its epoch is {now}, not {epoch}: look at it again")))
 }
 
-/// Begins the lease anew, up to the end of the assignment's day.
+/// Renews the lease, up to the maximum duration of an assignment.
 pub(super) fn renew(card: &mut Card, tick: u64) {
     let work = &mut card.work;
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
@@ -33,7 +33,7 @@ pub(super) fn renew(card: &mut Card, tick: u64) {
     }
 }
 
-/// Takes it from its owner: for the next one, and the second time for a person.
+/// Takes the task from its owner and requeues it. A second release escalates it.
 pub(super) fn release(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,

@@ -13,7 +13,8 @@ use crate::rejection::Rejection;
 use crate::store::{Fault, Read, Store};
 use crate::{people, tally};
 
-/// Brings a task to review. Without evidence it stays in progress, twice; then a person sees it.
+/// Submits a task for review. The first two submissions without evidence leave it in progress; the
+/// third goes to a person.
 pub(super) fn submit(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
@@ -28,7 +29,7 @@ pub(super) fn submit(
         let why = "nothing shows that it is done: no file, no diff, no output";
         card.add_step(context, StepKind::Refused, why, None)?;
         if card.work.started.is_some() {
-            // Its turn is over, so it needs another one.
+            // The started agent has ended its turn, so it needs a new assignment.
             match leases::over_limit(&card.work) {
                 Some(why) => card.escalate(context, &why)?,
                 None => card.begin(context)?,
@@ -98,7 +99,7 @@ pub(super) fn accept(
     Ok(notifications::accepted(context, card)?)
 }
 
-/// Returns the paragraph that stays with accepted work.
+/// Returns the acceptance summary that is stored with the task.
 fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
     let shown =
         last_submission(state, card.task.id)?.and_then(|step| step.evidence).unwrap_or_default();

@@ -34,7 +34,7 @@ pub struct Work {
     /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[n(6)]
     pub is_confirmed: bool,
-    /// The name of the folder in which it is done; empty for any.
+    /// The name of the task's project folder; empty for any.
     #[n(7)]
     pub project: String,
     /// The number of assignments so far.
@@ -52,7 +52,7 @@ pub struct Work {
     /// The start of the latest assignment.
     #[n(12)]
     pub began_tick: u64,
-    /// The same in milliseconds since 1970.
+    /// The same time, in milliseconds since 1970.
     #[n(13)]
     pub began_at: u64,
     /// The machine and offer on which an agent was started for the task.

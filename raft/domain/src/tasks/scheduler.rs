@@ -47,7 +47,7 @@ pub(crate) fn schedule_assignment(context: &mut Context<'_, impl Store>) -> Resu
     schedule_assignment_from(context, 0)
 }
 
-/// Does the same from one task on.
+/// Schedules a scheduler run that starts at the task `first`.
 pub(super) fn schedule_assignment_from(
     context: &mut Context<'_, impl Store>,
     first: u64,
@@ -87,9 +87,9 @@ pub(super) fn resume(
     Ok(true)
 }
 
-/// Places a task on the machine where its started agent is now, and returns whether that one may
-/// work; `None` if the machine does not offer the project. A task without such an agent needs no
-/// room.
+/// Moves a task to the machine where its started agent is, and returns whether that machine has
+/// capacity; `None` if the machine does not offer the project. A task without a started agent needs
+/// no capacity.
 pub(super) fn find_capacity(state: &impl Read, work: &mut Work) -> Result<Option<bool>, Fault> {
     let moved = moved_to(state, work)?;
     let Some(Started { node, project }) = &mut work.started else { return Ok(Some(true)) };
@@ -178,7 +178,7 @@ pub(crate) fn assign_ready(
 
 /// The candidates for a task, each with its number of tasks in progress.
 struct Candidates {
-    /// The best first.
+    /// The idle conversations, best score first.
     conversations: Vec<(CallerRow, usize)>,
     machines: Vec<(NodeId, WorkerConfig, usize)>,
 }
@@ -242,7 +242,8 @@ impl Candidates {
         Ok(None)
     }
 
-    /// Returns where an agent is started for a task: where none has failed at it, and fewest work.
+    /// Chooses the machine that starts an agent for a task. It prefers machines that have not
+    /// failed at the task, and then the lowest load.
     fn machine_for(&self, card: &Card) -> Option<Started> {
         let work = &card.work;
         let fitting = self

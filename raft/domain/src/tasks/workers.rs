@@ -38,8 +38,8 @@ pub struct WorkerConfig {
 }
 
 impl WorkerConfig {
-    /// Returns the offer for a project. A task that names none is not done in one of several
-    /// folders by chance.
+    /// Returns the offer for a project. A task without a project matches only if the machine has
+    /// exactly one offer.
     #[must_use]
     pub fn offer_for(&self, project: &str) -> Option<&Offer> {
         match self.offers.as_slice() {
@@ -90,7 +90,7 @@ pub(super) fn set_token_limit(
     people::check_person(context)?;
     let detail = tokens_a_day.map_or_else(|| "none".into(), |most| format!("{most} tokens a day"));
     events::record(context, "board.limit", None, Some(detail))?;
-    // Until the machine has counted, it gets nothing.
+    // The machine gets no tasks until it has compared its usage with the limit.
     let config = WorkerConfig {
         tokens_a_day,
         is_over_budget: tokens_a_day.is_some(),

@@ -103,8 +103,8 @@ impl Iterator for Sequence {
 }
 
 impl Sequence {
-    /// Begins the log of a seed. Its first entry has index 2; the first one belongs to the
-    /// consensus side.
+    /// Begins the log of a seed. Its first entry has index 2; the first one belongs to the Raft
+    /// layer.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let first = Node { id: cluster::FIRST_NODE, boot: 1, nonce: 1, counter: 0, below: 0 };
@@ -145,7 +145,7 @@ impl Sequence {
         self.at = self.at.saturating_add(passed);
     }
 
-    /// Notes new members and boots, and proposals that may be retried.
+    /// Records new members and boots, and proposals that may be retried.
     fn observe(&mut self, entry: &Entry, done: bool) {
         if done && let Command::Cluster(ClusterCommand::Admit { .. }) = entry.proposal.command {
             let members = cluster::members(&self.state).unwrap_or_default();
@@ -155,7 +155,7 @@ impl Sequence {
             }
         }
         if done && let Command::Cluster(ClusterCommand::Remove { node }) = entry.proposal.command {
-            // Now and then a removed node goes on talking.
+            // A removed node occasionally keeps proposing.
             let silent = self.random.chance(80);
             self.nodes.retain(|known| known.id != node || !silent);
         }
@@ -286,7 +286,7 @@ impl Sequence {
     }
 
     fn conversation_command(&mut self, client: Client, id: &str) -> Command {
-        // Now and then somebody decides who is no person.
+        // Occasionally a caller that is not a person sends a command reserved for people.
         let decides = if id.starts_with("person:") { 50 } else { 1 };
         if self.random.chance(decides) {
             return Command::Agents(self.decision());

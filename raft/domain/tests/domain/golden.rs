@@ -175,7 +175,7 @@ fn rows_keep_their_bytes(log: &Log) -> BTreeSet<u8> {
         outcomes.iter().skip(*shared).map(|outcome| format!("{outcome:?}")).collect();
     golden(&format!("{prefix}answers.txt"), &lines);
     let known = golden(&format!("{prefix}rows.hex"), &dump(&store));
-    // The file contains a state with which this program can continue.
+    // The file contains a state with which this binary can continue.
     let mut loaded = MemoryStore::default();
     for line in known.lines() {
         let (key, value) = line.split_once(' ').unwrap();
@@ -317,7 +317,7 @@ fn newer_and_damaged_bytes_are_told_apart() {
     assert_eq!(codec::decode_proposal(&[0]), Err(codec::DecodeError::Malformed));
     let long = vec![1; nexus_domain::limits::ENTRY_BYTES_MAX + 1];
     assert_eq!(codec::decode_proposal(&long), Err(codec::DecodeError::TooLarge));
-    // A variant that this program does not know, in a proposal of a newer version.
+    // A variant that this binary does not know, in a proposal of a newer version.
     let mut unknown = newer;
     unknown.extend_from_slice(&[0x82, 0x18, 0x63, 0x80]);
     assert_eq!(codec::decode_proposal(&unknown), Err(codec::DecodeError::TooNew));

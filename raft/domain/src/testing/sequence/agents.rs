@@ -28,7 +28,7 @@ impl Sequence {
         Some(Command::System(SystemCommand::Upgrade { to: version.saturating_add(1) }))
     }
 
-    /// Makes what a node notes about the agents on its machine.
+    /// Generates a node's report about the agents on its machine.
     pub(super) fn agent(&mut self, position: usize) -> AgentCommand {
         let node = self.nodes.get(position).map_or(0, |node| node.id);
         let id = self.some_approval(node);
@@ -43,7 +43,7 @@ impl Sequence {
         }
     }
 
-    /// Makes what a person decides about agents.
+    /// Generates a person's command about agents.
     pub(super) fn decision(&mut self) -> AgentCommand {
         let position = self.some_member();
         let node = self.nodes.get(position).map_or(0, |node| node.id);

@@ -39,7 +39,7 @@ impl Sequence {
         Command::Meeting(command)
     }
 
-    /// Makes a node's report of what it told whom, and whom it woke.
+    /// Generates a node's report of delivered news and wakes.
     pub(super) fn delivered_news(&mut self) -> Command {
         let mut told = Vec::new();
         for _ in 0..self.random.below(5) {
@@ -91,8 +91,8 @@ impl Sequence {
         self.random.one(&topics).copied().unwrap_or_default().to_string()
     }
 
-    /// Mostly one of the last few meetings, sometimes the default one, rarely one that does not
-    /// exist.
+    /// Returns a meeting's id: mostly one of the last few meetings, sometimes the default one,
+    /// rarely one that does not exist.
     pub(super) fn some_meeting(&mut self) -> String {
         if self.random.chance(15) {
             return String::new();
@@ -119,7 +119,7 @@ impl Sequence {
         MeetingCommand::Join { meeting, mode, approver, since }
     }
 
-    /// Mostly on the current draft, and mostly in favour.
+    /// Generates a stance: mostly on the current draft, and mostly in favour.
     fn stance(&mut self, meeting: String) -> MeetingCommand {
         let row = meetings::meeting(&self.state, &meeting).ok().flatten();
         let draft = row.map_or(0, |row| row.draft_number());

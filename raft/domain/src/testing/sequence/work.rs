@@ -148,7 +148,7 @@ impl Sequence {
         Some(Metadata { json, target })
     }
 
-    /// Makes what hooks report about conversations, mostly about existing ones.
+    /// Generates hook reports, mostly about existing conversations.
     pub(super) fn report(&mut self) -> Command {
         let statuses = [Status::Working, Status::Idle, Status::Listening, Status::Offline];
         let mut reports = Vec::new();
@@ -172,7 +172,7 @@ impl Sequence {
         Command::Conversation(ConversationCommand::Report { reports })
     }
 
-    /// Makes what the leader notes about nodes.
+    /// Generates the leader's liveness report.
     pub(super) fn node_states(&mut self) -> Command {
         let states = [NodeState::Up, NodeState::Up, NodeState::Asleep, NodeState::Down];
         let mut changes = Vec::new();
@@ -185,7 +185,7 @@ impl Sequence {
         Command::Conversation(ConversationCommand::Nodes { changes })
     }
 
-    /// Fires any timer, due or not.
+    /// Returns a random timer, due or not.
     pub(super) fn any_timer(&mut self) -> Option<due::Due> {
         let table = &tables::DUE;
         let skip = self.length(20);

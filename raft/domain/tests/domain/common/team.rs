@@ -9,7 +9,7 @@ use nexus_domain::command::{
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Generates any of them.
+/// Generates any team command.
 pub(crate) fn command() -> BoxedStrategy<Command> {
     let rooms = prop_oneof![
         (text(), text()).prop_map(|(name, topic)| RoomCommand::Enter {
@@ -42,7 +42,8 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
     .boxed()
 }
 
-/// Mostly a harmless one: with so many fields, the first check would refuse nearly all else.
+/// Generates a text, mostly a valid one. With so many fields, the first check would otherwise
+/// refuse nearly every command.
 fn text() -> BoxedStrategy<String> {
     prop_oneof![2 => "dev|this|that|claude:[0-2]|for good reasons", 1 => super::text()].boxed()
 }

@@ -28,7 +28,7 @@ fn listen() -> Command {
     Command::Conversation(ConversationCommand::Transition { changes })
 }
 
-/// Returns the cost of a command, and of each entry that hands out tasks after it.
+/// Returns the cost of a command, and of each entry that assigns tasks after it.
 fn with_assignments(cluster: &mut Cluster, actor: &str, command: Command) -> Vec<Cost> {
     let mut costs = vec![cluster.cost(actor, command)];
     while due::first(&cluster.store).unwrap().is_some_and(|due| due.kind == DueKind::AssignTasks) {

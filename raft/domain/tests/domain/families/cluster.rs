@@ -64,7 +64,7 @@ impl Cluster {
         cluster
     }
 
-    /// Creates one of state version 5, with the person pia.
+    /// Creates a cluster of state version 5, with the person pia.
     pub(crate) fn of_team() -> Self {
         let mut cluster = Self::new();
         let started =
@@ -107,7 +107,7 @@ impl Cluster {
         outcomes.pop().unwrap().unwrap_or_else(|refusal| panic!("{entry:?}: {refusal}"))
     }
 
-    /// Applies a command that must be refused with this text.
+    /// Applies a command that must be refused; returns the refusal's text.
     pub(crate) fn refused(&mut self, actor: &str, command: Command) -> String {
         let entry = self.entry(actor, command);
         let mut outcomes = testing::apply_batch(&mut self.store, &[entry]).unwrap();

@@ -1,4 +1,4 @@
-//! A log of the bus, with each command and each deed.
+//! A log of the bus, with each command and each action.
 
 use nexus_domain::Entry;
 use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};

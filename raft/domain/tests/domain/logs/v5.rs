@@ -106,7 +106,7 @@ pub(crate) fn replies() -> Vec<Reply> {
     all
 }
 
-/// Returns the refusals that did.
+/// Returns the refusals that came with this version.
 pub(crate) fn refusals() -> [Rejection; 6] {
     [
         EntityKind::Decision,

@@ -24,7 +24,7 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
                 _ => Level::Read,
             },
         },
-        // Whom, and the rights; lists have commas.
+        // The grantee and the rights. Lists are comma-separated.
         "permit" => AgentCommand::Permit {
             who: who(&position::<String>(args, "who")?),
             terms: Terms {
@@ -152,7 +152,7 @@ pub(super) fn query(
             }
             return Ok(Some(if out.is_empty() { "none\n".into() } else { out }));
         }
-        // What who comes `through` a member may do with the agents of a machine.
+        // The access level for a machine's agents of a caller that comes `through` a member.
         "may" => {
             let machine = position(args, "machine")?;
             let through = key(args, "through")?.unwrap_or(1);

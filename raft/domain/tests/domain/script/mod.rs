@@ -38,7 +38,7 @@ const HINTS_MAX: usize = 3;
 /// A script that begins with `team` has state version 5, the person pia, and the conversations ada,
 /// bob and cy in `/shop`. There `as=` takes names too, each answer follows its command's word, and
 /// in the place of hints (unless `hints` asks for them) come the first lines of the cluster's
-/// letters.
+/// notifications.
 #[derive(Debug)]
 pub(crate) struct Runner {
     store: MemoryStore,

@@ -28,8 +28,8 @@ impl Runner {
         Ok(String::new())
     }
 
-    /// Lets each in turn read the room dev and say something new, `rounds=` times; shows what
-    /// passed (`+`), and the gates that held the rest.
+    /// Lets each caller in turn read the room dev and post a new message, `rounds=` times; shows
+    /// what passed (`+`), and the gates that held the rest.
     pub(super) fn talk(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String> {
         let rounds = key(args, "rounds")?.unwrap_or(1);
         let speakers: Vec<_> = std::iter::from_fn(|| args.next_pos()).collect();

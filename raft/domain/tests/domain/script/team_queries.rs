@@ -61,7 +61,7 @@ pub(super) fn run(
             lines.push(tasks::has_task_in_progress(state, &id)?.to_string());
         }
         "workshops" => lines.push(format!("{:?}", tasks::worker_configs(state)?)),
-        // The whole text of the cluster's last letter.
+        // The whole text of the cluster's last notification.
         "letter" => {
             for sent in mail::sent(state, chat::CLUSTER, None, 1)? {
                 let text = mail::message(state, &sent.to, sent.id)?.ok_or("it is gone")?.text;
@@ -88,12 +88,12 @@ pub(super) fn run(
     Ok(Some(lines.iter().map(|line| format!("{name}: {line}\n")).collect()))
 }
 
-/// Returns the id of the cluster's last letter.
+/// Returns the id of the cluster's last notification.
 pub(super) fn last_notification(state: &MemoryStore) -> Result<u64> {
     Ok(mail::sent(state, chat::CLUSTER, None, 1)?.first().map_or(0, |sent| sent.id))
 }
 
-/// Shows the cluster's letters after that one.
+/// Shows the cluster's notifications after that one.
 pub(super) fn notifications_after(state: &MemoryStore, last: u64) -> Result<String> {
     let count = usize::try_from(last_notification(state)?.saturating_sub(last))?;
     let mut all = mail::sent(state, chat::CLUSTER, None, count)?;
