@@ -5,13 +5,16 @@
 //! Commands block until their output is written. Long-running processes (a node or an MCP server)
 //! never block: their output goes through the same queue as their log.
 
+mod table;
+
 use std::io::Write as _;
 
 use anstyle::AnsiColor;
-use comfy_table::{ContentArrangement, Table, presets};
+use comfy_table::{ColumnConstraint, ContentArrangement};
 use nexus_node_format::health::HealthLevel;
+use nexus_node_format::join_names;
 use nexus_rt::console;
-use nexus_rt::terminal::{escaped, plain};
+use nexus_rt::terminal::escaped;
 use serde::Serialize;
 
 /// The output of a command.
@@ -78,26 +81,29 @@ impl Out {
     pub fn value(&mut self, value: &impl Serialize) {
         match serde_json::to_string_pretty(value) {
             Ok(text) => self.line(&text),
-            Err(error) => self.note(&format!("the answer cannot be written as JSON: {error}")),
+            Err(error) => self.note(&format!("cannot write the result as JSON: {error}")),
         }
     }
 
-    /// Writes a table. Control characters are removed, since cells hold untrusted text.
+    /// Writes a table with one line for each row. On a terminal, long cells are shortened to fit.
     pub(crate) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING);
-        // Piped output keeps one line for each row.
+        let mut table = table::new(header, rows);
+        let hidden = terminal_width().map(|width| table::fit(&mut table, header, width));
+        self.line(&table.trim_fmt());
+        if let Some(hidden) = hidden.filter(|hidden| !hidden.is_empty()) {
+            let hidden = join_names(&hidden, "and");
+            self.hint(&format!("to see {hidden}, widen the terminal or add `| cat`"));
+        }
+    }
+
+    /// Writes a table of text that must be read in full. On a terminal, long cells are wrapped.
+    pub(crate) fn wrapped_table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
+        let mut table = table::new(header, rows);
         if let Some(width) = terminal_width() {
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
+            table.set_constraints([ColumnConstraint::ContentWidth]);
         }
-        table.set_header(header.iter().copied());
-        for row in rows {
-            table.add_row(row.iter().map(|cell| plain(cell)));
-        }
-        let text = table.to_string();
-        for line in text.lines() {
-            self.line(line.trim_end());
-        }
+        self.line(&table.trim_fmt());
     }
 
     /// Writes a remark that is not data.
@@ -127,10 +133,10 @@ impl Out {
     }
 }
 
-/// Returns the width of the terminal, if standard output is one.
+/// Returns the width of the terminal, if standard output is one. `COLUMNS` overrides its size.
 fn terminal_width() -> Option<u16> {
-    let columns = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?.ws_col;
-    (columns > 0).then_some(columns)
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    Some(nexus_node_config::columns().unwrap_or(size.ws_col)).filter(|columns| *columns > 0)
 }
 
 /// Returns the terminal colour of a health level.

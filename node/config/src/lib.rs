@@ -461,6 +461,11 @@ pub fn has_display() -> bool {
     shown || !platform::NEEDS_DISPLAY_VARIABLE
 }
 
+/// Returns the terminal width that `COLUMNS` gives, if it is a number.
+pub fn columns() -> Option<u16> {
+    environment("COLUMNS")?.trim().parse().ok()
+}
+
 /// Returns the log filter (`NEXUS_LOG`), if it is set.
 pub fn log_filter() -> Option<String> {
     environment("NEXUS_LOG")
