@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use nexus_adapter::hook::Invocation;
+use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
@@ -156,7 +156,7 @@ pub fn main() -> ExitCode {
     // A client waits for its hooks several times a turn.
     let mut words = std::env::args_os().skip(1);
     if words.next().is_some_and(|verb| verb == "hook")
-        && let Some(start) = Invocation::parse(words)
+        && let Some(start) = HookInvocation::parse(words)
     {
         return start.run();
     }

@@ -34,7 +34,7 @@ pub const PATH_INTERRUPT: &str = "/api/coding/interrupt";
 pub const PATH_RUNS: &str = "/api/coding/runs";
 /// `GET` the events of this machine's runs, as a stream.
 pub const PATH_CODING_EVENTS: &str = "/api/coding/events";
-/// The same events over a WebSocket, whose first message is `{"kind": "auth", "token": TOKEN}`.
+/// The same events over a `WebSocket`, whose first message is `{"kind": "auth", "token": TOKEN}`.
 pub const PATH_SOCKET: &str = "/ws";
 
 /// The maximum length of an agent's name, the same as that of an added model.

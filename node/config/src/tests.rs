@@ -267,7 +267,7 @@ fn agent_settings_are_validated() {
     let (_temp, given) = folder(text);
     let rules = Config::load(given, Flags::default()).unwrap().agents;
     let limits = rules.limits();
-    assert_eq!((limits.whole.as_secs(), limits.silence.as_secs()), (1_200, 180));
+    assert_eq!((limits.total.as_secs(), limits.idle.as_secs()), (1_200, 180));
     let rights: Vec<_> = rules.rights.iter().map(|(who, may)| format!("{who}: {may}")).collect();
     assert_eq!((rules.confirms_runs, rights), (true, vec!["laptop: send in /not/yet".into()]));
     assert!(load_error(r#"{"runMinutes": 0}"#).contains("minutes from 1"));

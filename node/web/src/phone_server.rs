@@ -114,7 +114,7 @@ impl PhoneServer {
                             // Failures are normal: port scans, and browsers that show the warning
                             // first.
                             Ok(Err(error)) => {
-                                tracing::debug!(%from, %error, "TLS handshake failed")
+                                tracing::debug!(%from, %error, "TLS handshake failed");
                             }
                             Err(_elapsed) => tracing::debug!(%from, "TLS handshake timed out"),
                         }

@@ -44,7 +44,7 @@ use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::TIMEOUT;
 use serde_json::{Value, json};
 
-use super::kinds;
+use super::coverage;
 use crate::log;
 use crate::node::{Node, converge, every_role};
 

@@ -241,7 +241,7 @@ fn relay_arguments(
         model: &endpoint.view.model,
         port,
         token_variable: ENV_TOKEN,
-        answer_timeout: endpoint.answer_limit(),
+        answer_timeout: endpoint.response_timeout(),
         context_tokens: endpoint.context_tokens,
     }))
 }

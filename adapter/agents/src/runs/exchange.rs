@@ -97,7 +97,7 @@ impl Exchange {
                 Event::Session { id, .. } => id.clone_into(&mut self.session_id),
                 Event::Send(line) => self.send_line(Some(line.clone())),
                 Event::ApprovalRequested(request) => {
-                    self.request_approval(shared, request.clone(), stop)
+                    self.request_approval(shared, request.clone(), stop);
                 }
                 Event::ApprovalWithdrawn(id) => self.withdraw(id),
                 Event::Finished(_) => self.end(),

@@ -27,7 +27,7 @@ pub(super) fn overrides(
     match freedom {
         PermissionMode::ReadOnly => drop(files.insert(key(folder), json!("read"))),
         PermissionMode::Edit => {
-            files.extend([folder, temporary].map(|it| (key(it), json!("write"))))
+            files.extend([folder, temporary].map(|it| (key(it), json!("write"))));
         }
         PermissionMode::Full if confinement.enclosing_data().is_some() => {
             files.insert(key(folder), json!("write"));
