@@ -215,7 +215,7 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief, transform = no_description)]
     pub epoch: Option<u64>,
-    /// Summary, or why.
+    /// Summary or reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::REMARK_CHARS_MAX), transform = brief)]
     pub text: Option<String>,
@@ -228,7 +228,7 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::DIFF_BYTES_MAX), transform = brief, transform = no_description)]
     pub diff: Option<String>,
-    /// Of tests, or the result.
+    /// Test output or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::OUTPUT_CHARS_MAX), transform = brief)]
     pub output: Option<String>,
@@ -287,8 +287,8 @@ pub struct Board;
 impl Tool for Board {
     const NAME: &'static str = "board";
     const TITLE: &'static str = "Task Board";
-    const DESCRIPTION: &'static str = "Works on any task. With criteria, hand_in needs files, diff \
-        or output; the approver accepts or returns it. Using tools renews your lease.";
+    const DESCRIPTION: &'static str = "Lists, claims, submits (hand_in) and reviews tasks. With \
+        criteria, submit files, diff or output. Any tool call renews your claim.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = BoardInput;

@@ -66,11 +66,11 @@ pub struct SendMessageInput {
     #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub category: Option<Category>,
-    /// Default: the newest meeting you joined, else global.
+    /// Default: your newest meeting, else global.
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
-    /// In a meeting: a proposal for all to endorse (stance).
+    /// Ask the meeting to endorse this (stance).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub draft: Option<bool>,
 }
@@ -111,8 +111,7 @@ pub struct SendMessage;
 impl Tool for SendMessage {
     const NAME: &'static str = "send_message";
     const TITLE: &'static str = "Post Message";
-    const DESCRIPTION: &'static str =
-        "Posts a message to a meeting, or to all conversations on all machines.";
+    const DESCRIPTION: &'static str = "Posts to a meeting, a room or the global chat.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendMessageInput;
@@ -154,10 +153,10 @@ pub struct ReadMessagesInput {
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
-    /// History: the newest messages.
+    /// Newest history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest: Option<bool>,
-    /// History: those after this id.
+    /// History after this id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_id: Option<u64>,
     /// With `after_id`: where to continue a long message.
@@ -245,7 +244,7 @@ impl Tool for ReadMessages {
     const NAME: &'static str = "read_messages";
     const TITLE: &'static str = "Read Messages";
     const DESCRIPTION: &'static str =
-        "Reads others' unread messages; latest or afterId read the history instead.";
+        "Reads unread chat messages, or the history with latest or afterId.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ReadMessagesInput;

@@ -109,7 +109,7 @@ pub struct Profile {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeersInput {
-    /// Also those offline for less than a day.
+    /// Add agents seen in the last day.
     #[serde(default)]
     pub include_offline: bool,
 }
@@ -135,8 +135,7 @@ pub struct Peers;
 impl Tool for Peers {
     const NAME: &'static str = "peers";
     const TITLE: &'static str = "List Peers";
-    const DESCRIPTION: &'static str =
-        "Lists the AI conversations on all machines of the team, and this one.";
+    const DESCRIPTION: &'static str = "Lists the agents on all machines, including you.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = PeersInput;
@@ -147,7 +146,7 @@ impl Tool for Peers {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SetProfileInput {
-    /// Unique among those online.
+    /// Unique among online agents.
     #[schemars(
         length(min = 1, max = crate::limits::NAME_CHARS_MAX),
         regex(pattern = crate::limits::NAME_PATTERN)
@@ -158,7 +157,7 @@ pub struct SetProfileInput {
     #[schemars(length(max = crate::limits::NOTE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Shown beside the name; "" restores the client's.
+    /// Shown by your name; "" resets it.
     #[schemars(length(max = crate::limits::TITLE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
@@ -179,8 +178,7 @@ pub struct SetProfile;
 impl Tool for SetProfile {
     const NAME: &'static str = "set_profile";
     const TITLE: &'static str = "Set Profile";
-    const DESCRIPTION: &'static str =
-        "Sets the name, note or title that others see for this conversation.";
+    const DESCRIPTION: &'static str = "Sets your name, note or title.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = SetProfileInput;
@@ -225,8 +223,7 @@ pub struct Listen;
 impl Tool for Listen {
     const NAME: &'static str = "listen";
     const TITLE: &'static str = "Listen";
-    const DESCRIPTION: &'static str =
-        "Sets whether this conversation waits for messages when a turn ends.";
+    const DESCRIPTION: &'static str = "Sets whether you wait for messages after each turn.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ListenInput;

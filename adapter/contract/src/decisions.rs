@@ -64,7 +64,7 @@ pub struct DecideInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub default: Option<String>,
-    /// Default 5m.
+    /// Timeout; default 5m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub within: Option<String>,
@@ -160,8 +160,8 @@ pub struct Decide;
 impl Tool for Decide {
     const NAME: &'static str = "decide";
     const TITLE: &'static str = "Decide";
-    const DESCRIPTION: &'static str = "Puts a question with options to those present, or votes. \
-        If time runs out a person is asked, then the default holds.";
+    const DESCRIPTION: &'static str =
+        "Opens a vote, or votes. On timeout a person is asked, then the default applies.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = DecideInput;

@@ -49,7 +49,7 @@ pub struct UpdateGlobalStrategyInput {
     /// Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     pub content: String,
-    /// Its lastUpdated as you read it; refuse if newer.
+    /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -73,7 +73,7 @@ pub struct UpdateGlobalStrategy;
 impl Tool for UpdateGlobalStrategy {
     const NAME: &'static str = "update_global_strategy";
     const TITLE: &'static str = "Update Strategy";
-    const DESCRIPTION: &'static str = "Replaces the strategy that the whole team shares.";
+    const DESCRIPTION: &'static str = "Replaces the team's strategy.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateGlobalStrategyInput;
@@ -110,7 +110,7 @@ pub struct GetGlobalStrategy;
 impl Tool for GetGlobalStrategy {
     const NAME: &'static str = "get_global_strategy";
     const TITLE: &'static str = "Get Strategy";
-    const DESCRIPTION: &'static str = "Returns the strategy that the whole team shares.";
+    const DESCRIPTION: &'static str = "Returns the team's strategy.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalStrategyInput;
@@ -161,7 +161,7 @@ pub struct ListGlobalDocs;
 impl Tool for ListGlobalDocs {
     const NAME: &'static str = "list_global_docs";
     const TITLE: &'static str = "List Documents";
-    const DESCRIPTION: &'static str = "Lists the team's documents, most recently changed first.";
+    const DESCRIPTION: &'static str = "Lists shared documents, last changed first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListGlobalDocsInput;
@@ -195,7 +195,7 @@ pub struct GetGlobalDoc;
 impl Tool for GetGlobalDoc {
     const NAME: &'static str = "get_global_doc";
     const TITLE: &'static str = "Get Document";
-    const DESCRIPTION: &'static str = "Returns one of the team's documents.";
+    const DESCRIPTION: &'static str = "Returns a shared document.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalDocInput;
@@ -219,7 +219,7 @@ pub struct SyncGlobalDocInput {
     /// Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     pub content: String,
-    /// Its lastUpdated as you read it; refuse if newer.
+    /// Fail if lastUpdated differs.
     #[schemars(with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -245,7 +245,7 @@ pub struct SyncGlobalDoc;
 impl Tool for SyncGlobalDoc {
     const NAME: &'static str = "sync_global_doc";
     const TITLE: &'static str = "Sync Document";
-    const DESCRIPTION: &'static str = "Creates or replaces one of the team's documents.";
+    const DESCRIPTION: &'static str = "Creates or replaces a shared document.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SyncGlobalDocInput;

@@ -18,7 +18,7 @@ pub struct ListEventsInput {
     #[serde(default = "limit_default")]
     #[schemars(transform = no_description, range(min = 1, max = limits::EVENTS_MAX))]
     pub limit: u32,
-    /// Such as node.join, or only node.
+    /// Such as node.join or node.
     #[schemars(length(max = limits::ACTION_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
@@ -69,7 +69,7 @@ pub struct ListEvents;
 impl Tool for ListEvents {
     const NAME: &'static str = "list_events";
     const TITLE: &'static str = "List Events";
-    const DESCRIPTION: &'static str = "Lists what happened in the team, newest first.";
+    const DESCRIPTION: &'static str = "Lists cluster events, newest first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListEventsInput;

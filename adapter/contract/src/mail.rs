@@ -21,13 +21,13 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] =
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SendInput {
-    /// A session id, or the name of one that is online.
+    /// Session id, or an online agent's name.
     #[schemars(with = "KnownId")]
     pub to: String,
     /// The text.
     #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
-    /// Notify me once when its turn ends.
+    /// Notify you when its turn ends.
     #[serde(default)]
     pub notify_when_idle: bool,
     /// True if the sender wants an answer.
@@ -121,7 +121,7 @@ impl Tool for Send {
     const NAME: &'static str = "send";
     const TITLE: &'static str = "Send Direct Message";
     const DESCRIPTION: &'static str =
-        "Sends a direct message to one conversation; if it is away, it gets it later.";
+        "Sends a direct message to an agent or person, even if offline.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendInput;
@@ -208,7 +208,7 @@ pub struct Read;
 impl Tool for Read {
     const NAME: &'static str = "read";
     const TITLE: &'static str = "Read Direct Messages";
-    const DESCRIPTION: &'static str = "Reads this conversation's unread direct messages.";
+    const DESCRIPTION: &'static str = "Returns your unread direct messages.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ReadInput;
@@ -230,8 +230,7 @@ pub struct Reply;
 impl Tool for Reply {
     const NAME: &'static str = "reply";
     const TITLE: &'static str = "Reply";
-    const DESCRIPTION: &'static str =
-        "Answers a direct message that was sent to this conversation.";
+    const DESCRIPTION: &'static str = "Replies to a direct message.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ReplyInput;

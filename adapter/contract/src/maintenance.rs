@@ -27,7 +27,7 @@ pub struct HostMaintenanceInput {
     /// The action.
     #[schemars(transform = no_description)]
     pub action: MaintenanceAction,
-    /// For prune: how many.
+    /// Number to prune.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
 }
@@ -52,7 +52,7 @@ impl Tool for HostMaintenance {
     const NAME: &'static str = "host_maintenance";
     const TITLE: &'static str = "Maintain Chat";
     const DESCRIPTION: &'static str =
-        "Removes the oldest messages of the global chat, or all, for everyone.";
+        "Deletes the oldest or all global chat messages, for everyone.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = HostMaintenanceInput;

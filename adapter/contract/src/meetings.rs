@@ -224,8 +224,7 @@ pub struct ListMeetings;
 impl Tool for ListMeetings {
     const NAME: &'static str = "list_meetings";
     const TITLE: &'static str = "List Meetings";
-    const DESCRIPTION: &'static str =
-        "Lists meetings, newest first, with their members and drafts.";
+    const DESCRIPTION: &'static str = "Lists meetings with members and drafts, newest first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListMeetingsInput;
@@ -266,8 +265,7 @@ pub struct StartMeeting;
 impl Tool for StartMeeting {
     const NAME: &'static str = "start_meeting";
     const TITLE: &'static str = "Start Meeting";
-    const DESCRIPTION: &'static str =
-        "Starts a meeting and joins it; it is its members' default until it ends.";
+    const DESCRIPTION: &'static str = "Starts and joins a meeting. Members post there by default.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = StartMeetingInput;
@@ -282,7 +280,7 @@ impl Tool for StartMeeting {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EndMeetingInput {
-    /// Default: the newest you joined, else the newest.
+    /// Default: your newest, else the newest.
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
@@ -315,7 +313,7 @@ impl Tool for EndMeeting {
     const NAME: &'static str = "end_meeting";
     const TITLE: &'static str = "End Meeting";
     const DESCRIPTION: &'static str =
-        "Ends a meeting without consensus and sends its members the summary.";
+        "Ends a meeting without consensus and sends members the summary.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = EndMeetingInput;
@@ -338,7 +336,7 @@ pub struct ArchiveMeeting;
 impl Tool for ArchiveMeeting {
     const NAME: &'static str = "archive_meeting";
     const TITLE: &'static str = "Archive Meeting";
-    const DESCRIPTION: &'static str = "Archives a meeting that has ended; it stays readable.";
+    const DESCRIPTION: &'static str = "Archives an ended meeting. It stays readable.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -352,7 +350,7 @@ pub struct ReopenMeeting;
 impl Tool for ReopenMeeting {
     const NAME: &'static str = "reopen_meeting";
     const TITLE: &'static str = "Reopen Meeting";
-    const DESCRIPTION: &'static str = "Reopens a closed or archived meeting; its draft is dropped.";
+    const DESCRIPTION: &'static str = "Reopens a closed or archived meeting and drops its draft.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -386,7 +384,7 @@ pub struct JoinMeetingInput {
     /// The meeting.
     #[schemars(transform = no_description, with = "KnownId")]
     pub meeting_id: String,
-    /// Async: new messages never wake you or hold your turn.
+    /// async: messages never wake you or delay your turn.
     #[serde(default)]
     pub mode: Mode,
     /// Default: required if active, else optional.
@@ -451,8 +449,7 @@ pub struct JoinMeeting;
 impl Tool for JoinMeeting {
     const NAME: &'static str = "join_meeting";
     const TITLE: &'static str = "Join Meeting";
-    const DESCRIPTION: &'static str =
-        "Joins a meeting to hear of its messages, or changes your role in it.";
+    const DESCRIPTION: &'static str = "Joins a meeting to get its messages, or changes your role.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = JoinMeetingInput;
@@ -476,7 +473,7 @@ pub struct LeaveMeeting;
 impl Tool for LeaveMeeting {
     const NAME: &'static str = "leave_meeting";
     const TITLE: &'static str = "Leave Meeting";
-    const DESCRIPTION: &'static str = "Leaves a meeting; drafts no longer wait for you.";
+    const DESCRIPTION: &'static str = "Leaves a meeting. Drafts stop waiting for you.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -508,7 +505,7 @@ pub struct StanceInput {
     /// The opinion.
     #[schemars(transform = no_description)]
     pub stance: Opinion,
-    /// Why; required to object.
+    /// Reason; required to object.
     #[schemars(length(max = limits::STANCE_NOTE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -549,8 +546,8 @@ pub struct Stance;
 impl Tool for Stance {
     const NAME: &'static str = "stance";
     const TITLE: &'static str = "Take Stance";
-    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft is decided once \
-        all required approvers, including its author, endorse it.";
+    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft passes once its \
+        author and all required approvers endorse it.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = StanceInput;

@@ -41,7 +41,7 @@ pub struct PrinciplesInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub text: Option<String>,
-    /// A listed one, instead of text.
+    /// An existing lesson, instead of text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief)]
     pub id: Option<u64>,
@@ -92,8 +92,8 @@ pub struct Principles;
 impl Tool for Principles {
     const NAME: &'static str = "principles";
     const TITLE: &'static str = "Principles";
-    const DESCRIPTION: &'static str = "Notes a lesson of an accepted task. Seen in two, it is \
-        shown to new conversations.";
+    const DESCRIPTION: &'static str =
+        "Records a lesson from an approved task. New agents see lessons recorded for two tasks.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = PrinciplesInput;

@@ -32,12 +32,12 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SyncProjectAssetsInput {
-    /// Its id is `PREFIX_NAME`, as in `web_shop`.
+    /// Id format: `PREFIX_NAME`, as in `web_shop`.
     pub manifest: Manifest,
     /// Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     pub internal_docs: String,
-    /// Its lastUpdated as you read it; refuse if newer.
+    /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -97,7 +97,7 @@ pub struct UploadProjectAssetInput {
         transform = suggest_streaming
     )]
     pub base64_content: String,
-    /// Its lastUpdated as you read it; refuse if newer.
+    /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -125,7 +125,7 @@ pub struct UploadProjectAsset;
 impl Tool for UploadProjectAsset {
     const NAME: &'static str = "upload_project_asset";
     const TITLE: &'static str = "Upload Asset";
-    const DESCRIPTION: &'static str = "Stores a file in a project, replacing one of the same name.";
+    const DESCRIPTION: &'static str = "Adds or replaces a file in a project.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UploadProjectAssetInput;
@@ -176,10 +176,10 @@ pub struct UpdateProjectInput {
     /// The project.
     #[schemars(transform = no_description, with = "ProjectId")]
     pub project_id: String,
-    /// Fields of a manifest (`sync_project_assets`), never id.
+    /// Manifest fields (`sync_project_assets`) except id.
     #[schemars(transform = brief)]
     pub patch: ManifestPatch,
-    /// Its lastUpdated as you read it; refuse if newer.
+    /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -192,7 +192,7 @@ pub struct UpdateProject;
 impl Tool for UpdateProject {
     const NAME: &'static str = "update_project";
     const TITLE: &'static str = "Update Project";
-    const DESCRIPTION: &'static str = "Changes the given fields of a project's manifest.";
+    const DESCRIPTION: &'static str = "Updates fields of a project's manifest.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateProjectInput;
@@ -238,7 +238,7 @@ pub struct RenameProject;
 impl Tool for RenameProject {
     const NAME: &'static str = "rename_project";
     const TITLE: &'static str = "Rename Project";
-    const DESCRIPTION: &'static str = "Changes a project's id, and the relations that point to it.";
+    const DESCRIPTION: &'static str = "Changes a project's id and the references to it.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RenameProjectInput;
@@ -405,7 +405,7 @@ pub struct GetGlobalTopology;
 impl Tool for GetGlobalTopology {
     const NAME: &'static str = "get_global_topology";
     const TITLE: &'static str = "Get Topology";
-    const DESCRIPTION: &'static str = "Returns all projects, or one with everything it depends on.";
+    const DESCRIPTION: &'static str = "Returns all projects, or one with its dependencies.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalTopologyInput;
@@ -469,7 +469,7 @@ pub struct GetProject;
 impl Tool for GetProject {
     const NAME: &'static str = "get_project";
     const TITLE: &'static str = "Get Project";
-    const DESCRIPTION: &'static str = "Returns a project's manifest, notes and list of assets.";
+    const DESCRIPTION: &'static str = "Returns a project's manifest, notes and asset list.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetProjectInput;

@@ -63,8 +63,8 @@ pub struct Remind;
 impl Tool for Remind {
     const NAME: &'static str = "remind";
     const TITLE: &'static str = "Remind";
-    const DESCRIPTION: &'static str = "Wakes you, or another, with a text at a time. Without \
-        arguments, lists your reminders.";
+    const DESCRIPTION: &'static str =
+        "Schedules a message to you or another agent. Without arguments, lists reminders.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RemindInput;

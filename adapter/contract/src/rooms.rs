@@ -39,7 +39,7 @@ pub struct RoomsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub name: Option<String>,
-    /// On every message, not only @you.
+    /// Wake on all messages, not only @you.
     #[serde(default, skip_serializing_if = "is_false")]
     pub wake: bool,
 }
@@ -75,8 +75,8 @@ pub struct Rooms;
 impl Tool for Rooms {
     const NAME: &'static str = "room";
     const TITLE: &'static str = "Rooms";
-    const DESCRIPTION: &'static str = "Lists or joins named rooms. Use the name as meetingId to \
-        speak and read there; @name wakes somebody.";
+    const DESCRIPTION: &'static str =
+        "Lists or joins rooms. To post or read, use the name as meetingId. @name wakes an agent.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RoomsInput;

@@ -213,14 +213,14 @@ pub struct CreateTaskInput {
     #[schemars(transform = no_description, with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_meeting_id: Option<String>,
-    /// Anything; its target is compared with other tasks.
+    /// Any JSON; a duplicate target is reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Map<String, Value>>,
     /// Milliseconds until it fails.
     #[schemars(range(min = 1, max = limits::TASK_TTL_MILLIS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<u64>,
-    /// For acceptance; with these it is handed out (board).
+    /// Acceptance criteria; enables auto-assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     pub criteria: Option<Vec<String>>,
@@ -241,11 +241,11 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description)]
     pub risk: Option<Risk>,
-    /// Name of its folder.
+    /// Folder name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
     pub project: Option<String>,
-    /// Default 30m.
+    /// Idle timeout; default 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub lease: Option<String>,
@@ -297,7 +297,7 @@ pub struct CreateTask;
 impl Tool for CreateTask {
     const NAME: &'static str = "create_task";
     const TITLE: &'static str = "Create Task";
-    const DESCRIPTION: &'static str = "Creates a pending task that anyone can claim.";
+    const DESCRIPTION: &'static str = "Creates a task that anyone can claim.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = CreateTaskInput;
@@ -328,7 +328,7 @@ pub struct GetTask;
 impl Tool for GetTask {
     const NAME: &'static str = "get_task";
     const TITLE: &'static str = "Get Task";
-    const DESCRIPTION: &'static str = "Returns a single task.";
+    const DESCRIPTION: &'static str = "Returns a task by its id.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetTaskInput;
@@ -435,10 +435,10 @@ pub struct UpdateTaskInput {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_message: Option<String>,
-    /// Replaces all of it.
+    /// Replaces all keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Map<String, Value>>,
-    /// Refuse if different; pending to claim a task.
+    /// Fail if different; pending to claim.
     #[schemars(transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_status: Option<TaskStatus>,
@@ -459,8 +459,7 @@ pub struct UpdateTask;
 impl Tool for UpdateTask {
     const NAME: &'static str = "update_task";
     const TITLE: &'static str = "Update Task";
-    const DESCRIPTION: &'static str =
-        "Changes the given fields of a task; of several claims, only one succeeds.";
+    const DESCRIPTION: &'static str = "Updates or claims a task. Only one claim succeeds.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateTaskInput;
@@ -495,7 +494,7 @@ pub struct CancelTaskInput {
     #[serde(rename = "taskId")]
     #[schemars(transform = no_description, with = "KnownId")]
     pub task_id: String,
-    /// Refuse if different.
+    /// Fail if different.
     #[schemars(transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_status: Option<TaskStatus>,
