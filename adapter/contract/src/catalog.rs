@@ -45,8 +45,9 @@ enum Kind {
     Shared,
 }
 
-/// The tools that let conversations talk and share work: for clients that want a short list.
-const CORE: [&str; 10] = [
+/// The tools that let agents exchange messages and work on tasks, for clients that want a short
+/// list.
+const CORE: [&str; 11] = [
     "peers",
     "send",
     "read",
@@ -57,6 +58,7 @@ const CORE: [&str; 10] = [
     "read_messages",
     "list_tasks",
     "update_task",
+    "board",
 ];
 
 /// The tools that clients load from the start, so that an agent can find other agents and read
@@ -72,7 +74,7 @@ pub enum ToolSet {
     /// Every tool.
     #[default]
     All,
-    /// The ten tools with which conversations talk and share work.
+    /// The tools for messages and tasks.
     Core,
 }
 

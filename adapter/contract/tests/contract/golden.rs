@@ -11,8 +11,8 @@ use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
 const ALL_BYTES_MAX: usize = 26_000;
-/// The maximum size with the set `core`: about 2,000 tokens.
-const CORE_BYTES_MAX: usize = 6_000;
+/// The maximum size with the set `core`: about 3,000 tokens.
+const CORE_BYTES_MAX: usize = 9_000;
 
 fn golden(name: &str, value: &Value) {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
@@ -244,6 +244,7 @@ fn sets_are_chosen_by_name() {
         "read_messages",
         "list_tasks",
         "update_task",
+        "board",
     ];
     assert_eq!(core, expected);
 }
