@@ -185,7 +185,7 @@ fn sees_nexus_from_the_start(client: Client, model: &Model) {
     let first = &model.requests()[0];
     let told = first.to_string();
     if client == Client::Claude {
-        assert!(told.contains("Connects you with the team's other AI conversations"), "{told}");
+        assert!(told.contains("Connects you with the team's other AI agents"), "{told}");
         let tools = first["tools"].as_array().unwrap().iter().filter_map(Value::as_str);
         let ours: Vec<&str> =
             tools.filter_map(|name| name.strip_prefix("mcp__n2n-nexus__")).collect();

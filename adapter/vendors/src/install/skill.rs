@@ -10,19 +10,21 @@ pub(crate) fn text() -> String {
         "\
 ---
 name: nexus
-description: Work with the other AI conversations of this user and their team, on this machine \
-         and on others. Use it to see who is there, to tell or ask another agent something, to \
-         wait for an answer, to decide something together in a meeting, and to share tasks, \
-         documents and project files.
+description: Work with the other AI agents of this user and their team, on this machine and on \
+         others. Use it to list agents, message one, wait for a reply, or work on shared tasks. \
+         With the full tool set, also use it for meetings, votes, documents and project files.
 ---
 
 <!-- Written by `{MARK}`, which replaces it; `nexus uninstall` removes it. -->
 
 {}
 
-The tools are those of the MCP server `n2n-nexus`. If they say that no node runs, the user starts \
-         it with `nexus up`.
+These tools come from the MCP server `n2n-nexus`. With `--tools core` it has only {}. In that \
+         case, skip the advice about other tools.
+
+If a tool reports that the node is not reachable, ask the user to run `nexus up`.
 ",
-        ToolSet::All.usage_guide()
+        ToolSet::All.usage_guide(),
+        ToolSet::Core.names()
     )
 }
