@@ -105,7 +105,7 @@ pub(crate) fn request_id(
     let Some(given) = meta.get(IDEMPOTENCY_KEY) else { return Ok(call_id) };
     let field = "_meta.idempotencyKey";
     let Some(id) = given.as_str() else {
-        let text = "is not a string; give an id of your own for this call";
+        let text = "is not a string; give a unique id for this call";
         return Err(ApiError::invalid_arguments(tool, Violation::new(field, text)));
     };
     ids::check_request(field, id)

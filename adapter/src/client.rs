@@ -77,7 +77,7 @@ impl ClientError {
                 up,
             } => {
                 let fix = if address_given {
-                    "check the address that --endpoint or NEXUS_ENDPOINT gives".to_owned()
+                    "check the address in --endpoint or NEXUS_ENDPOINT".to_owned()
                 } else {
                     format!("start it with: {up}")
                 };
@@ -135,8 +135,8 @@ fn is_from_log(code: ErrorCode) -> bool {
 /// executed.
 fn refused_after_unknown_outcome(refusal: &ApiError, request_id: Option<&str>) -> ApiError {
     let text = format!(
-        "an earlier attempt of this call got no answer and may have been done; now the node says: \
-         {}",
+        "an earlier attempt of this call got no answer and may have been done; the retry failed \
+         with: {}",
         refusal.text_with_code()
     );
     unknown_outcome(&text, request_id)
@@ -353,9 +353,9 @@ impl LocalNode {
             // Nodes of every version answer in JSON.
             let is_json = serde_json::from_slice::<IgnoredAny>(&bytes).is_ok();
             let reason = if is_json {
-                "something answers there, but not as a node of this version"
+                "the server at this address is not a node of this version"
             } else {
-                "something answers there that is not a nexus node"
+                "the server at this address is not a nexus node"
             };
             self.not_reachable(url, reason, is_write && is_json)
         })
@@ -416,7 +416,7 @@ impl LocalNode {
             None => {}
         }
         if is_not_http(error) {
-            let reason = "something answers there that is not a nexus node: it does not speak HTTP";
+            let reason = "the server at this address is not a nexus node: it does not speak HTTP";
             return self.not_reachable(url.into(), reason, false);
         }
         let reason = if error.is_timeout() && !error.is_connect() {
@@ -434,7 +434,7 @@ impl LocalNode {
         if let Some(refusal) = ApiError::from_json(bytes) {
             return ClientError::Refused(refusal);
         }
-        let reason = format!("something answers there that is not a nexus node (HTTP {status})");
+        let reason = format!("the server at this address is not a nexus node (HTTP {status})");
         self.not_reachable(url, reason, false)
     }
 
@@ -478,7 +478,7 @@ impl Download {
             Ok(Ok(part)) => Ok(part),
             Ok(Err(error)) => Err(self.node.no_response(&self.url, &error, false)),
             Err(_elapsed) => {
-                let reason = format!("it broke off for {} s", RESPONSE_TIMEOUT.as_secs());
+                let reason = format!("the response stalled for {} s", RESPONSE_TIMEOUT.as_secs());
                 Err(self.node.not_reachable(self.url.clone(), reason, false))
             }
         }

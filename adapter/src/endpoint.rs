@@ -59,7 +59,7 @@ impl std::fmt::Debug for Endpoint {
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     /// No node has written its address.
-    #[error("no node runs on this data folder: {} does not exist", path.display())]
+    #[error("no node is running for this data folder")]
     NoFile {
         /// The missing file.
         path: PathBuf,
@@ -81,10 +81,10 @@ pub enum EndpointError {
         source: serde_json::Error,
     },
     /// The token file does not contain a valid token.
-    #[error("token file {} does not hold a token: delete it and restart the node", .0.display())]
+    #[error("token file {} has no valid token: delete it and restart the node", .0.display())]
     Token(PathBuf),
     /// The given address is not a valid node address.
-    #[error("endpoint {0:?} cannot be used: give http://ADDRESS:PORT")]
+    #[error("invalid endpoint {0:?}: give http://ADDRESS:PORT")]
     Unusable(String),
 }
 

@@ -4,7 +4,7 @@ use nexus_contract::catalog::ToolSet;
 use rmcp::model::{ErrorData, GetPromptResult, ListPromptsResult, Prompt, PromptMessage, Role};
 
 const NAME: &str = "use-nexus";
-const DESCRIPTION: &str = "How to work with other conversations through nexus.";
+const DESCRIPTION: &str = "How to work with other agents through nexus.";
 
 /// Lists the prompt.
 pub(crate) fn list() -> ListPromptsResult {
@@ -19,7 +19,7 @@ pub(crate) fn list() -> ListPromptsResult {
 pub(crate) fn get(name: &str, tool_set: ToolSet) -> Result<GetPromptResult, ErrorData> {
     if name != NAME {
         let shown: String = name.chars().take(64).collect();
-        let text = format!("unknown prompt {shown:?}: the prompts are {NAME}");
+        let text = format!("unknown prompt {shown:?}: the only prompt is {NAME}");
         return Err(ErrorData::invalid_params(text, None));
     }
     let message = PromptMessage::new_text(Role::User, tool_set.usage_guide());

@@ -224,7 +224,7 @@ pub(crate) fn templates() -> ListResourceTemplatesResult {
             "docId",
             "document",
             "Document",
-            "A document of the whole team, by its id.",
+            "A shared document, by its id.",
             MARKDOWN,
         ),
         template(
@@ -319,7 +319,8 @@ pub(crate) fn to_protocol_error(error: &ApiError, uri: Option<&str>) -> ErrorDat
         }
         // The cursor names a document or meeting that no longer exists.
         None if error.code == ErrorCode::NotFound => {
-            let text = "params.cursor is from a list that has changed: leave it out to start again";
+            let text = "params.cursor is out of date because the list has changed: leave it out to \
+                start again";
             ErrorData::invalid_params(text, Some(data))
         }
         _ if error.code == ErrorCode::InvalidArguments => {
@@ -332,7 +333,7 @@ pub(crate) fn to_protocol_error(error: &ApiError, uri: Option<&str>) -> ErrorDat
 fn strategy() -> Resource {
     Resource::new(STRATEGY, "strategy")
         .with_title("Strategy")
-        .with_description("What the whole team is working towards.")
+        .with_description("The team's goals and strategy.")
         .with_mime_type(MARKDOWN)
 }
 

@@ -313,11 +313,11 @@ mod tests {
         busy: node: you may not steer the agents of desk;
           `nexus agents allow laptop steer` on that machine grants the permission
         unknown_outcome: no answer came in time;
-          repeat it with request id r-1, which has one effect, or check whether it was done
+          retry with request id r-1, so that it takes effect only once, or check whether it was done
         no_quorum: no majority of the voters answers (request id r-2);
           retry after 2s
         conflict: desk runs an older nexus;
-          type `nexus upgrade` on desk
+          run `nexus upgrade` on desk
         Rate limit exceeded: retry after 3s
         ");
     }

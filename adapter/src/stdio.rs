@@ -64,7 +64,7 @@ impl Options {
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The client did not start the session as MCP requires.
-    #[error("mcp client does not speak the protocol")]
+    #[error("the client did not follow the MCP protocol")]
     Protocol(#[source] Box<ServerInitializeError>),
     /// The server's own task failed.
     #[error("mcp server stopped unexpectedly")]

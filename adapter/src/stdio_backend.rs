@@ -102,7 +102,7 @@ impl Backend for StdioBackend {
         self.process.renew();
         let call = ToolCall { undelivered: true, ..call };
         if let Err(error) = self.node.call(&call).await {
-            tracing::debug!(%error, "the node does not know that a result was not delivered");
+            tracing::debug!(%error, "cannot tell the node that a result was not delivered");
         }
     }
 }

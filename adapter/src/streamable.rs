@@ -355,7 +355,7 @@ impl<N: Node> Backend for InProcessBackend<N> {
         if call.request_id.is_none() && !is_read {
             let key = lost_responses::call_key(&call);
             let id = tracker.assign_request_id(key, || self.process.next_request_id());
-            let gone = || ApiError::internal("the client is gone; nothing was done");
+            let gone = || ApiError::internal("the client has disconnected; nothing was done");
             call.request_id = Some(id.ok_or_else(gone)?);
         }
         Ok(call)

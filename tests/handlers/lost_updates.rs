@@ -85,7 +85,7 @@ async fn concurrent_overwrite_is_detected() {
     assert!(told.contains("codex:b wrote it at"), "{told}");
     update["expectedUpdatedAt"] = json!("yesterday");
     let told = refused(&node, &a, "update_project", update).await;
-    assert!(told.contains("expectedUpdatedAt: is not the time of a text or file"), "{told}");
+    assert!(told.contains("expectedUpdatedAt: is not a valid timestamp"), "{told}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -77,7 +77,7 @@ impl FromStr for AgentKind {
             let text: String = text.chars().take(32).collect();
             let [others @ .., last] = Self::ALL.map(Self::id);
             let others = others.join(", ");
-            format!("{text:?} is no coding agent that nexus knows: {others} or {last}")
+            format!("unknown coding agent {text:?}: use {others} or {last}")
         })
     }
 }

@@ -124,7 +124,7 @@ impl Tool for SendMessage {
     fn check(input: &SendMessageInput) -> Result<(), Violation> {
         let is_proposal = matches!(input.category, None | Some(Category::Proposal));
         if input.draft == Some(true) && !is_proposal {
-            let what = "is not PROPOSAL, as drafts must be; give PROPOSAL or leave it out";
+            let what = "must be PROPOSAL for a draft; give PROPOSAL or leave it out";
             return Err(Violation::new("category", what));
         }
         Ok(())
@@ -263,7 +263,8 @@ impl Tool for ReadMessages {
             ));
         }
         if input.offset.is_some() && input.after_id.is_none() {
-            let what = "is given without afterId; give the id before the message to continue";
+            let what = "is given without afterId; give the id before the message that you want to \
+                continue";
             return Err(Violation::new("offset", what));
         }
         Ok(())

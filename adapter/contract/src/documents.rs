@@ -37,8 +37,8 @@ pub(crate) fn check_expected(given: Option<&str>) -> Result<(), Violation> {
 
 /// Returns the violation for an invalid `expectedUpdatedAt`.
 pub fn invalid_expected_time() -> Violation {
-    let message = "is not the time of a text or file; give its lastUpdated as it was shown, such \
-                   as 2026-01-02T03:04:05.678Z";
+    let message = "is not a valid timestamp; give the lastUpdated value that you read, such as \
+        2026-01-02T03:04:05.678Z";
     Violation::new("expectedUpdatedAt", message)
 }
 

@@ -64,7 +64,7 @@ pub const PATH_MEMBERS: &str = "/api/members";
 /// `?instanceId=ID`, and can be retried safely with `&requestId=ID`.
 pub const PATH_PROJECTS: &str = "/api/projects";
 /// The hint for a caller whose file is too long for a call.
-pub const STREAMING_HINT: &str = "a longer file is sent by PUT /api/projects/{id}/assets/{name}";
+pub const STREAMING_HINT: &str = "upload a larger file with PUT /api/projects/{id}/assets/{name}";
 /// The header that marks a stale response whose body is not JSON. Its value is `true`.
 pub const HEADER_STALE: &str = "nexus-stale";
 /// The header that says when such a response was last known to be true; see
@@ -173,13 +173,13 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
         let invalid = |problem: &str| format!("{problem}; for example {}", Self::EXAMPLE);
         spelling::apply_aliases(Self::ALIASES, &mut body);
         if let Some(name) = spelling::unknown(Self::schema(), &body).filter(|_| Self::IS_STRICT) {
-            return Err(invalid(&format!("{name:.64} is no field here")));
+            return Err(invalid(&format!("unknown field {name:.64}")));
         }
         validate::check_and_clean(ValueKind::Body, Self::schema(), &mut body, "body")
             .map_err(|error| invalid(&error.to_string()))?;
         // The schema is generated from the same type, so this fails only if schema and serde
         // disagree.
-        serde_json::from_value(body).map_err(|_serde_error| invalid("some field is wrong"))
+        serde_json::from_value(body).map_err(|_serde_error| invalid("a field is invalid"))
     }
 }
 

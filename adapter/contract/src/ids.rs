@@ -16,7 +16,8 @@ const ALLOWED: &str = "A-Z a-z 0-9 . _ @ # + = ~ -";
 pub fn check_instance(field: &str, id: &str) -> Result<(), Violation> {
     if id.contains(':') {
         let message = format!(
-            "contains a colon, which only conversations have; give 1 to {ID_CHARS_MAX} of {ALLOWED}"
+            "contains a colon, which is reserved for session ids; give 1 to {ID_CHARS_MAX} of \
+             {ALLOWED}"
         );
         return Err(Violation::new(field, message));
     }
@@ -62,7 +63,7 @@ pub fn check_project(field: &str, id: &str) -> Result<(), Violation> {
     } else if let Some(bad) = id.chars().find(|c| !allowed(*c)) {
         format!("contains {bad:?}")
     } else if matches!(id, "." | "..") {
-        format!("is {id:?}, which is a folder in a path")
+        format!("is {id:?}, which has a special meaning in paths")
     } else {
         return Ok(());
     };
@@ -111,7 +112,8 @@ mod tests {
                 .starts_with("id: contains ' '; give 1 to 200 of A-Z")
         );
         assert!(
-            error(check_instance("id", "a:b c")).starts_with("id: contains a colon, which only")
+            error(check_instance("id", "a:b c"))
+                .starts_with("id: contains a colon, which is reserved")
         );
         assert!(
             error(check_instance("id", &"x".repeat(201))).starts_with("id: has 201 bytes; give 1")
@@ -128,8 +130,8 @@ mod tests {
             ("a/b", "contains '/'"),
             ("a\\b", "contains '\\\\'"),
             ("ä", "contains 'ä'"),
-            ("..", "is \"..\", which is a folder in a path"),
-            (".", "is \".\", which is a folder in a path"),
+            ("..", "is \"..\", which has a special meaning in paths"),
+            (".", "is \".\", which has a special meaning in paths"),
             (&"x".repeat(129), "has 129 bytes"),
         ] {
             let expected = "give 1 to 128 of A-Z a-z 0-9 . _ -";

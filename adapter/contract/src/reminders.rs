@@ -75,7 +75,10 @@ impl Tool for Remind {
             return Ok(());
         }
         if input.cancel.is_some() {
-            return Err(Violation::new("cancel", "is given with a new reminder; give it alone"));
+            return Err(Violation::new(
+                "cancel",
+                "cannot be combined with a new reminder; give it alone",
+            ));
         }
         Violation::unless(input.at.is_some(), "at")?;
         Violation::unless(input.text.is_some(), "text")

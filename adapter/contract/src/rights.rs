@@ -73,7 +73,7 @@ impl FromStr for Access {
     fn from_str(word: &str) -> Result<Self, String> {
         let is_it = |access: &Self| access.as_str().eq_ignore_ascii_case(word.trim());
         let found = Self::ALL.into_iter().find(is_it);
-        found.ok_or_else(|| "give read or steer, or some of read,send,stop,full,approve".to_owned())
+        found.ok_or_else(|| "use read, steer, or a list of read,send,stop,full,approve".to_owned())
     }
 }
 
@@ -130,11 +130,12 @@ impl Terms {
     /// Returns the problem and its fix.
     pub fn check(&self) -> Result<(), &'static str> {
         if self.has(Access::Full) && !self.has(Access::Send) {
-            Err("full is the freedom of what somebody sends: give send with it")
+            Err("the permission full applies only to prompts that are sent: grant send as well")
         } else if self.is_limited() && (self.has(Access::Steer) || self.has(Access::Approve)) {
-            Err("steer and approve open all agents and folders: to limit them, give read,send,stop")
+            Err("steer and approve cover all agents and folders: to limit a grant, use \
+                read,send,stop")
         } else if self.is_limited() && self.rights.is_empty() {
-            Err("agents and folders limit rights: name some, such as read,send")
+            Err("a grant for specific agents or folders needs permissions, such as read,send")
         } else {
             Ok(())
         }

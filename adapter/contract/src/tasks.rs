@@ -306,7 +306,7 @@ impl Tool for CreateTask {
     fn check(input: &CreateTaskInput) -> Result<(), Violation> {
         check_title(input.title.as_deref())?;
         if input.criteria.is_some() && input.ttl.is_some() {
-            return Err(Violation::new("ttl", "is given with criteria; give a lease instead"));
+            return Err(Violation::new("ttl", "cannot be combined with criteria; give a lease"));
         }
         check_metadata(input.metadata.as_ref())
     }
@@ -538,8 +538,10 @@ fn check_metadata(metadata: Option<&Map<String, Value>>) -> Result<(), Violation
     let json = Value::Object(metadata.clone()).to_string();
     text::require_max_bytes("metadata", &json, limits::TASK_METADATA_BYTES_MAX).map_err(
         |violation| {
-            let message =
-                format!("{}; put more into a document and name it here", violation.message);
+            let message = format!(
+                "{}; put longer content in a document and refer to it here",
+                violation.message
+            );
             Violation::new(violation.field, message)
         },
     )
@@ -552,8 +554,8 @@ fn check_time(given: Option<&str>) -> Result<(), Violation> {
 
 /// Returns the violation for an invalid `expected_updated_at`.
 pub fn invalid_task_time() -> Violation {
-    let message = "is not the time of a task; give its updated_at as it was shown, such as \
-                   2026-01-02T03:04:05.678Z";
+    let message = "is not a valid timestamp; give the task's updated_at value, such as \
+        2026-01-02T03:04:05.678Z";
     Violation::new("expected_updated_at", message)
 }
 

@@ -282,7 +282,7 @@ impl Checker {
             fields.retain(|key, value| {
                 let is_left_out = value.is_null() && known.contains_key(key) && !required(key);
                 if is_left_out && is_patch {
-                    let expected = "a value, or leave the field out: a patch removes nothing";
+                    let expected = "a value, or leave the field out: a patch cannot remove fields";
                     self.report(&path_of(key), "is null", expected);
                 }
                 !is_left_out

@@ -96,12 +96,12 @@ impl Connection {
                 break found;
             }
             if bytes.len() > HEAD_BYTES_MAX {
-                return Err(invalid("the head of the answer has no end"));
+                return Err(invalid("the response headers are too long"));
             }
             self.read_more(&mut bytes)?;
         };
         if length > BODY_BYTES_MAX {
-            return Err(invalid("the answer is too long"));
+            return Err(invalid("the response is too long"));
         }
         let end = head.saturating_add(length);
         while bytes.len() < end {
@@ -180,7 +180,7 @@ fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize, usize)>> {
     });
     match (status, length) {
         (Some(status), Some(length)) => Ok(Some((status, length, end.saturating_add(4)))),
-        _ => Err(invalid("something answers there that is not a node")),
+        _ => Err(invalid("the server at this address is not a nexus node")),
     }
 }
 

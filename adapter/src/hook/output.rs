@@ -25,7 +25,7 @@ pub fn deny_tool(why: &str) -> Value {
     json!({"hookSpecificOutput": {
         "hookEventName": nexus_contract::hook::PRE_TOOL_USE,
         "permissionDecision": "deny",
-        "permissionDecisionReason": format!("No tool runs in this turn any more: {why}"),
+        "permissionDecisionReason": format!("Tools are blocked for the rest of this turn: {why}"),
     }})
 }
 

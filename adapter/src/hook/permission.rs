@@ -26,7 +26,7 @@ pub fn read(output: &Value) -> Result<Option<&Value>, &str> {
     if field("behavior").is_some_and(|word| word == "allow") {
         return Ok(field("updatedInput"));
     }
-    Err(field("message").and_then(Value::as_str).unwrap_or("somebody said no."))
+    Err(field("message").and_then(Value::as_str).unwrap_or("no reason was given."))
 }
 
 fn decided(decision: &Value) -> Value {

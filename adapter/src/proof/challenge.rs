@@ -14,13 +14,13 @@ const ANSWER_BYTES_MAX: usize = 4 * 1024;
 /// A failed proof. Nothing but a nonce was sent on the connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProofError {
-    #[error("something answers there that is not a nexus node: it does not speak HTTP")]
+    #[error("the server at this address is not a nexus node: it does not speak HTTP")]
     NotHttp,
-    #[error("something answers there that is not a nexus node (HTTP {0})")]
+    #[error("the server at this address is not a nexus node (HTTP {0})")]
     NoNode(StatusCode),
     #[error(
-        "something answers there that does not prove to be the node: another program, or a nexus \
-         of an older version, which has to be restarted with this one"
+        "the server at this address does not prove that it is the node: it is another program, or \
+         an older version of nexus that you need to restart with this binary"
     )]
     NoProof,
     /// The server may be a node, but it refused the challenge or has another token.
@@ -73,9 +73,9 @@ impl<'a> Challenge<'a> {
         Err(ProofError::Refused(ApiError::new(
             ErrorCode::Unauthorized,
             format!(
-                "token is wrong for what answers at {}, and was not sent: give that node's token \
-                 in NEXUS_TOKEN or its folder with --data; if its token file has changed, restart \
-                 it",
+                "token is wrong for the node at {}, so it was not sent: set NEXUS_TOKEN to that \
+                 node's token, or pass its data folder with --data; if its token file has changed, \
+                 restart the node",
                 self.endpoint.url
             ),
         )))

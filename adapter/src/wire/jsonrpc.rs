@@ -85,9 +85,9 @@ pub(crate) fn error(id: &Value, code: ErrorCode, message: &str) -> Value {
 pub(crate) fn method_not_found(method: &str) -> String {
     let method = truncated(method);
     format!(
-        "method not found: {method}; this server has tools/list, tools/call, resources/list, \
-         resources/templates/list, resources/read, prompts/list and prompts/get, begun by \
-         initialize or server/discover"
+        "method not found: {method}; this server has initialize, server/discover, tools/list, \
+         tools/call, resources/list, resources/templates/list, resources/read, prompts/list and \
+         prompts/get"
     )
 }
 
@@ -107,8 +107,8 @@ fn reject(id: &Value, code: ErrorCode, message: &str) -> Parsed {
 
 /// Rejects a batch with one reply for each request, since the client waits for each of them.
 fn reject_batch(items: &[Value]) -> Parsed {
-    let message = "invalid request: a batch; MCP has had none since 2025-06-18, give one message \
-                   at a time";
+    let message =
+        "invalid request: a batch, which MCP removed in 2025-06-18; give one message at a time";
     let requests = items.iter().filter(|item| item.get("method").is_some());
     let replies: Vec<Value> = requests
         .filter_map(|request| request.get("id"))
@@ -272,7 +272,7 @@ fn check_fields(method: &str, params: &Map<String, Value>, tool_set: ToolSet) ->
             required("params.uri", params.get("uri"), Value::is_string, right)
         }
         "prompts/get" => {
-            let right = "a prompt's name, as prompts/list has it";
+            let right = "a prompt's name from prompts/list";
             required("params.name", params.get("name"), Value::is_string, right).or_else(|| {
                 optional("params.arguments", "arguments", Value::is_object, "an object")
             })

@@ -35,7 +35,7 @@ async fn results_and_errors_are_typed() {
     assert!(node.get_text(PATH_HEALTH).await.unwrap().contains("nexus"));
     // A response without the fields of this version does not come from such a node.
     let odd = node.get::<Health>(PATH_HEALTH).await.unwrap_err();
-    assert!(odd.to_string().contains("not as a node of this version"), "{odd}");
+    assert!(odd.to_string().contains("not a node of this version"), "{odd}");
 }
 
 /// Starts a program that is not a node: it reads a little from each connection, writes these bytes,
@@ -78,7 +78,7 @@ async fn only_writes_have_an_unknown_outcome() {
         (HTML, "is not a nexus node", unreachable),
         (BARE, "is not a nexus node (HTTP 404 Not Found)", unreachable),
         // Like a node of a future version.
-        (JSON, "not as a node of this version", unknown),
+        (JSON, "not a node of this version", unknown),
     ] {
         let node = LocalNode::new(other_program(response, &jobs).await);
         let tool = |tool: &str| ToolCall { tool: tool.into(), ..ToolCall::default() };

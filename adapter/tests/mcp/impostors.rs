@@ -112,7 +112,11 @@ async fn impostor_on_a_stale_port_gets_no_token_or_call() {
         (answer("200 OK", "<html>"), unreachable, "not a nexus node (HTTP 200 OK)"),
         (answer("404 Not Found", ""), unreachable, "not a nexus node (HTTP 404 Not Found)"),
         (Behaviour::Fixed("SSH-2.0-OpenSSH_9.6\r\n".into()), unreachable, "does not speak HTTP"),
-        (answer("401 Unauthorized", unauthorized), unreachable, "does not prove to be the node"),
+        (
+            answer("401 Unauthorized", unauthorized),
+            unreachable,
+            "does not prove that it is the node",
+        ),
         (answer("200 OK", &wrong), refused, "was not sent"),
         (Behaviour::Relay(real), refused, "was not sent"),
     ] {

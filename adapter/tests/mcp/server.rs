@@ -182,7 +182,7 @@ async fn the_prompt_works_with_both_protocols() {
         let actual = prompt["result"]["messages"][0]["content"]["text"].as_str().unwrap();
         assert!(actual.len() <= 2_000 && actual.contains("send_message"), "{actual}");
         let answer = client.ask("prompts/get", with_meta(json!({"name": "other"}))).await;
-        let words = "unknown prompt \"other\": the prompts are use-nexus";
+        let words = "unknown prompt \"other\": the only prompt is use-nexus";
         assert_eq!(answer["error"]["message"], words);
         client.close().await;
     }

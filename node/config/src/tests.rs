@@ -273,10 +273,10 @@ fn agent_settings_are_validated() {
     assert!(load_error(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
     for (entry, remedy) in [
         (r#""rights": ["steer"]"#, "nexus agents allow"),
-        (r#""rights": ["full"]"#, "give send"),
+        (r#""rights": ["full"]"#, "grant send"),
         (r#""rights": []"#, "give who and rights"),
         (r#""rights": ["read"], "seconds": 5"#, "besides only"),
-        (r#""rights": ["read"], "folder": "/srv""#, "is no field"),
+        (r#""rights": ["read"], "folder": "/srv""#, "unknown field"),
         (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "whole path"),
     ] {
         let error = load_error(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));

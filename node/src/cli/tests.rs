@@ -127,7 +127,7 @@ fn invalid_value_errors_name_valid_values() {
         ("nexus up --cluster 5689", "give ADDRESS:PORT in digits, such as 192.168.1.5:5689"),
         ("nexus up --cluster 224.0.0.1:5689", "it is a multicast address: give an address"),
         ("nexus up --seed a:b:c", "it should be HOST, HOST:PORT or [IPV6]:PORT"),
-        ("nexus mcp --id a:b", "'--id <ID>': contains a colon, which only conversations have"),
+        ("nexus mcp --id a:b", "'--id <ID>': contains a colon, which is reserved for session ids"),
         ("nexus mcp --id=", "'--id <ID>': is empty; give 1 to 200 of"),
         ("nexus invite --ttl 1000000d", "'--ttl <TTL>': give 30d or less"),
         ("nexus mcp --id a/b", "'--id <ID>': contains '/'; give 1 to 200 of A-Z a-z 0-9"),
@@ -192,7 +192,7 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
     error: no majority of the voters answers (no_quorum)
     hint: call again with --request-id r-2: it has one effect
     error: desk runs an older nexus (conflict)
-    hint: type `nexus upgrade` on desk
+    hint: run `nexus upgrade` on desk
     error: Rate limit exceeded: retry after 3s (rate_limited)
     ");
 }

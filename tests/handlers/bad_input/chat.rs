@@ -42,7 +42,7 @@ async fn chat_tools_reject_bad_input() {
                 "a draft that is no proposal",
                 json!({"message": "x", "draft": true, "category": "CHAT"}),
                 InvalidArguments,
-                &["category: is not PROPOSAL"],
+                &["category: must be PROPOSAL"],
             ),
         Table::of("read_messages")
             .allow_anonymous()

@@ -30,7 +30,8 @@ async fn document_tools_reject_bad_input() {
         &["docId: document ", " does not exist; list_global_docs shows the existing documents"];
     let before =
         &["before: document ", " does not exist; list_global_docs shows the existing documents"];
-    let folder = &["docId: is \".", "which is a folder in a path; give 1 to 128 of A-Z a-z 0-9"];
+    let folder =
+        &["docId: is \".", "which has a special meaning in paths; give 1 to 128 of A-Z a-z 0-9"];
     let too_long = &["content: has 1048578 bytes; give at most 1048576 bytes"];
     let other = json!({"title": "T", "content": "x"});
     let own = [

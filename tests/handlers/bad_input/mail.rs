@@ -47,9 +47,9 @@ async fn mail_tools_reject_bad_input() {
 
 fn send() -> Table {
     let body = json!({"text": "x"});
-    let gone = &["to: conversation ", " does not exist; peers shows the existing conversations"];
+    let gone = &["to: conversation ", " does not exist; peers shows the agents"];
     let nobody =
-        &["to: no conversation that is online or asleep is called ", "; peers shows who is there"];
+        &["to: no conversation that is online or asleep is called ", "; peers shows who is online"];
     Table::of("send")
         .by_conversation()
         .rows("to", ["codex:nobody", "claude:0", ":", "codex:.."], &body, NotFound, gone)

@@ -113,7 +113,7 @@ fn file(name: &str, content: &str) -> Value {
 
 fn upload() -> Table {
     let long = "A".repeat(4 * 1024 * 1024 + 4);
-    let stream = &["4194304", "a longer file is sent by PUT /api/projects/{id}/assets/{name}"];
+    let stream = &["4194304", "upload a larger file with PUT /api/projects/{id}/assets/{name}"];
     Table::of("upload_project_asset")
         .rows(
             "projectId",
@@ -159,7 +159,7 @@ fn update() -> Table {
             "nothing",
             json!({"projectId": "web_shop", "patch": {}}),
             InvalidArguments,
-            &["patch: has no field; give at least one of a manifest, never id"],
+            &["patch: has no field; give at least one manifest field other than id"],
         )
         .row(
             "another id",

@@ -19,7 +19,7 @@ const IS_RUNNING: &[&str] =
 const IS_LATER: &[&str] =
     &["expected_updated_at: task 1: is running, set by maker, updated_at 20", "look at it again"];
 const INVALID_TIME: &[&str] =
-    &["expected_updated_at: is not the time of a task; give its updated_at"];
+    &["expected_updated_at: is not a valid timestamp; give the task's updated_at"];
 /// A time at which nothing was changed here.
 const OLD_TIME: &str = "2026-01-02T03:04:05.678Z";
 
@@ -102,7 +102,8 @@ fn cancel(running: &str, finished: &str) -> Table {
         .row("a day that is none", with(&never), InvalidArguments, INVALID_TIME)
 }
 
-const TOO_LONG: &[&str] = &["metadata: has ", "give at most 16384 bytes; put more into a document"];
+const TOO_LONG: &[&str] =
+    &["metadata: has ", "give at most 16384 bytes; put longer content in a document"];
 
 fn long_metadata() -> Value {
     json!({"metadata": {"text": "ü".repeat(8 * 1024 + 1)}})

@@ -29,7 +29,7 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
     let active = is("conflict", "is active; end it first (end_meeting)");
     assert_eq!(refused(&node, &other, "archive_meeting", named.clone()).await, active);
     let active =
-        is("conflict", "is active already; talk in it (send_message), or end it (end_meeting)");
+        is("conflict", "is active already; post in it (send_message), or end it (end_meeting)");
     assert_eq!(refused(&node, &other, "reopen_meeting", named.clone()).await, active);
 
     // Anybody may end, archive and reopen a meeting, not only its initiator.

@@ -40,8 +40,8 @@ async fn process_on_a_crashed_nodes_port_gets_no_secrets() {
     let message = r#"{"message": "a secret"}"#;
     for (arguments, words) in [
         (&["status"][..], "never shut down properly"),
-        (&["down"], "does not prove to be the node"),
-        (&["call", "send_message", message], "does not prove to be the node"),
+        (&["down"], "does not prove that it is the node"),
+        (&["call", "send_message", message], "does not prove that it is the node"),
     ] {
         let ended = node.nexus(arguments).await;
         assert_eq!(ended.code(), 3, "{arguments:?}: {ended}");

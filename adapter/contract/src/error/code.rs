@@ -171,29 +171,33 @@ impl ErrorCode {
     /// Returns advice for the caller, in one sentence.
     pub const fn advice(self) -> &'static str {
         match self {
-            ErrorCode::BadRequest => "send a JSON object as the interface describes it",
+            ErrorCode::BadRequest => "send a JSON object with the documented fields",
             ErrorCode::InvalidArguments => "correct the fields that the message names",
-            ErrorCode::Unauthorized => "send the token of the data folder as a bearer token",
-            ErrorCode::Unidentified => "call again from an identified conversation",
+            ErrorCode::Unauthorized => "send the token from the data folder as a bearer token",
+            ErrorCode::Unidentified => "call from an agent whose session nexus can identify",
             ErrorCode::ForeignOrigin => "call from a program, not from a web page",
-            ErrorCode::NotFound => "list what exists, and use one of those",
-            ErrorCode::UnknownTool => "list the tools, and use one of those",
+            ErrorCode::NotFound => "list the existing items, and use one of them",
+            ErrorCode::UnknownTool => "list the tools, and use one of them",
             ErrorCode::MethodNotAllowed => "use the method that the Allow header names",
-            ErrorCode::Conflict => "read the current state, then decide again",
-            ErrorCode::NotHere => "call the node that the message names, or call again",
-            ErrorCode::RequestExpired => "check whether it was done; if not, use a new request id",
-            ErrorCode::InviteEnded => "ask for a new code: nexus invite",
-            ErrorCode::TooLarge => "send less",
-            ErrorCode::UriTooLong => "put what is long into the body of a POST",
+            ErrorCode::Conflict => "read the current state before you retry",
+            ErrorCode::NotHere => "call the node that the message names, or retry",
+            ErrorCode::RequestExpired => {
+                "check whether the call took effect; if not, use a new request id"
+            }
+            ErrorCode::InviteEnded => "ask for a new invite code: nexus invite",
+            ErrorCode::TooLarge => "send less data",
+            ErrorCode::UriTooLong => "send long values in the body of a POST request",
             ErrorCode::ForeignHost => "call the node by its address or an allowed name",
-            ErrorCode::RateLimited | ErrorCode::Busy => "wait as long as it says, then call again",
-            ErrorCode::Starting => "wait a moment, then call again",
-            ErrorCode::Stopping => "call again once the node is back",
-            ErrorCode::NoQuorum => "bring back the machines that the message names",
-            ErrorCode::UnknownOutcome => "call again with the same request id: it has one effect",
-            ErrorCode::Full => "make room as the message says, then call again",
+            ErrorCode::RateLimited | ErrorCode::Busy => "retry after the stated delay",
+            ErrorCode::Starting => "retry in a moment",
+            ErrorCode::Stopping => "retry when the node is running again",
+            ErrorCode::NoQuorum => "bring the named machines back online",
+            ErrorCode::UnknownOutcome => {
+                "retry with the same request id: the call takes effect only once"
+            }
+            ErrorCode::Full => "free up space as the message says, then retry",
             ErrorCode::DiskFull => "free space on the machine that the message names",
-            ErrorCode::Internal => "check the node's log, and report it",
+            ErrorCode::Internal => "check the node's log, and report this error",
             ErrorCode::NodeUnreachable => "start the node: nexus up",
             ErrorCode::Other => "read the message",
         }

@@ -127,23 +127,26 @@ impl fmt::Display for Hint {
             Self::List { of } => out.write_str(of.for_models()),
             Self::Repeat { request_id } => write!(
                 out,
-                "repeat it with request id {request_id}, which has one effect, or check whether it \
-                 was done"
+                "retry with request id {request_id}, so that it takes effect only once, or check \
+                 whether it was done"
             ),
             Self::CheckList { of } => write!(out, "{}: do it again if needed", of.for_models()),
             Self::ReadLater { tool } => {
                 write!(out, "call again with the same request id, or call {tool} later")
             }
             Self::Resume { request_id } => write!(out, "use request id {request_id} again"),
-            Self::Upgrade { machine } => write!(out, "type `nexus upgrade` on {machine}"),
+            Self::Upgrade { machine } => write!(out, "run `nexus upgrade` on {machine}"),
             Self::GrantSteer { to } => {
                 write!(out, "`nexus agents allow {to} steer` on that machine grants the permission")
             }
             Self::ChangeGrant { to } => {
-                write!(out, "`nexus agents allow {to} RIGHTS` on that machine changes them")
+                write!(
+                    out,
+                    "`nexus agents allow {to} RIGHTS` on that machine changes the permissions"
+                )
             }
             Self::MeetingActive => {
-                out.write_str("talk in it (send_message), or end it (end_meeting)")
+                out.write_str("post in it (send_message), or end it (end_meeting)")
             }
             Self::MeetingArchived => {
                 out.write_str("read it (read_messages), or reopen it (reopen_meeting)")
@@ -161,18 +164,17 @@ impl Listing {
         match self {
             Self::Tasks => "list_tasks shows the existing tasks",
             Self::BoardTasks => "board with action list shows them",
-            Self::Peers => "peers shows who is there",
+            Self::Peers => "peers shows who is online",
             Self::AllPeers => {
-                "peers shows the existing conversations; with includeOffline, also those that left \
-                 recently"
+                "peers shows the agents; with includeOffline, also those that left recently"
             }
-            Self::Decisions => "decide with action list shows the existing ones",
-            Self::Reminders => "remind without arguments shows yours to come",
-            Self::Lessons => "principles with action list shows the existing ones",
+            Self::Decisions => "decide with action list shows the votes",
+            Self::Reminders => "remind without arguments shows your pending reminders",
+            Self::Lessons => "principles with action list shows the lessons",
             Self::Rooms => "room with action list shows the rooms",
             Self::Meetings => "list_meetings shows the existing meetings",
             Self::Proposals => {
-                "read_messages shows the meeting's messages; a stance is taken on a PROPOSAL"
+                "read_messages shows the meeting's messages; stance needs a PROPOSAL"
             }
             Self::Documents => "list_global_docs shows the existing documents",
             Self::Projects => "search_projects finds the existing projects",

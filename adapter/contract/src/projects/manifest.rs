@@ -240,7 +240,7 @@ impl ManifestPatch {
     /// Checks the rules that the schema cannot express.
     pub(super) fn check(&self) -> Result<(), Violation> {
         if *self == Self::default() {
-            let message = "has no field; give at least one of a manifest, never id";
+            let message = "has no field; give at least one manifest field other than id";
             return Err(Violation::new("patch", message));
         }
         if let Some(name) = &self.name {

@@ -116,9 +116,9 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     let (shown, link) = (shop.display().to_string(), desk.home.path().join("link"));
     std::os::unix::fs::symlink(&shop, &link).unwrap();
     for (terms, remedy) in [
-        (vec!["steer", "--folder", &shown], "give read,send,stop"),
+        (vec!["steer", "--folder", &shown], "use read,send,stop"),
         (vec!["read", "--folder", "/no/such"], "there is no folder"),
-        (vec!["full"], "give send"),
+        (vec!["full"], "grant send"),
     ] {
         let refused = desk.node.nexus(&[&["agents", "allow", "sofa"], &terms[..]].concat()).await;
         assert!(!refused.status.success() && refused.stderr.contains(remedy), "{refused}");

@@ -26,7 +26,7 @@ fn accepted(tool: &str, arguments: Value) {
 
 #[test]
 fn drafts_are_proposals() {
-    let what = "category: is not PROPOSAL, as drafts must be; give PROPOSAL or leave it out";
+    let what = "category: must be PROPOSAL for a draft; give PROPOSAL or leave it out";
     for category in ["DECISION", "UPDATE", "CHAT", "MEETING_START"] {
         let call = json!({"message": "x", "draft": true, "category": category});
         assert_eq!(refusal("send_message", call), what);
@@ -143,8 +143,8 @@ fn a_task_update_changes_something_and_its_texts_are_counted_in_bytes() {
             } else {
                 assert_eq!(
                     refusal(tool, call),
-                    "metadata: has 16385 bytes; give at most 16384 bytes; put more into a document \
-                     and name it here"
+                    "metadata: has 16385 bytes; give at most 16384 bytes; put longer content in a \
+                     document and refer to it here"
                 );
             }
         }
@@ -175,8 +175,8 @@ fn the_expected_time_of_a_task_has_the_format_that_tasks_show() {
             call["expected_updated_at"] = json!(given);
             assert_eq!(
                 refusal(tool, call),
-                "expected_updated_at: is not the time of a task; give its updated_at as it was \
-                 shown, such as 2026-01-02T03:04:05.678Z"
+                "expected_updated_at: is not a valid timestamp; give the task's updated_at value, \
+                 such as 2026-01-02T03:04:05.678Z"
             );
         }
     }
@@ -186,7 +186,7 @@ fn the_expected_time_of_a_task_has_the_format_that_tasks_show() {
 fn project_and_document_ids_reject_dot_segments() {
     let right = "give 1 to 128 of A-Z a-z 0-9 . _ -";
     for id in [".", ".."] {
-        let is = format!("is {id:?}, which is a folder in a path; {right}");
+        let is = format!("is {id:?}, which has a special meaning in paths; {right}");
         assert_eq!(
             refusal("rename_project", json!({"oldId": "a", "newId": id})),
             format!("newId: {is}")
@@ -268,10 +268,11 @@ fn manifests_and_patches_follow_the_same_rules() {
         "patch.id: is not a known field"
     );
     for (patch, refused) in [
-        (json!({}), "patch: has no field; give at least one of a manifest, never id"),
+        (json!({}), "patch: has no field; give at least one manifest field other than id"),
         (
             json!({"name": "n", "billing": null}),
-            "patch.billing: is null; give a value, or leave the field out: a patch removes nothing",
+            "patch.billing: is null; give a value, or leave the field out: a patch cannot remove \
+             fields",
         ),
     ] {
         assert_eq!(refusal("update_project", json!({"projectId": "a", "patch": patch})), refused);

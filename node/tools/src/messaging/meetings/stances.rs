@@ -185,7 +185,7 @@ mod tests {
             (
                 missing(EntityKind::Proposal, "7"),
                 "messageId: message 7 of meeting m does not exist; read_messages shows the \
-                 meeting's messages; a stance is taken on a PROPOSAL",
+                 meeting's messages; stance needs a PROPOSAL",
             ),
             (
                 Rejection::Full { what: "message 7: has 500 stances".into() },
