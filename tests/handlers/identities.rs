@@ -48,5 +48,5 @@ async fn client_without_hooks_is_notified_in_tool_results() {
     let read = call(&node, &reader, "read", json!({})).await;
     assert_eq!((texts(&read), read.get("note")), (vec!["psst".to_owned()], None));
     let refused = node.http().call_as(&reader, "listen", json!({"on": true}), None).await;
-    assert!(refused.unwrap_err().to_string().contains("needs a conversation with hooks"));
+    assert!(refused.unwrap_err().to_string().contains("needs an agent with nexus hooks"));
 }

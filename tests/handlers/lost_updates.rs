@@ -69,7 +69,7 @@ async fn concurrent_overwrite_is_detected() {
         let done = call(&node, &a, write, expecting("by a")).await;
         assert!(done.get("replaced").is_none(), "{write}: {done}");
         let told = refused(&node, &b, write, expecting("by b")).await;
-        assert!(told.contains("conflict") && told.contains("codex:a wrote it at"), "{told}");
+        assert!(told.contains("conflict") && told.contains("codex:a changed it at"), "{told}");
         let now = call(&node, &b, read, which.clone()).await;
         assert!(now.to_string().contains("by a"), "{write}: {now}");
         // An unconditional write succeeds, and reports whose text it replaced.
@@ -82,7 +82,7 @@ async fn concurrent_overwrite_is_detected() {
     let mut update = json!({"projectId": "web_shop", "patch": {"name": "Store"}});
     update["expectedUpdatedAt"] = json!("2020-01-01T00:00:00.000Z");
     let told = refused(&node, &a, "update_project", update.clone()).await;
-    assert!(told.contains("codex:b wrote it at"), "{told}");
+    assert!(told.contains("codex:b changed it at"), "{told}");
     update["expectedUpdatedAt"] = json!("yesterday");
     let told = refused(&node, &a, "update_project", update).await;
     assert!(told.contains("expectedUpdatedAt: is not a valid timestamp"), "{told}");
@@ -99,7 +99,7 @@ async fn file_writes_honour_http_preconditions() {
     assert_eq!(refused.status(), 412);
     let told: Value = refused.json().await.unwrap();
     assert_eq!(told["code"], "conflict");
-    assert!(text(&told["error"]).starts_with("If-None-Match: b wrote it at"), "{told}");
+    assert!(text(&told["error"]).starts_with("If-None-Match: b changed it at"), "{told}");
     let one = file(&node, Method::GET, "a.txt", ("", ""), "").await;
     let tag = one.headers()["etag"].to_str().unwrap().to_owned();
     assert_eq!(put(("if-match", &tag), "two").await.status(), 200);
@@ -115,7 +115,7 @@ async fn file_writes_honour_http_preconditions() {
     assert_eq!(done["replaced"]["updatedBy"], "b", "{done}");
     upload["expectedUpdatedAt"] = found["assets"][0]["lastUpdated"].clone();
     let told = self::refused(&node, &a, "upload_project_asset", upload).await;
-    assert!(told.contains("expectedUpdatedAt: codex:a wrote it at"), "{told}");
+    assert!(told.contains("expectedUpdatedAt: codex:a changed it at"), "{told}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

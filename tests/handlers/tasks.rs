@@ -68,7 +68,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     assert!(text(&claimed["updated_at"]) > text(&task["updated_at"]), "{claimed}");
     let (code, said) = refused(node, &by, "update_task", claim).await;
     let state = format!("expected_status: task {id}: is running, set by {}, updated_at ", by.id());
-    let expected = format!("{state}{}; look at it again", text(&claimed["updated_at"]));
+    let expected = format!("{state}{}; read it again", text(&claimed["updated_at"]));
     assert!(code == "conflict" && said.starts_with(&expected), "{said}, and not {expected}");
 
     let done = json!({
@@ -123,8 +123,8 @@ async fn concurrent_claims_have_one_winner_named_in_conflicts() {
         let (id, name) = (workers[*winner].id(), &names[*winner]);
         assert_eq!((&task["updated_by"], &task["updated_by_name"]), (&json!(id), &json!(name)));
         let told = format!(
-            "expected_status: task {}: is running, set by {name} ({id}), updated_at {}; look at \
-             it again before you go on",
+            "expected_status: task {}: is running, set by {name} ({id}), updated_at {}; read it \
+             again before you continue",
             text(&made["task_id"]),
             text(&task["updated_at"])
         );

@@ -153,10 +153,10 @@ fn authorize(
     match (command.origin(), &entry.proposal.actor) {
         (Origin::Leader | Origin::Member, Actor::Node) => Ok(Ok(None)),
         (Origin::Leader | Origin::Member, Actor::Caller(_)) => {
-            Ok(Err(Rejection::forbidden("caller: only a node may do this, not a conversation")))
+            Ok(Err(Rejection::forbidden("caller: only a node may do this, not an agent or person")))
         }
         (Origin::Caller, Actor::Node) => {
-            Ok(Err(Rejection::forbidden("caller: only a conversation may do this, not a node")))
+            Ok(Err(Rejection::forbidden("caller: only an agent or person may do this, not a node")))
         }
         (Origin::Caller, Actor::Caller(id)) => {
             let caller = conversations::caller_row(store, id)?;

@@ -211,8 +211,8 @@ pub(crate) fn check_text<'a>(
 /// Returns the refusal of a text that exceeds the quota.
 fn text_full(field: &str, room: u64) -> Rejection {
     Rejection::full(format!(
-        "{field}: all texts have 256 MiB, {room} bytes are free; shorten documents or notes, or \
-         delete projects, first"
+        "{field}: texts are limited to 256 MiB in total, and {room} bytes are free; shorten \
+         documents or notes, or delete projects"
     ))
 }
 

@@ -225,7 +225,9 @@ fn open(
     own_agent(context)?;
     let joined = rooms_of(context.state, id)?;
     if joined.len() >= ROOMS_MAX && !joined.iter().any(|other| other == room) {
-        return Err(Rejection::full("channel: an agent is in at most 64; leave one").into());
+        return Err(
+            Rejection::full("channel: an agent can join at most 64; leave one first").into()
+        );
     }
     let (name, topic) = (room.into(), channel.into());
     rooms::run(context, &RoomCommand::Enter { name, topic, mode: Mode::Active })

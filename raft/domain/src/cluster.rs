@@ -259,7 +259,7 @@ fn found(
         return Err(Rejection::conflict("cluster: already exists").into());
     }
     if context.node != FIRST_NODE {
-        return Err(Rejection::forbidden("cluster: only node 1 can found it").into());
+        return Err(Rejection::forbidden("cluster: only node 1 can create it").into());
     }
     names::check("cluster", cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     if !(1..=limits::AUTHORITY_BYTES_MAX).contains(&authority.len()) {

@@ -222,7 +222,7 @@ fn reopen(
 ) -> Result<Decision, CommandError> {
     let mut decision = existing(context.state, id)?;
     let Phase::Decided { option, by: decider } = decision.phase.clone() else {
-        return Err(Rejection::conflict(format!("decision {id}: is open; vote on it")).into());
+        return Err(Rejection::conflict(format!("decision {id}: is still open; vote on it")).into());
     };
     if people::is_person(&decider) {
         people::check_person(context)?;
@@ -231,12 +231,13 @@ fn reopen(
     texts::check_length("text", evidence, team::NOTE_CHARS_MAX)?;
     let is_known = decision.reopenings.iter().any(|it| it.evidence.eq_ignore_ascii_case(evidence));
     if evidence.is_empty() || is_known {
-        return Err(Rejection::invalid("text", "must give evidence that is new").into());
+        return Err(Rejection::invalid("text", "must give new evidence").into());
     }
     if decision.reopenings.len() >= team::DECISION_ROUNDS_MAX {
-        return Err(
-            Rejection::full(format!("decision {id}: was reopened 10 times; it holds")).into()
-        );
+        return Err(Rejection::full(format!(
+            "decision {id}: was reopened 10 times, which is the limit; the result is final"
+        ))
+        .into());
     }
     decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
     decision.by = by;
@@ -247,7 +248,7 @@ fn reopen(
 fn validated(given: &Motion) -> Result<Motion, Rejection> {
     let question = texts::trimmed_line("question", &given.question, team::LINE_CHARS_MAX)?.into();
     if !(2..=team::OPTIONS_MAX).contains(&given.options.len()) {
-        return Err(Rejection::invalid("options", "must be 2 to 10"));
+        return Err(Rejection::invalid("options", "must have 2 to 10 entries"));
     }
     let mut options: Vec<String> = Vec::new();
     for option in &given.options {
@@ -260,7 +261,7 @@ fn validated(given: &Motion) -> Result<Motion, Rejection> {
     let first = options.first().filter(|_| given.default.is_empty());
     let default = resolve_option(&options, "default", first.unwrap_or(&given.default))?;
     if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
-        return Err(Rejection::invalid("within", "must be from a second to 30 days"));
+        return Err(Rejection::invalid("within", "must be between 1 second and 30 days"));
     }
     if !(1..=100).contains(&given.percent) {
         return Err(Rejection::invalid("percent", "must be 1 to 100"));
@@ -287,8 +288,9 @@ fn existing(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
 fn undecided(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
     let decision = existing(state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
-        let what =
-            format!("decision {id}: is decided ({option:.80}); only new evidence reopens it");
+        let what = format!(
+            "decision {id}: is already decided ({option:.80}); reopen it if you have new evidence"
+        );
         return Err(Rejection::conflict(what).into());
     }
     Ok(decision)

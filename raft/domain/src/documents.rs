@@ -160,8 +160,8 @@ fn sync(
     let text = bodies::check_text(context, "content", content, replaced)?;
     let count = count(context.state)?;
     if before.is_none() && count >= limits::DOCUMENTS_MAX {
-        let what = "docId: the cluster keeps 5,000 documents, no new one fits; overwrite an \
-                    existing one (list_global_docs)";
+        let what = "docId: the cluster has 5,000 documents, which is the limit; overwrite an \
+            existing one (list_global_docs)";
         return Err(Rejection::full(what).into());
     }
     let by = conversations::mark_active(context)?.id.clone();

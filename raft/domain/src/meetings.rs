@@ -371,7 +371,7 @@ pub(crate) fn active_with_capacity(state: &impl Read, id: &str) -> Result<Meetin
     let meeting = active(state, id)?;
     if chat::last_id(state, &meeting.room())? >= limits::MEETING_MESSAGES_MAX {
         let what = format!(
-            "meeting {id}: has 100,000 messages, which is the limit; end it, start another"
+            "meeting {id}: has 100,000 messages, which is the limit; end it and start another"
         );
         return Err(Rejection::full(what).into());
     }
@@ -391,7 +391,7 @@ pub(crate) fn check_reader(
         return Ok(());
     }
     let what = format!(
-        "meeting {}: 10,000 have read it, which is the limit; read it with latest or afterId, or \
+        "meeting {}: has 10,000 readers, which is the limit; read it with latest or afterId, or \
          start another",
         meeting.id
     );

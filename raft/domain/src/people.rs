@@ -24,8 +24,8 @@ pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a 
     match context.actor {
         Actor::Caller(id) if is_person(id) => Ok(id),
         Actor::Caller(_) | Actor::Node => Err(Rejection::forbidden(
-            "caller: only a person may decide this, not an AI conversation; ask one of those \
-             whose id begins with person:",
+            "caller: only a person may do this, not an agent; ask a person (their ids begin with \
+             person:)",
         )),
     }
 }

@@ -109,13 +109,16 @@ fn learn(
     // Any caller can complete a task without criteria, and could thereby write to all later
     // conversations.
     let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
-        let what = format!("task {task}: was not accepted on the board; name one that was");
+        let what = format!(
+            "task {task}: is not an approved task with acceptance criteria; choose one that is"
+        );
         return Err(Rejection::conflict(what).into());
     };
     let by = &context.caller()?.id;
     let took_part = [work.owner.as_ref(), work.approver.as_ref(), Some(&found.created_by)];
     if !people::is_person(by) && !took_part.contains(&Some(by)) {
-        let what = "caller: had no part in this task; name one that you wrote, did or accepted";
+        let what = "caller: was not involved in this task; choose one that you created, worked on \
+            or approved";
         return Err(Rejection::forbidden(what).into());
     }
     let known = all.iter().find(|it| it.project == work.project && words(&it.text).eq(words(text)));
@@ -125,7 +128,11 @@ fn learn(
             // learned again.
             let oldest_of = |rank| all.iter().rfind(|lesson| lesson.rank == rank);
             let oldest = oldest_of(Rank::Lesson).or_else(|| oldest_of(Rank::Retired));
-            let full = || Rejection::full("principles: there are 1,000; have some retired");
+            let full = || {
+                Rejection::full(
+                    "principles: there are 1,000, which is the limit; ask a person to retire some",
+                )
+            };
             LESSONS.delete(context.state, oldest.ok_or_else(full)?.id)?;
         }
         let (id, tasks) = (tally::count(context.state, "lessons_learnt")?, Vec::from([task]));
@@ -156,7 +163,10 @@ fn ranked(
     let found = all.iter().find(|lesson| lesson.id == id);
     let lesson = found.ok_or_else(|| Rejection::not_found(EntityKind::Lesson, id))?;
     if rank == Rank::Principle && !has_room(all, lesson) {
-        return Err(Rejection::full("principles: this project has 20; retire one first").into());
+        return Err(Rejection::full(
+            "principles: this project has 20, which is the limit; retire one first",
+        )
+        .into());
     }
     Ok(Lesson { rank, ..lesson.clone() })
 }

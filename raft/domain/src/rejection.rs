@@ -20,8 +20,8 @@ pub enum Rejection {
     /// The command needs a newer state version than the cluster has.
     #[n(0)]
     #[error(
-        "command: needs state version {needs}, the cluster is at {has}; upgrade nexus on every \
-         machine first, `nexus status` shows which are older"
+        "command: needs state version {needs}, but the cluster is at {has}; upgrade nexus on every \
+         machine first (`nexus status` shows which are older)"
     )]
     VersionTooNew {
         /// The required state version.
@@ -34,8 +34,8 @@ pub enum Rejection {
     /// The request id was answered and forgotten; it is never run again.
     #[n(1)]
     #[error(
-        "requestId: is older than what is kept, so whether it was done is not known here; \
-         look before you repeat it with a new id"
+        "requestId: has expired, so its outcome is unknown; check whether the call took effect \
+         before you retry with a new id"
     )]
     RequestExpired,
     /// The request id was used for another call.
@@ -45,8 +45,8 @@ pub enum Rejection {
     /// Too many request ids are kept.
     #[n(3)]
     #[error(
-        "requestId: {limit} are kept for this caller, which is the limit; \
-         wait until old ones end (a client's after 24 hours), or leave it out"
+        "requestId: {limit} are kept for this caller, which is the limit; wait until old ones \
+         expire (a client's after 24 hours), or leave it out"
     )]
     TooManyRequests {
         /// The limit.
@@ -63,7 +63,7 @@ pub enum Rejection {
     },
     /// The entry came after its deadline.
     #[n(5)]
-    #[error("request: came too late and was not done")]
+    #[error("request: arrived after its deadline and was not done")]
     TooLate,
     /// A value breaks a rule.
     #[n(6)]
@@ -122,7 +122,7 @@ pub enum Rejection {
     /// A task does not have the expected state: another caller changed it first.
     #[n(15)]
     #[error(
-        "task {task}: is {}, set by {}, updated_at {}; look at it again before you go on",
+        "task {task}: is {}, set by {}, updated_at {}; read it again before you continue",
         status.word(),
         describe_actor(by, by_name),
         calendar::text(*updated_at)
@@ -359,7 +359,7 @@ fn truncate(mut text: String, bytes_max: usize) -> String {
 fn describe_home(home: NodeId) -> String {
     match home {
         0 => "not registered".into(),
-        home => alloc::format!("at home on node {home}"),
+        home => alloc::format!("registered on node {home}"),
     }
 }
 
@@ -369,7 +369,8 @@ fn describe_revision(updated_at: Option<u64>, by: &str) -> String {
         Some(at) => {
             let at = calendar::text(at);
             alloc::format!(
-                "expectedUpdatedAt: {by} wrote it at {at}; read that before you replace it"
+                "expectedUpdatedAt: {by} changed it at {at}; read that version before you replace \
+                 it"
             )
         }
         None => "expectedUpdatedAt: it does not exist; leave this out to create it".into(),

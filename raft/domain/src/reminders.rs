@@ -72,7 +72,7 @@ fn set(
 ) -> Result<u64, CommandError> {
     let (by, text) = (context.caller()?.id.clone(), text.trim_matches(texts::is_blank));
     if text.is_empty() {
-        return Err(Rejection::invalid("text", "is blank; say of what to remind").into());
+        return Err(Rejection::invalid("text", "is blank; give the text of the reminder").into());
     }
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let at = alarms::resolve_time(context.now, when)?;
@@ -80,13 +80,14 @@ fn set(
         people::resolve(context.state, EntityKind::Conversation, name)
     })?;
     if !to.contains(':') {
-        let rule = "is missing, and an instance has no inbox; name a conversation or person";
+        let rule =
+            "is missing, and a caller without a session has no inbox; name an agent or person";
         return Err(Rejection::invalid("to", rule).into());
     }
     let all = list(context.state)?;
     let own = all.iter().filter(|reminder| reminder.by == by).count();
     if all.len() >= team::REMINDERS_MAX || own >= team::OWN_REMINDERS_MAX {
-        let what = "reminders: a caller has at most 100, and all have 1,000; cancel some";
+        let what = "reminders: the limit is 100 per caller and 1,000 in total; cancel some";
         return Err(Rejection::full(what).into());
     }
     let id = tally::count(context.state, "reminders_set")?;

@@ -98,7 +98,8 @@ pub(crate) fn open(
         Some(room) => meetings::activate(context, &room),
         None => {
             if tables::MEETINGS.count(context.state, named(), team::ROOMS_MAX)? >= team::ROOMS_MAX {
-                let what = "rooms: there are 256, which is the limit; use one, or start a meeting";
+                let what = "rooms: there are 256, which is the limit; use an existing room, or \
+                    start a meeting";
                 return Err(Rejection::full(what).into());
             }
             meetings::create(context, name, if topic.is_empty() { name } else { topic })
@@ -121,12 +122,13 @@ pub(crate) fn check_closer(
 fn check_name(name: &str) -> Result<(), Rejection> {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     if name == GLOBAL {
-        return Err(Rejection::invalid("name", "is global, where everybody is; choose another"));
+        return Err(Rejection::invalid("name", "is reserved for the global chat; choose another"));
     }
     if is_named(name) && name.len() <= NAME_CHARS_MAX && name.bytes().all(is_allowed) {
         return Ok(());
     }
-    let rule =
-        format!("must begin with a letter, and have at most {NAME_CHARS_MAX} of a-z 0-9 - _");
+    let rule = format!(
+        "must begin with a letter, and have at most {NAME_CHARS_MAX} characters of a-z 0-9 - _"
+    );
     Err(Rejection::invalid("name", rule))
 }

@@ -121,8 +121,8 @@ pub(crate) fn refuse_stale_start(
     let past = *boot < known || (*boot == known && *nonce != member.nonce);
     Ok(past.then(|| {
         Rejection::conflict(format!(
-            "boot {boot}: boot {known} is known; this folder is older than what this machine told \
-             the cluster, or is in use twice: remove the node and join again"
+            "boot {boot}: the cluster has already seen boot {known}, so this data folder is an old \
+             copy or is in use twice; remove the node and join again"
         ))
     }))
 }
@@ -174,7 +174,7 @@ fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, C
 fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, CommandError> {
     let has = state_version(context.state)?;
     if has.checked_add(1) != Some(to) {
-        let what = format!("state version: is {has} and rises by one, not to {to}");
+        let what = format!("state version: is {has} and can only increase by one, not to {to}");
         return Err(Rejection::conflict(what).into());
     }
     let gone = gone(context.state, context.now.tick)?;

@@ -132,7 +132,7 @@ fn total_mail_count_and_size_are_limited() {
         tables::MAIL_TOTALS.put(&mut state, (), &MailTotals { last, kept, bytes }).unwrap();
         let outcome = send(&mut state, index);
         assert_eq!(outcome.is_ok(), fits, "{outcome:?}");
-        assert!(fits || is_full(&outcome, "mail: the cluster keeps"), "{outcome:?}");
+        assert!(fits || is_full(&outcome, "mail: the cluster has reached"), "{outcome:?}");
     }
 }
 
@@ -152,7 +152,7 @@ fn meeting_reader_count_is_limited() {
     tables::MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();
     for (index, call) in [(7, take.clone()), (8, join.clone())] {
         let outcome = run(&mut state, index, "claude:b", call);
-        let what = format!("meeting {id}: 10,000 have read it");
+        let what = format!("meeting {id}: has 10,000 readers");
         assert!(is_full(&outcome, &what), "{outcome:?}");
     }
     tables::MEETING_READERS.put(&mut state, &id, &(limits::MEETING_READERS_MAX - 1)).unwrap();
@@ -187,7 +187,7 @@ fn task_count_is_limited() {
     let totals = TaskTotals { last: limits::TASKS_MAX + 7, count: limits::TASKS_MAX };
     tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 5, "claude:a", create());
-    assert!(is_full(&outcome, "tasks: the cluster keeps"), "{outcome:?}");
+    assert!(is_full(&outcome, "tasks: the cluster has"), "{outcome:?}");
     let totals = TaskTotals { last: u64::MAX, count: 1 };
     tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 6, "claude:a", create());
@@ -242,12 +242,12 @@ fn all_storage_limits_give_the_same_refusal() {
         DocumentCommand::Sync { id: "plan".into(), title: "plan".into(), content: docs() };
     let strategy = DocumentCommand::SetStrategy { content: docs() };
     for (index, (actor, command, word)) in (7..).zip([
-        ("claude:c", Command::Conversation(register), "conversations: the cluster keeps"),
+        ("claude:c", Command::Conversation(register), "conversations: the cluster has"),
         ("", Command::Cluster(admit), "cluster: has 128 members"),
         ("claude:a", Command::Project(put), "fileName: the cluster has 20,000 assets"),
-        ("claude:a", begin(UploadTarget::Text), "size: all texts have 256 MiB"),
-        ("claude:a", Command::Document(document), "content: all texts have 256 MiB"),
-        ("claude:a", Command::Document(strategy), "content: all texts have 256 MiB"),
+        ("claude:a", begin(UploadTarget::Text), "size: texts are limited to 256 MiB"),
+        ("claude:a", Command::Document(document), "content: texts are limited to 256 MiB"),
+        ("claude:a", Command::Document(strategy), "content: texts are limited to 256 MiB"),
     ]) {
         let outcome = run(&mut state, index, actor, command);
         assert!(is_full(&outcome, word), "{word}: {outcome:?}");
@@ -255,5 +255,5 @@ fn all_storage_limits_give_the_same_refusal() {
     tables::STORAGE.put(&mut state, (), &Storage { assets: 0, ..storage }).unwrap();
     let (project, name) = asset("a.png");
     let outcome = run(&mut state, 20, "claude:a", begin(UploadTarget::Asset { project, name }));
-    assert!(is_full(&outcome, "size: all assets have"), "{outcome:?}");
+    assert!(is_full(&outcome, "size: assets are limited to"), "{outcome:?}");
 }

@@ -25,7 +25,7 @@ pub(crate) fn check_line(field: &str, text: &str, chars_max: usize) -> Result<()
     if !text.is_empty() && has_at_most(text, chars_max) && is_plain(text) {
         return Ok(());
     }
-    let rule = format!("must have 1 to {chars_max} characters, no control characters among them");
+    let rule = format!("must have 1 to {chars_max} characters, without control characters");
     Err(Rejection::invalid(field, rule))
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn trimmed_line<'a>(
 ) -> Result<&'a str, Rejection> {
     let text = text.trim_matches(is_blank);
     if text.is_empty() {
-        return Err(Rejection::invalid(field, "is blank; give some words"));
+        return Err(Rejection::invalid(field, "is blank; give a text"));
     }
     check_line(field, text, chars_max).map(|()| text)
 }

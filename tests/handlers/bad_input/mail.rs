@@ -58,7 +58,7 @@ fn send() -> Table {
             "an instance",
             json!({"to": "keeper-0", "text": "x"}),
             InvalidArguments,
-            &["to: must be a conversation: an instance gets no direct messages"],
+            &["to: has no session, so it cannot receive direct messages"],
         )
 }
 

@@ -82,7 +82,7 @@ async fn meeting_tools_reject_bad_input() {
             "an active one",
             active.clone(),
             Conflict,
-            &["meetingId: meeting ", "is active already; talk in it"],
+            &["meetingId: meeting ", "is active already; post in it"],
         ),
         unknown("join_meeting")
             .row("a closed one", closed.clone(), Conflict, HAS_ENDED)
@@ -124,7 +124,7 @@ fn stance(active: &Value, closed: &Value, archived: &Value) -> Table {
             "a message that proposes nothing",
             number(1),
             Conflict,
-            &["messageId: message 1 is not a PROPOSAL, which a stance needs"],
+            &["messageId: message 1 is not a PROPOSAL; a stance needs one"],
         )
         .row(
             "an objection without a reason",

@@ -86,7 +86,7 @@ fn manifests(mut table: Table, of: &str, with: impl Fn(&str, Value) -> Value) ->
         table = table.row(what, with(field, value), InvalidArguments, &[&named(says)]);
     }
     let long = json!(vec!["x".repeat(2_000); 30]);
-    let whole = format!("{of}: must have at most 56 KiB in all");
+    let whole = format!("{of}: must have at most 56 KiB in total");
     table.row("a manifest of 60 KB", with("techStack", long), InvalidArguments, &[&whole])
 }
 

@@ -15,9 +15,9 @@ const UNKNOWN: [&str; 6] = ["99", "0", "07", "..", "a#b", "task_1"];
 const MISSING: &[&str] = &["taskId: task ", " does not exist; list_tasks shows the existing tasks"];
 /// The state of a task that was claimed.
 const IS_RUNNING: &[&str] =
-    &["expected_status: task 1: is running, set by maker, updated_at 20", "look at it again"];
+    &["expected_status: task 1: is running, set by maker, updated_at 20", "read it again"];
 const IS_LATER: &[&str] =
-    &["expected_updated_at: task 1: is running, set by maker, updated_at 20", "look at it again"];
+    &["expected_updated_at: task 1: is running, set by maker, updated_at 20", "read it again"];
 const INVALID_TIME: &[&str] =
     &["expected_updated_at: is not a valid timestamp; give the task's updated_at"];
 /// A time at which nothing was changed here.
@@ -92,7 +92,7 @@ fn update(running: &str, claim: Value) -> Table {
 fn cancel(running: &str, finished: &str) -> Table {
     let with = |fields: &Value| with_id(running, fields);
     let is_finished =
-        &["taskId: task 2: is completed, set by maker, updated_at 20", "look at it again"];
+        &["taskId: task 2: is completed, set by maker, updated_at 20", "read it again"];
     let never = json!({"expected_updated_at": "2026-02-30T00:00:00.000Z"});
     Table::of("cancel_task")
         .rows("taskId", UNKNOWN, &json!({}), NotFound, MISSING)

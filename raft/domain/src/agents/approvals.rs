@@ -122,12 +122,15 @@ pub(super) fn ask(
         if wanted.matches(&known) {
             return Ok(Reply::Done);
         }
-        return Err(Rejection::conflict("id: is that of another approval; use a new one").into());
+        return Err(
+            Rejection::conflict("id: is already used by another approval; use a new one").into()
+        );
     }
     let range = tables::APPROVALS.prefix_range::<u64>(context.node);
     let most = limits::APPROVALS_MAX;
     if tables::APPROVALS.count(context.state, range, most)? >= most {
-        let what = "approvals: 64 of this machine are open; answer or close some first";
+        let what =
+            "approvals: this machine has 64 open, which is the limit; answer or close some first";
         return Err(Rejection::full(what).into());
     }
     let approval = Approval {
@@ -158,11 +161,14 @@ pub(super) fn answer(
     let machine = cluster::existing(context.state, node)?.name;
     let level = permissions::level(context.state, node, context.node, Some(by))?;
     if level < Some(Level::Steer) {
-        let what = format!("node: you may not steer the agents of {machine}; ask a person there");
+        let what = format!(
+            "node: you may not steer the agents of {machine}; ask a person on that machine for \
+             permission"
+        );
         return Err(Rejection::forbidden(what).into());
     }
     let Some(mut approval) = approval(context.state, node, id)? else {
-        let what = "approval: is closed; it was answered on its machine, or is not needed any more";
+        let what = "approval: is closed; it was answered on its machine, or is no longer needed";
         return Err(Rejection::conflict(what).into());
     };
     if let Some(first) = approval.answer {

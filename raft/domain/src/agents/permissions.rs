@@ -122,7 +122,7 @@ pub(super) fn allow(
         return Ok(Reply::Done);
     }
     if allowed.len() > limits::ACCESS_LEVELS_MAX {
-        let what = "who: this machine allows something to 256 others; deny it to one of them first";
+        let what = "who: this machine has 256 grants, which is the limit; revoke one first";
         return Err(Rejection::full(what).into());
     }
     put(context.state, &tables::ACCESS_LEVELS, context.node, &allowed)?;
@@ -144,7 +144,7 @@ pub(super) fn permit(
         return Ok(Reply::Done);
     }
     if allowed.len() > limits::FINE_GRAINED_GRANTS_MAX {
-        let what = "who: this machine gives single rights to 64 others; deny one of them first";
+        let what = "who: this machine has 64 custom grants, which is the limit; revoke one first";
         return Err(Rejection::full(what).into());
     }
     put(context.state, &tables::FINE_GRAINED_GRANTS, context.node, &allowed)?;
@@ -243,7 +243,7 @@ pub(super) fn check_grantee(
     if let Some(member) = who.member()
         && !tables::MEMBERS.has(context.state, member)?
     {
-        let rule = format!("must be a member of the cluster, and node {member} is none");
+        let rule = format!("must be a machine of the cluster, and node {member} is not");
         return Err(Rejection::invalid("who", rule).into());
     }
     Ok(())

@@ -55,7 +55,11 @@ pub(super) fn move_session(
     check_name("agent", agent)?;
     check_name("session", session)?;
     if from == to {
-        return Err(Rejection::invalid("to", "must be another machine than from").into());
+        return Err(Rejection::invalid(
+            "to",
+            "must not be the machine that the session is moved from",
+        )
+        .into());
     }
     let target = cluster::existing(context.state, to)?.name;
     let known = session_owner(context.state, agent, session)?;
@@ -63,7 +67,7 @@ pub(super) fn move_session(
         && owner.node != from
     {
         let machine = cluster::display_name(context.state, owner.node)?;
-        let what = format!("from: the session goes on on {machine} now; move it from there");
+        let what = format!("from: the session has moved to {machine}; move it from there");
         return Err(Rejection::conflict(what).into());
     }
     for machine in [from, to] {
@@ -73,7 +77,10 @@ pub(super) fn move_session(
                 < Some(Level::Steer)
         {
             let name = cluster::display_name(context.state, machine)?;
-            let what = format!("node: you may not steer the agents of {name}; ask a person there");
+            let what = format!(
+                "node: you may not steer the agents of {name}; ask a person on that machine for \
+                 permission"
+            );
             return Err(Rejection::forbidden(what).into());
         }
     }

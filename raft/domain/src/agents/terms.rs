@@ -33,12 +33,12 @@ impl Terms {
     /// Checks the size limits, and rejects a scope that `steer` or `approve` would bypass.
     pub(crate) fn check(&self) -> Result<(), Rejection> {
         if self.rights.is_empty() {
-            return Err(Rejection::invalid("rights", "must name one at least"));
+            return Err(Rejection::invalid("rights", "must name at least one permission"));
         }
         let counts = [self.rights.len(), self.agents.len(), self.folders.len()];
         for (field, count) in ["rights", "agents", "folders"].into_iter().zip(counts) {
             if count > limits::GRANT_ITEMS_MAX {
-                return Err(Rejection::invalid(field, "must be 8 at most"));
+                return Err(Rejection::invalid(field, "must have at most 8 entries"));
             }
         }
         self.agents.iter().try_for_each(|agent| check_name("agents", agent))?;

@@ -67,14 +67,14 @@ fn texts_have_their_quota() {
     let refused = run(&mut store, document("a", text(6))).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "content: all texts have 256 MiB, 5 bytes are free; shorten documents or notes, or delete \
-         projects, first"
+        "content: texts are limited to 256 MiB in total, and 5 bytes are free; shorten documents \
+         or notes, or delete projects"
     );
     let sha256 = vec![0; 32];
     let target = crate::command::projects::UploadTarget::Text;
     let begin = ProjectCommand::BeginUpload { target, size: 6, sha256 };
     let refused = run(&mut store, Command::Project(begin)).unwrap_err();
-    assert!(refused.to_string().starts_with("size: all texts have 256 MiB"), "{refused}");
+    assert!(refused.to_string().starts_with("size: texts are limited to 256 MiB"), "{refused}");
     // Replacing a text makes room for the new one.
     run(&mut store, document("a", text(5))).unwrap();
     run(&mut store, document("a", text(4))).unwrap();
@@ -96,7 +96,7 @@ fn asset_count_is_limited() {
     let refused = run(&mut store, asset("two")).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "fileName: the cluster has 20,000 assets, no new one fits; delete some first"
+        "fileName: the cluster has 20,000 assets, which is the limit; delete some first"
     );
     run(&mut store, asset("one")).unwrap();
 }

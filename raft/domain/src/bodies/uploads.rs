@@ -137,7 +137,7 @@ pub(crate) fn begin(
     let NewUpload { target, size, sha256 } = wanted;
     let text = target == UploadFor::Text;
     let (size_max, shown) = if text {
-        (limits::TEXT_BYTES_MAX, "1 MiB; a longer text belongs in a project's asset")
+        (limits::TEXT_BYTES_MAX, "1 MiB; upload a longer text as a project asset")
     } else {
         (limits::ASSET_BYTES_MAX, "256 MiB")
     };
@@ -185,8 +185,8 @@ pub(crate) fn begin(
 /// Returns the refusal of an asset that exceeds the quota.
 pub(crate) fn asset_full(field: &str, room: u64, quota: u64) -> Rejection {
     Rejection::full(format!(
-        "{field}: all assets have {quota} bytes, {room} are free; delete assets or projects first, \
-         or raise it (`nexus quota`)"
+        "{field}: assets are limited to {quota} bytes in total, and {room} are free; delete assets \
+         or projects, or raise the limit (`nexus quota`)"
     ))
 }
 
@@ -206,7 +206,7 @@ fn make_room(
     let longest = open.into_iter().min_by_key(|(number, upload)| (upload.last_chunk_tick, *number));
     match longest {
         Some((number, upload)) if upload.is_idle(now) => Ok(Some((number, upload))),
-        _ => Err(Rejection::busy("uploads: 16 are under way; try again in a minute").into()),
+        _ => Err(Rejection::busy("uploads: 16 are in progress; try again in a minute").into()),
     }
 }
 
@@ -215,7 +215,7 @@ fn check_active_limit(state: &impl Read, now: Clock, own: u64) -> Result<(), Com
     let open = uploads(state)?;
     let others = open.iter().filter(|(number, upload)| *number != own && upload.is_active(now));
     if others.count() >= limits::UPLOADS_ACTIVE_MAX {
-        let what = "uploads: two of assets are under way; try again when one has ended";
+        let what = "uploads: two asset uploads are in progress; try again when one has finished";
         return Err(Rejection::busy(what).into());
     }
     Ok(())
@@ -230,7 +230,7 @@ fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, 
         Actor::Caller(id) if *id == found.owner => Ok(found),
         Actor::Caller(_) | Actor::Node => {
             let what =
-                format!("upload {number}: belongs to {}, nobody else may use it", found.owner);
+                format!("upload {number}: belongs to {}, and nobody else may use it", found.owner);
             Err(Rejection::forbidden(what).into())
         }
     }
@@ -245,11 +245,11 @@ pub(crate) fn chunk(
     let mut upload = own_upload(context, number)?;
     let next = upload.next();
     if upload.is_complete() {
-        let what = format!("upload {number}: is complete; use it, or give it up");
+        let what = format!("upload {number}: is already complete; use it or abandon it");
         return Err(Rejection::conflict(what).into());
     }
     if index != next {
-        let what = format!("upload {number}: waits for chunk {next}, not {index}");
+        let what = format!("upload {number}: expects chunk {next}, not {index}");
         return Err(Rejection::conflict(what).into());
     }
     let left = upload.size.saturating_sub(upload.received);
@@ -310,8 +310,7 @@ pub(crate) fn complete(
     }
     if upload.hash_state != upload.sha256 {
         let what = format!(
-            "upload {number}: its bytes do not have the sha256 that was given; give it up and \
-             upload again"
+            "upload {number}: does not match the given sha256; abandon it and upload again"
         );
         return Err(Rejection::conflict(what).into());
     }

@@ -144,13 +144,16 @@ pub(super) fn open(
     }
     let others = invites(context.state)?;
     if others.iter().any(|other| other.id == id) {
-        return Err(Rejection::conflict(format!("invite {id}: exists; draw another code")).into());
+        return Err(Rejection::conflict(format!(
+            "invite {id}: already exists; create another invite code"
+        ))
+        .into());
     }
     if others.len() >= limits::INVITES_MAX {
         // Expired invites are only kept for people to see, so they make room for new ones.
         let ended = others.iter().filter(|other| other.is_expired(context.now));
         let Some(oldest) = ended.min_by_key(|other| other.expires_tick) else {
-            let what = "invites: 64 are kept; wait until old ones end";
+            let what = "invites: 64 exist, which is the limit; wait until old ones expire";
             return Err(Rejection::full(what).into());
         };
         forget(context.state, oldest)?;
@@ -249,8 +252,8 @@ fn state_refusal(invite: &Invite) -> CommandError {
     let why = match invite.state {
         InviteState::Open => "is open",
         InviteState::Used => "was used",
-        InviteState::Withdrawn => "was withdrawn",
-        InviteState::Burned => "was burned after too many wrong secrets",
+        InviteState::Withdrawn => "was revoked",
+        InviteState::Burned => "was disabled after too many wrong codes",
     };
     Rejection::conflict(format!("invite {}: {why}; ask for a new one", invite.id)).into()
 }

@@ -78,7 +78,7 @@ fn replace_members(
     new: &NewCluster<'_>,
 ) -> Result<(), CommandError> {
     let Some(before) = tables::CLUSTER.get(context.state, ())? else {
-        return Err(Rejection::conflict("state: is that of no cluster").into());
+        return Err(Rejection::conflict("state: does not belong to a cluster").into());
     };
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     let machine = Machine { public_key: new.public_key, name: new.name, host: new.host };
@@ -151,6 +151,6 @@ mod tests {
     #[test]
     fn state_without_a_cluster_cannot_be_rebuilt() {
         let refused = rebuild(&mut MemoryStore::default(), 2, &NEW).unwrap().unwrap_err();
-        assert!(format!("{refused}").contains("is that of no cluster"), "{refused}");
+        assert!(format!("{refused}").contains("does not belong to a cluster"), "{refused}");
     }
 }

@@ -23,13 +23,13 @@ pub(super) fn remove(
 ) -> Result<Reply, CommandError> {
     let member = existing(context.state, node)?;
     if members(context.state)?.len() == 1 {
-        let what = format!("node {node}: is the last member; a cluster cannot be without one");
+        let what = format!("node {node}: is the last member, and a cluster needs at least one");
         return Err(Rejection::conflict(what).into());
     }
     if voters(context.state)? == [node] {
         let what = format!(
-            "node {node}: is the only voter, without it nothing can be written any more; bring a \
-             third machine in first (nexus invite --voter), then three vote and one may go"
+            "node {node}: is the only voter, so removing it would block all writes; first add \
+             machines until there are three (nexus invite --voter), then any one can be removed"
         );
         return Err(Rejection::conflict(what).into());
     }

@@ -160,7 +160,7 @@ fn check_generation(signers: &Signers, generation: u32) -> Result<(), Rejection>
 fn add(nodes: &mut Vec<NodeId>, node: NodeId) -> Result<bool, Rejection> {
     let Err(index) = nodes.binary_search(&node) else { return Ok(false) };
     if nodes.len() >= limits::SIGNERS_MAX {
-        return Err(Rejection::full("signers: are 8, remove one first"));
+        return Err(Rejection::full("signers: 8 exist, which is the limit; remove one first"));
     }
     nodes.insert(index, node);
     Ok(true)

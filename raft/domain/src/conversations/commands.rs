@@ -51,12 +51,16 @@ fn check_client(id: &str, client: Client) -> Result<(), Rejection> {
         Client::Claude => (has_prefix(id, "claude:"), "must begin with claude:"),
         Client::Codex => (has_prefix(id, "codex:"), "must begin with codex:"),
         // This is the id under which the cluster itself speaks in meetings.
-        Client::Instance if id == chat::CLUSTER => (false, "n2n-nexus is the cluster's own id"),
-        Client::Instance => (!id.contains(':'), "must have no : when it is an instance"),
+        Client::Instance if id == chat::CLUSTER => {
+            (false, "n2n-nexus is reserved for nexus itself")
+        }
+        Client::Instance => {
+            (!id.contains(':'), "must not contain a colon, which is reserved for session ids")
+        }
         Client::Other => {
             let program = id.split_once(':').filter(|(_, rest)| !rest.is_empty());
             let fits = |(program, _)| !["", "claude", "codex"].contains(&program);
-            (program.is_some_and(fits), "must begin with the name of its program, and a colon")
+            (program.is_some_and(fits), "must begin with the client's name and a colon")
         }
     };
     if fits { Ok(()) } else { Err(Rejection::invalid("caller", rule)) }
@@ -71,11 +75,11 @@ fn register(
     registration: &Registration<'_>,
 ) -> Result<Reply, CommandError> {
     let Actor::Caller(id) = context.actor else {
-        return Err(Rejection::forbidden("caller: must be a conversation").into());
+        return Err(Rejection::forbidden("caller: must be an agent or person").into());
     };
     check_client(id, registration.client)?;
     if registration.cwd.len() > limits::CWD_BYTES_MAX || registration.cwd.contains('\0') {
-        let rule = "must have at most 4,096 bytes, none of them zero";
+        let rule = "must have at most 4,096 bytes, and no NUL character";
         return Err(Rejection::invalid("cwd", rule).into());
     }
     let (after, from) = match context.caller {
@@ -122,8 +126,8 @@ fn new_row(
 ) -> Result<CallerRow, CommandError> {
     let mut totals = tables::TOTALS.get(context.state, ())?.unwrap_or_default();
     if totals.count >= limits::CONVERSATIONS_MAX {
-        let what = "conversations: the cluster keeps 100,000, no new one fits; those that are \
-                    silent for 30 days are removed automatically";
+        let what = "conversations: the cluster has 100,000 agents, which is the limit; agents that \
+            are inactive for 30 days are removed automatically";
         return Err(Rejection::full(what).into());
     }
     totals.count = totals.count.saturating_add(1);
@@ -227,7 +231,7 @@ impl Profile<'_> {
         if let Some(name) = self.name {
             names::check("name", name, limits::NAME_CHARS_MAX)?;
             if name == chat::CLUSTER {
-                return Err(Rejection::invalid("name", "n2n-nexus is the cluster's own"));
+                return Err(Rejection::invalid("name", "n2n-nexus is reserved for nexus itself"));
             }
         }
         let long = |text: Option<&str>, chars_max: usize| {
@@ -249,7 +253,8 @@ fn set_profile(
 ) -> Result<Reply, CommandError> {
     let before = context.caller()?;
     if before.client == Client::Instance {
-        let what = "caller: an instance has no profile; it needs a conversation with hooks";
+        let what = "caller: has no session, so it has no profile; that needs an agent with nexus \
+            hooks installed";
         return Err(Rejection::forbidden(what).into());
     }
     wanted.check()?;
@@ -257,8 +262,7 @@ fn set_profile(
     if let Some(name) = wanted.name {
         let holder = tables::NAMES.get(context.state, name)?;
         if holder.is_some_and(|holder| holder != before.id) {
-            let what =
-                format!("name: {name} is taken by another conversation; choose another name");
+            let what = format!("name: {name} is taken by another agent; choose another name");
             return Err(Rejection::conflict(what).into());
         }
         name.clone_into(&mut after.name);

@@ -130,7 +130,9 @@ pub(super) fn free_name(state: &impl Read, wanted: &str) -> Result<String, Comma
     let free = names::free(wanted, base, '#', limits::NAME_CHARS_MAX, |name| {
         tables::NAMES.has(state, name)
     })?;
-    Ok(free.ok_or_else(|| Rejection::conflict("name: is taken up to #1000, choose another"))?)
+    Ok(free.ok_or_else(|| {
+        Rejection::conflict("name: is taken, as are its variants up to #1000; choose another")
+    })?)
 }
 
 /// Returns the default name of a new conversation: `<client>@<last part of its directory>`.

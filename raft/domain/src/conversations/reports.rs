@@ -77,7 +77,7 @@ pub(super) fn listen(
     on: bool,
 ) -> Result<Reply, CommandError> {
     if matches!(context.caller()?.client, Client::Instance | Client::Other) {
-        let what = "caller: cannot listen; that needs a conversation with hooks";
+        let what = "caller: cannot listen; that needs an agent with nexus hooks installed";
         return Err(Rejection::forbidden(what).into());
     }
     let before = mark_active(context)?;

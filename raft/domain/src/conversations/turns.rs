@@ -242,7 +242,7 @@ pub(crate) fn check_capacity(
     let range = tables::WATCHES.prefix_range::<String>(conversation);
     let count = tables::WATCHES.count(state, range, limits::WATCHES_MAX)?;
     Ok((count >= limits::WATCHES_MAX).then(|| {
-        let what = "notifyWhenIdle: 64 conversations wait for this one already; send without it";
+        let what = "notifyWhenIdle: 64 agents are already waiting for this one; send without it";
         Rejection::full(what)
     }))
 }

@@ -62,7 +62,8 @@ fn check_capacity(state: &impl Read, by: &str) -> Result<(), CommandError> {
     let open: Vec<_> = rows.collect::<Result<_, _>>()?;
     let own = open.iter().filter(|(_, opener)| opener == by && !people::is_person(by)).count();
     if open.len() >= team::OPEN_DECISIONS_MAX || own >= team::OWN_DECISIONS_MAX {
-        let what = "decisions: a conversation has at most 3 open, and all have 100; wait for one";
+        let what = "decisions: at most 3 votes can be open per agent, and 100 in total; wait until \
+            one ends";
         return Err(Rejection::full(what).into());
     }
     Ok(())
@@ -102,7 +103,11 @@ fn present_members(
         }
     }
     if voters.len() > team::VOTERS_MAX {
-        return Err(Rejection::invalid("room", "has over 64 present; ask in a smaller one").into());
+        return Err(Rejection::invalid(
+            "room",
+            "has more than 64 members present; open the vote in a smaller room",
+        )
+        .into());
     }
     voters.sort();
     Ok(voters)
@@ -119,18 +124,19 @@ pub(super) fn vote(
     if round != decision.round {
         let now = decision.round;
         return refuse(&format!(
-            "is in round {now}, not {round}; read what is new, and give that round"
+            "is in round {now}, not {round}; read the new evidence, then vote in that round"
         ));
     }
     if !decision.voters.contains(&vote.by) {
         return refuse(if people::is_person(&vote.by) {
-            "you have asked it, or were away then, so you have no vote; you can settle it"
+            "you cannot vote, because you opened it or were offline at the time; you can settle it \
+             instead"
         } else {
-            "only the members vote who were present when it was opened"
+            "only members who were present when it was opened can vote"
         });
     }
     if decision.votes.iter().any(|other| other.by == vote.by) {
-        return refuse("you have voted in this round, and that vote stands");
+        return refuse("you have already voted in this round, and cannot change your vote");
     }
     let option = vote.option.clone();
     decision.votes.push(vote);

@@ -65,14 +65,16 @@ fn send(
     outgoing: &Outgoing<'_>,
 ) -> Result<Reply, CommandError> {
     if !(1..=limits::ACTOR_ID_BYTES_MAX).contains(&to.len()) {
-        let rule = "must be a conversation's id or name, of 1 to 200 characters";
+        let rule = "must be an agent's id or name, of 1 to 200 characters";
         return Err(Rejection::invalid("to", rule).into());
     }
     texts::check_message(outgoing.text)?;
     let recipient = find_recipient(context.state, to)?;
     let sender = &context.caller()?.id;
     if recipient.id == *sender {
-        return Err(Rejection::invalid("to", "must be another conversation, not your own").into());
+        return Err(
+            Rejection::invalid("to", "must be another agent or person, not yourself").into()
+        );
     }
     if notify_when_idle
         && let Some(refusal) = turns::check_capacity(context.state, &recipient.id, sender)?
@@ -123,7 +125,7 @@ fn find_recipient(state: &impl Read, to: &str) -> Result<CallerRow, CommandError
         return Ok(holder);
     }
     if conversations::caller_row(state, to)?.is_some() {
-        let rule = "must be a conversation: an instance gets no direct messages";
+        let rule = "has no session, so it cannot receive direct messages";
         return Err(Rejection::invalid("to", rule).into());
     }
     Err(Rejection::not_found(EntityKind::Conversation, to).into())
@@ -144,7 +146,7 @@ fn reply(
     };
     let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
     if answered.subject.is_some() {
-        let rule = "is from the cluster itself, which reads no replies; its text says what to do";
+        let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }
     let Some(recipient) = conversations::caller_row(context.state, &answered.from)? else {
@@ -184,8 +186,8 @@ fn capacity(
     }
     let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
     if totals.kept >= limits::MAIL_KEPT_MAX || cluster_bytes > limits::MAIL_BYTES_MAX {
-        let what = "mail: the cluster keeps 1,000,000 messages and 1 GiB of text, no more fits; \
-                    wait until some are read";
+        let what = "mail: the cluster has reached its limit of 1,000,000 messages or 1 GiB of \
+            text; wait until some are read";
         return Err(Rejection::full(what).into());
     }
     let mut sweep_upto = inbox.swept;
@@ -204,8 +206,7 @@ fn capacity(
     }
     if is_full(sweep_upto, bytes) {
         let what = format!(
-            "to: the inbox of {} is full (200,000 messages or 256 MiB); wait until it has read \
-             some",
+            "to: the inbox of {} is full (200,000 messages or 256 MiB); wait until some are read",
             recipient.id
         );
         return Err(Rejection::full(what).into());

@@ -73,7 +73,8 @@ pub(super) fn publish(
     let id = given_or_default(context, given)?;
     let before = active_with_capacity(context.state, &id)?;
     if rooms::is_named(&id) {
-        let rule = "would end this room once it is agreed; use decide here, or start a meeting";
+        let rule = "is not allowed in a room, because agreeing on it would end the room; open a \
+            vote (decide), or start a meeting";
         return Err(Rejection::invalid("draft", rule).into());
     }
     let caller = context.caller()?;
@@ -126,7 +127,7 @@ impl NewStance<'_> {
             return Err(Rejection::invalid("note", "must have at most 2,000 characters"));
         }
         if self.opinion == Opinion::Object && self.note.trim().is_empty() {
-            let rule = "must say why, when the stance is object";
+            let rule = "must give a reason when the stance is object";
             return Err(Rejection::invalid("note", rule));
         }
         Ok(())
@@ -188,11 +189,12 @@ fn check_capacity(
         return Ok(());
     }
     let what = if member {
-        format!(
-            "message {proposal}: has 500 stances, the most there may be; publish the proposal again"
-        )
+        format!("message {proposal}: has 500 stances, which is the limit; post the proposal again")
     } else {
-        format!("message {proposal}: has {count} stances, only members take more; join first")
+        format!(
+            "message {proposal}: has {count} stances, so only members can add more; join the \
+             meeting first"
+        )
     };
     Err(Rejection::full(what).into())
 }
@@ -282,7 +284,7 @@ fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message
     if message.category == Category::Proposal {
         return Ok(message);
     }
-    let what = format!("messageId: message {number} is not a PROPOSAL, which a stance needs");
+    let what = format!("messageId: message {number} is not a PROPOSAL; a stance needs one");
     Err(Rejection::conflict(what).into())
 }
 

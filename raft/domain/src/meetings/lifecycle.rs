@@ -43,7 +43,8 @@ pub(crate) fn create(
 ) -> Result<(), CommandError> {
     check_topic(topic)?;
     if retention::has_leftover_rows(context.state, name)? {
-        let what = format!("room {name}: an old one of this name is being deleted; call again");
+        let what =
+            format!("room {name}: an old room with this name is still being deleted; try again");
         return Err(Rejection::busy(what).into());
     }
     let oldest = retention::oldest_to_remove(context.state)?;
@@ -98,7 +99,7 @@ fn check_topic(topic: &str) -> Result<(), Rejection> {
     if short && !topic.trim().is_empty() && texts::is_plain(topic) {
         return Ok(());
     }
-    let rule = "must have 1 to 200 characters on one line, not only spaces";
+    let rule = "must be one line of 1 to 200 characters, and not blank";
     Err(Rejection::invalid("topic", rule))
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn end(
     summary: &str,
 ) -> Result<Reply, CommandError> {
     if !texts::has_at_most(summary, limits::SUMMARY_CHARS_MAX) {
-        let rule = "must have at most 8,000 characters; longer minutes are a document";
+        let rule = "must have at most 8,000 characters; put longer notes in a document";
         return Err(Rejection::invalid("summary", rule).into());
     }
     let id = given_or_default(context, given)?;

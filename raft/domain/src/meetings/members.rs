@@ -131,7 +131,7 @@ fn check_capacity(state: &impl Read, id: &str) -> Result<(), CommandError> {
         return Ok(());
     }
     let what =
-        format!("meeting {id}: has 200 members, which is the limit; speak there without joining");
+        format!("meeting {id}: has 200 members, which is the limit; you can post without joining");
     Err(Rejection::full(what).into())
 }
 
@@ -145,8 +145,8 @@ pub(super) fn plan_join(
     if tables::NEWS_INDEX.has(state, (conversation, id))? {
         return Ok(Vec::new());
     }
-    let what = "caller: takes part in 128 active meetings, which is the limit; leave some \
-                (leave_meeting) or end them (end_meeting)";
+    let what = "caller: is in 128 active meetings, which is the limit; leave some (leave_meeting) \
+        or end them (end_meeting)";
     let displaced = meetings_to_drop(state, conversation, limits::MEETINGS_JOINED_MAX)?;
     Ok(displaced.ok_or_else(|| Rejection::full(what))?)
 }
@@ -167,8 +167,8 @@ pub(super) fn plan_reopen(
         // of them.
         let Some(displaced) = meetings_to_drop(state, member, limits::NEWS_MEETINGS_MAX)? else {
             let what = format!(
-                "meeting {id}: a member takes part in 512 active meetings, which is the limit; end \
-                 some (end_meeting), or start another"
+                "meeting {id}: a member is in 512 active meetings, which is the limit; end some \
+                 (end_meeting), or start another"
             );
             return Err(Rejection::full(what).into());
         };

@@ -42,7 +42,8 @@ pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Com
     let range = tables::MEETINGS_IN_PHASE.prefix_range::<u8>(Phase::Archived.number());
     let first = tables::MEETINGS_IN_PHASE.rows(state, range, Direction::Forward).next();
     let Some(oldest) = first.transpose()? else {
-        let what = "meetings: the cluster keeps 10,000; archive old ones (archive_meeting) first";
+        let what = "meetings: the cluster has 10,000, which is the limit; archive old ones \
+            (archive_meeting) first";
         return Err(Rejection::full(what).into());
     };
     let (_, id) = oldest;

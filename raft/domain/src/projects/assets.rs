@@ -200,11 +200,11 @@ fn check_slot(
         return Err(Rejection::conflict(what).into());
     }
     if before.is_none() && head.assets >= limits::ASSETS_PER_PROJECT_MAX {
-        let what = "fileName: the project has 1,000 assets, no new one fits; delete some first";
+        let what = "fileName: the project has 1,000 assets, which is the limit; delete some first";
         return Err(Rejection::full(what).into());
     }
     if before.is_none() && bodies::storage(state)?.assets >= limits::ASSETS_MAX {
-        let what = "fileName: the cluster has 20,000 assets, no new one fits; delete some first";
+        let what = "fileName: the cluster has 20,000 assets, which is the limit; delete some first";
         return Err(Rejection::full(what).into());
     }
     Ok(before)
@@ -264,7 +264,7 @@ pub(super) fn commit(
 ) -> Result<Reply, CommandError> {
     let upload = bodies::complete(context, number)?;
     let UploadFor::Asset { project, name, given } = &upload.target else {
-        let rule = format!("must be of an asset; upload {number} is a text");
+        let rule = format!("must be an asset upload, but upload {number} is a text");
         return Err(Rejection::invalid("upload", rule).into());
     };
     let Some(id) = tables::PROJECT_NUMBERS.get(context.state, *project)? else {
@@ -377,7 +377,8 @@ pub(super) fn set_quota(
     bytes: u64,
 ) -> Result<Reply, CommandError> {
     if bytes > limits::ASSETS_QUOTA_MAX {
-        let rule = "must be at most 64 GiB (68719476736 bytes): every node holds all of it";
+        let rule =
+            "must be at most 64 GiB (68719476736 bytes), because every machine stores all assets";
         return Err(Rejection::invalid("quota", rule).into());
     }
     let mut storage = bodies::storage(context.state)?;

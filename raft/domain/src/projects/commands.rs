@@ -86,7 +86,7 @@ pub(crate) fn written(
         | ProjectCommand::UploadChunk { .. }
         | ProjectCommand::AbandonUpload { .. }
         | ProjectCommand::SetQuota { .. } => {
-            let rule = "must be of a command that replaces or deletes a text or file";
+            let rule = "applies only to a command that replaces or deletes a text or file";
             Err(Rejection::invalid("expected", rule).into())
         }
     }
@@ -111,8 +111,8 @@ fn sync(
     let replaced = before.as_ref().map(|before| before.details.docs);
     let text = bodies::check_text(context, "internalDocs", docs, replaced)?;
     if before.is_none() && totals(context.state)?.projects >= limits::PROJECTS_MAX {
-        let what = "manifest.id: the cluster keeps 5,000 projects, no new one fits; delete some \
-                    first";
+        let what =
+            "manifest.id: the cluster has 5,000 projects, which is the limit; delete some first";
         return Err(Rejection::full(what).into());
     }
     let by = conversations::mark_active(context)?.id.clone();
@@ -180,7 +180,7 @@ fn update(
     patch: &Patch,
 ) -> Result<Reply, CommandError> {
     if *patch == Patch::default() {
-        let rule = "must give at least one field of a manifest; its id stays";
+        let rule = "must give at least one manifest field other than id";
         return Err(Rejection::invalid("patch", rule).into());
     }
     let before = existing(context.state, id)?;
@@ -203,17 +203,18 @@ fn rename(
     let mut head = existing(context.state, from)?.head;
     check_id("newId", to)?;
     if from == to {
-        return Err(Rejection::invalid("newId", "must be another id than oldId").into());
+        return Err(Rejection::invalid("newId", "must differ from oldId").into());
     }
     if tables::PROJECTS.has(context.state, to)? {
-        let what = format!("newId: project {to} exists; choose another id, or delete it first");
+        let what =
+            format!("newId: project {to} already exists; choose another id, or delete it first");
         return Err(Rejection::conflict(what).into());
     }
     let referrers = references::find(context.state, to)?.map_or(0, |(_, label)| label.referrers);
     if referrers > limits::RENAME_REFERRERS_MAX {
         let what = format!(
-            "newId: {referrers} projects refer to {to} already, a rename turns at most 300; \
-             choose another id, or make a new project of this one"
+            "newId: {referrers} projects already refer to {to}, and a rename can update at most \
+             300; choose another id, or create a new project with this id"
         );
         return Err(Rejection::conflict(what).into());
     }

@@ -119,7 +119,7 @@ pub(super) fn check(of: &str, manifest: &Manifest) -> Result<(), Rejection> {
     short(of, "gatewayCompatibility", gateways)?;
     check_versions(of, manifest.api_versions.as_ref())?;
     if codec::encode_value(manifest).len() > limits::MANIFEST_BYTES_MAX {
-        let rule = "must have at most 56 KiB in all; put long texts into internalDocs";
+        let rule = "must have at most 56 KiB in total; put long texts into internalDocs";
         return Err(Rejection::invalid(of, rule));
     }
     Ok(())
@@ -140,7 +140,7 @@ fn check_references(of: &str, manifest: &Manifest) -> Result<(), Rejection> {
         named.insert(id.as_str());
     }
     if named.len() > limits::REFERENCES_MAX {
-        let rule = "must name at most 128 projects, with those of apiDependencies";
+        let rule = "must name at most 128 projects, including those in apiDependencies";
         return Err(Rejection::invalid(&format!("{of}.relations"), rule));
     }
     Ok(())

@@ -271,8 +271,8 @@ pub(crate) fn check_motion(
         round.motions = 0;
     }
     if round.motions >= team::MOTIONS_MAX {
-        let what = "decisions: agents have asked 6 times in a row here; go on with your work until \
-                    a person speaks, or for ten minutes";
+        let what = "decisions: agents have opened 6 votes in a row here; continue your work until \
+            a person posts, or for ten minutes";
         return Err(Rejection::full(what).into());
     }
     (round.motions, round.motion_tick) = (round.motions.saturating_add(1), tick);

@@ -33,8 +33,11 @@ impl Card {
     pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, CommandError> {
         let task = tasks::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
-        let what =
-            || format!("task {id}: has no criteria, so it is not on the board; use update_task");
+        let what = || {
+            format!(
+                "task {id}: has no acceptance criteria, which this action needs; use update_task"
+            )
+        };
         let work = task.work.clone().ok_or_else(|| Rejection::conflict(what()))?;
         let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
         Ok(Self { task, work, by })
@@ -63,7 +66,9 @@ impl Card {
         if self.is_by_person() || is_named {
             return Ok(());
         }
-        Err(Rejection::forbidden("caller: only a person, the task's author or its approver may"))
+        Err(Rejection::forbidden(
+            "caller: only a person, the task's author or its approver may do this",
+        ))
     }
 
     /// Adds a step to the task's history.

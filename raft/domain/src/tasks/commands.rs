@@ -66,7 +66,8 @@ fn save_text(state: &mut impl Store, id: u64, text: Option<&str>) -> Result<(), 
 
 fn check_metadata(metadata: &Metadata) -> Result<(), Rejection> {
     if metadata.json.len() > limits::TASK_METADATA_BYTES_MAX {
-        let rule = "must have at most 16,384 bytes; keep more in a document and name it here";
+        let rule =
+            "must have at most 16,384 bytes; put longer content in a document and refer to it here";
         return Err(Rejection::invalid("metadata", rule));
     }
     if metadata.target.len() > limits::TASK_TARGET_BYTES_MAX {
@@ -100,8 +101,8 @@ pub(crate) fn new(
     check_meeting(context.state, wanted.source_meeting)?;
     let mut totals = tables::TASK_TOTALS.get(context.state, ())?.unwrap_or_default();
     if totals.count >= limits::TASKS_MAX {
-        let what = "tasks: the cluster keeps 100,000; finished ones go after 7 days, so finish or \
-                    cancel what is done with";
+        let what = "tasks: the cluster has 100,000, which is the limit; finished tasks are deleted \
+            after 7 days, so finish or cancel some";
         return Err(Rejection::full(what).into());
     }
     let Some(id) = totals.last.checked_add(1) else {
@@ -206,7 +207,8 @@ fn cancel(
         return Err(changed(&before).into());
     }
     if before.work.is_some() {
-        let what = "taskId: has criteria, so its end needs a reason; call board with action cancel";
+        let what = "taskId: has acceptance criteria, so cancelling needs a reason; call board with \
+            action cancel";
         return Err(Rejection::conflict(what).into());
     }
     let caller = conversations::mark_active(context)?;

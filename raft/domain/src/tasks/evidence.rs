@@ -28,7 +28,10 @@ const CHINESE_INTENTION_PREFIXES: &str = "我会 我會 我们会 我們會 我�
 /// Checks the size of the evidence.
 pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
     if evidence.files.len() > team::FILES_MAX {
-        return Err(Rejection::invalid("files", "must be at most 100; name their folders"));
+        return Err(Rejection::invalid(
+            "files",
+            "must have at most 100 entries; list their folders instead",
+        ));
     }
     for file in &evidence.files {
         texts::check_line("files", file, team::LINE_CHARS_MAX)?;
@@ -36,7 +39,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
     if evidence.diff.len() > team::DIFF_BYTES_MAX {
         return Err(Rejection::invalid(
             "diff",
-            "must have at most 64 KiB; name its branch instead",
+            "must have at most 64 KiB; give the branch name instead",
         ));
     }
     texts::check_length("output", &evidence.output, team::OUTPUT_CHARS_MAX)

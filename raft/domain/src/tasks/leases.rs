@@ -20,7 +20,9 @@ pub(super) fn check_epoch(card: &Card, epoch: u64) -> Result<(), Rejection> {
         return Ok(());
     }
     let now = card.work.epoch;
-    Err(card.conflict(&format!("its epoch is {now}, not {epoch}: look at it again")))
+    Err(card.conflict(&format!(
+        "the assignment has changed (its epoch is {now}, not {epoch}): read the task again"
+    )))
 }
 
 /// Renews the lease, up to the maximum duration of an assignment.
@@ -95,7 +97,7 @@ pub(super) fn observe(
 ) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
-    card.check_stage(Action::Renew, "nobody works on it")?;
+    card.check_stage(Action::Renew, "nobody is working on it")?;
     check_observer(context, &card, what)?;
     card.work.latest_tokens = card.work.latest_tokens.max(tokens);
     match what {
@@ -152,6 +154,6 @@ fn check_observer(
     if node == Some(context.node) {
         Ok(())
     } else {
-        Err(card.conflict("not on this machine").into())
+        Err(card.conflict("its agent is not on this machine").into())
     }
 }

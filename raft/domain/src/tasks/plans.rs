@@ -38,7 +38,7 @@ pub(super) fn create(
     };
     check_owner(&work, work.owner.as_deref())?;
     if !(1_000..=team::ASSIGNMENT_TICKS_MAX).contains(&work.lease_ticks) {
-        return Err(Rejection::invalid("lease", "must be from a second to a day").into());
+        return Err(Rejection::invalid("lease", "must be between 1 second and 1 day").into());
     }
     let wanted = NewTask {
         source_meeting: plan.room.as_deref(),
@@ -64,7 +64,7 @@ pub(super) fn depend(
     given: &[u64],
 ) -> Result<(), CommandError> {
     card.check_can_manage()?;
-    card.check_stage(Action::Depend, "only one that has not begun can wait for others")?;
+    card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
     card.work.needs = needs(context.state, card.task.id, given)?;
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         card.enqueue_and_begin(context)?;
@@ -75,7 +75,7 @@ pub(super) fn depend(
 /// Checks that the owner is not also the approver.
 pub(super) fn check_owner(work: &Work, owner: Option<&str>) -> Result<(), Rejection> {
     if owner.is_some() && owner == work.approver.as_deref() {
-        return Err(Rejection::invalid("owner", "is the approver; somebody else has to do it"));
+        return Err(Rejection::invalid("owner", "is the task's approver; choose another owner"));
     }
     Ok(())
 }
@@ -94,7 +94,7 @@ pub(super) fn project(given: &str) -> Result<String, Rejection> {
 
 fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
     if !(1..=team::CRITERIA_MAX).contains(&given.len()) {
-        let rule = "must be 1 to 20 lines that say by what the task is accepted";
+        let rule = "must be 1 to 20 acceptance criteria, one line each";
         return Err(Rejection::invalid("criteria", rule));
     }
     let checked = |(index, line): (usize, &String)| {
@@ -108,11 +108,11 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Comman
     let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
     let needs: BTreeSet<u64> = given.iter().copied().collect();
     if needs.len() > team::DEPENDENCIES_MAX {
-        return refuse("must be at most 16 tasks; gather more in one between them".into());
+        return refuse("must be at most 16 tasks; group more under an intermediate task".into());
     }
     for needed in &needs {
         if *needed == task {
-            return refuse(format!("task {task} would wait for itself; leave it out"));
+            return refuse(format!("task {task} cannot depend on itself; leave it out"));
         }
         let missing = || Rejection::not_found(EntityKind::Dependency, needed);
         if stage_of(state, *needed)?.ok_or_else(missing)? == Stage::Cancelled {
@@ -120,17 +120,24 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Comman
         }
         let others = dependents(state, *needed)?;
         if others.len() >= team::DEPENDENTS_MAX && !others.contains(&task) {
-            return refuse(format!("100 depend on task {needed}; depend on one of those"));
+            return refuse(format!(
+                "100 tasks already depend on task {needed}, which is the limit; depend on one of \
+                 those"
+            ));
         }
     }
     // A new task has no dependents, so the walk follows dependents.
     let (mut behind, mut next) = (BTreeSet::new(), dependents(state, task)?);
     while let Some(other) = next.pop() {
         if needs.contains(&other) {
-            return refuse(format!("task {other} waits for task {task}, which makes a cycle"));
+            return refuse(format!(
+                "task {other} depends on task {task}, so this would create a cycle"
+            ));
         }
         if behind.len() >= team::SCAN_MAX {
-            return refuse("over 1,000 tasks wait for this one; write a new one".into());
+            return refuse(
+                "more than 1,000 tasks depend on this one; create a new task instead".into(),
+            );
         }
         if behind.insert(other) {
             next.extend(dependents(state, other)?);

@@ -27,7 +27,10 @@ pub(super) fn make(
     if let Some(given) =
         card.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
     {
-        let why = format!("it is promised for {}, which stands", calendar::text(given.at));
+        let why = format!(
+            "it is already promised for {}, and that date cannot be changed",
+            calendar::text(given.at)
+        );
         return Err(card.conflict(&why).into());
     }
     let by = by.map_or(Ok(card.by.clone()), |name| {
@@ -39,7 +42,7 @@ pub(super) fn make(
     };
     let left = at.saturating_sub(context.now.at);
     if left == 0 {
-        return Err(Rejection::invalid("at", "is over; give a date that is still to come").into());
+        return Err(Rejection::invalid("at", "is in the past; give a future date").into());
     }
     let date = calendar::text(at);
     let (status, alarm_at) = if by == card.by {

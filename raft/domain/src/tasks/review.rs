@@ -68,17 +68,19 @@ pub(super) fn open_review_to_people(
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
 fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
-    card.check_stage(action, "only what was handed in can be accepted or returned")?;
+    card.check_stage(action, "only a submitted task can be reviewed")?;
     if card.work.owner.as_ref() == Some(&card.by) {
-        return Err(Rejection::forbidden("caller: has done this task; somebody else judges it"));
+        return Err(Rejection::forbidden(
+            "caller: you worked on this task, so someone else must review it",
+        ));
     }
     if card.is_by_person() || card.work.reviewer.as_ref() == Some(&card.by) {
         return Ok(());
     }
     Err(Rejection::forbidden(if card.work.reviewer.is_some() {
-        "caller: is not asked to judge this task; its approver or a person is"
+        "caller: only the task's approver or a person can review it"
     } else {
-        "caller: only a person can judge this task now"
+        "caller: only a person can review this task now"
     }))
 }
 
@@ -138,9 +140,13 @@ pub(super) fn reopen(
     why: &str,
 ) -> Result<(), CommandError> {
     card.check_can_manage()?;
-    card.check_stage(Action::Reopen, "only a done one can be reopened")?;
+    card.check_stage(Action::Reopen, "only a done task can be reopened")?;
     if why.is_empty() {
-        return Err(Rejection::invalid("text", "must give the new evidence against it").into());
+        return Err(Rejection::invalid(
+            "text",
+            "must give the new evidence for reopening the task",
+        )
+        .into());
     }
     card.add_step(context, StepKind::Reopened, why, None)?;
     Ok(rework(context, card)?)

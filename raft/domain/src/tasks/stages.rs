@@ -72,12 +72,12 @@ impl Stage {
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
-            Self::Unconfirmed => "waits for a person to confirm it",
-            Self::Waiting => "waits for the tasks on which it depends",
+            Self::Unconfirmed => "is waiting for a person to confirm it",
+            Self::Waiting => "is waiting for its dependencies",
             Self::Ready => "is ready",
             Self::InProgress => "is in progress",
             Self::Review => "is in review",
-            Self::Escalated => "waits for a person to assign or cancel it",
+            Self::Escalated => "is waiting for a person to assign or cancel it",
             Self::Done => "is done",
             Self::Cancelled => "is cancelled",
             Self::Failed => "has failed",

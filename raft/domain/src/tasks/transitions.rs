@@ -38,7 +38,8 @@ pub(super) fn run(
         Move::Renew => leases::renew(&mut card, context.now.tick),
         Move::Release => leases::release(context, &mut card, text)?,
         Move::Submit(_) if card.work.started.is_some() => {
-            let why = "end your turn: your last answer is handed in, with what you have changed";
+            let why = "end your turn instead: your last answer and your changes are submitted \
+                automatically";
             return Err(card.conflict(why).into());
         }
         Move::Submit(evidence) => review::submit(context, &mut card, text, evidence)?,
@@ -69,7 +70,8 @@ pub(super) fn follow_update(
     let mut card = Card::load(context, task.id)?;
     let is_author = card.by == task.created_by && !card.work.is_confirmed;
     if (change.title.is_some() || change.text.is_some()) && !card.is_by_person() && !is_author {
-        let what = "caller: only a person may change what this task asks for; write a new one";
+        let what =
+            "caller: only a person may change this task's title or text; create a new task instead";
         return Err(Rejection::forbidden(what).into());
     }
     let is_own = card.work.workers().contains(&card.by);
@@ -78,7 +80,8 @@ pub(super) fn follow_update(
         None => card.check_can_manage()?,
         Some(TaskStatus::Running) => claim(context, &mut card)?,
         Some(_) => {
-            let why = "it has criteria, so call board with action hand_in, release or cancel";
+            let why =
+                "it has acceptance criteria, so call board with action hand_in, release or cancel";
             return Err(card.conflict(why).into());
         }
     }
@@ -92,9 +95,11 @@ fn check_own(state: &impl Read, card: &Card) -> Result<(), CommandError> {
         return Ok(());
     }
     let why = match &card.work.owner {
-        Some(owner) if *owner != card.by => format!("it is {}'s", people::name_of(state, owner)?),
-        None if card.work.stage == Stage::Ready => "it is nobody's, so claim it first".into(),
-        Some(_) | None => "you do not work on it now".into(),
+        Some(owner) if *owner != card.by => {
+            format!("it is assigned to {}", people::name_of(state, owner)?)
+        }
+        None if card.work.stage == Stage::Ready => "it is unassigned, so claim it first".into(),
+        Some(_) | None => "you are not working on it".into(),
     };
     Err(card.conflict(&why).into())
 }
@@ -121,16 +126,23 @@ fn confirm(
 fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
     let by = card.by.clone();
     if let Some(owner) = card.work.owner.as_ref().filter(|owner| **owner != by) {
-        let why = format!("it is {}'s; take another", people::name_of(context.state, owner)?);
+        let why = format!(
+            "it is assigned to {}, so claim another task",
+            people::name_of(context.state, owner)?
+        );
         return Err(card.conflict(&why).into());
     }
-    card.check_stage(Action::Claim, "only a ready one can be claimed")?;
+    card.check_stage(Action::Claim, "only a ready task can be claimed")?;
     plans::check_owner(&card.work, Some(&by))?;
     if !card.is_by_person() && load(context.state, &by)? >= team::IN_PROGRESS_MAX {
-        return Err(Rejection::full("caller: works on 4 tasks; hand one in, or release it").into());
+        return Err(Rejection::full(
+            "caller: has 4 tasks in progress, which is the limit; submit or release one first",
+        )
+        .into());
     }
     if is_machine_over_budget(context.state, &by)? {
-        let what = "caller: its machine has used up today's tokens; a person can raise the limit";
+        let what =
+            "caller: its machine has reached its daily token limit; a person can raise the limit";
         return Err(Rejection::full(what).into());
     }
     Ok(card.assign_to(context, &by)?)
@@ -152,7 +164,7 @@ fn assign(
     plans::check_owner(&card.work, owner.as_deref())?;
     card.work.tokens_max = tokens_max.or(card.work.tokens_max);
     if let Some(why) = leases::over_limit(&card.work) {
-        return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher one")).into());
+        return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
     if owner != card.work.owner {
         notifications::notify_unassigned(context, card, "it was given to somebody else")?;
@@ -177,9 +189,9 @@ fn cancel(
     why: &str,
 ) -> Result<(), CommandError> {
     card.check_can_manage()?;
-    card.check_stage(Action::Cancel, "it cannot be cancelled any more")?;
+    card.check_stage(Action::Cancel, "it can no longer be cancelled")?;
     if why.chars().count() < team::REASON_CHARS_MIN {
-        let rule = "must say why it is cancelled, in at least 10 characters";
+        let rule = "must give a reason for cancelling, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());
     }
     notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;

@@ -73,7 +73,10 @@ pub(super) fn offer(
             return Err(Rejection::invalid("most", "must be 0 to 4").into());
         }
         if config.offers.len() >= team::OFFERS_MAX {
-            return Err(Rejection::full("offers: this machine has 32; end one first").into());
+            return Err(Rejection::full(
+                "offers: this machine has 32 workers, which is the limit; remove one first",
+            )
+            .into());
         }
         config.offers.push(Offer { project: project.clone(), ..offer.clone() });
     }

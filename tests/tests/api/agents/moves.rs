@@ -305,7 +305,8 @@ async fn a_move_without_the_steer_permission_is_a_permission_error() {
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
     let refused = team.sofa.nexus(&take).await;
     let expected = "error: permission denied: you may not steer the agents of desk; ask a person \
-                    there\nhint: on that machine, run `nexus agents allow sofa steer`\n";
+        on that machine for permission\nhint: on that machine, run `nexus agents allow sofa \
+        steer`\n";
     assert!(refused.code() == 1 && refused.stderr.ends_with(expected), "{refused}");
     let refused = team.sofa.nexus(&[&take[..], &["--json"]].concat()).await;
     let body: Value = serde_json::from_str(&refused.stdout).unwrap();

@@ -47,7 +47,7 @@ async fn invalid_invite_codes_are_rejected() {
     let (withdrawn, id, _) = invite(&intact.node, &[]).await;
     let withdrawal = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
     assert!(withdrawal.stdout.contains(&id), "{withdrawal}");
-    assert_join_refused(&mut joiner, &withdrawn, &seed, &["withdrawn", "nexus invite"]).await;
+    assert_join_refused(&mut joiner, &withdrawn, &seed, &["revoked", "nexus invite"]).await;
     intact.check_serving("a withdrawn code").await;
 
     let (expired, id, _) = invite(&intact.node, &["--ttl", "1s"]).await;
@@ -107,8 +107,8 @@ async fn invite_is_closed_after_too_many_wrong_secrets() {
         assert_join_refused(&mut joiner, &wrong, &seed, &["its secret is wrong", "nexus invite"])
             .await;
     }
-    assert_join_refused(&mut joiner, &code, &seed, &["burned after too many wrong secrets"]).await;
-    assert_join_refused(&mut joiner, &other, &seed, &["was withdrawn"]).await;
+    assert_join_refused(&mut joiner, &code, &seed, &["disabled after too many wrong codes"]).await;
+    assert_join_refused(&mut joiner, &other, &seed, &["was revoked"]).await;
     let list = intact.node.nexus(&["invite", "list", "--json"]).await.success().json();
     let state = |id: &str| {
         let all = list["invites"].as_array().unwrap().iter();
@@ -322,14 +322,14 @@ async fn a_refused_code_takes_no_node_out_of_service() {
     let mut alone = Node::bootstrap("alone").await;
     let cluster = text(&alone.status().await["cluster"]);
     alone.terminate().await;
-    let words = ["withdrawn", "data was put back", "this attempt was undone"];
+    let words = ["revoked", "data was put back", "this attempt was undone"];
     assert_join_refused(&mut alone, &code, &seed, &words).await;
     assert_eq!(sibling_folders(&alone), [""; 0]);
     alone.start(&[]).await;
     assert_eq!(text(&alone.status().await["cluster"]), cluster);
     // An empty folder is as empty as before.
     let mut fresh = Node::new("fresh");
-    assert_join_refused(&mut fresh, &code, &seed, &["withdrawn", "this attempt was undone"]).await;
+    assert_join_refused(&mut fresh, &code, &seed, &["revoked", "this attempt was undone"]).await;
     assert!(!fresh.data().join("node.key").exists(), "the key of the join was left");
     fresh.start(&[]).await;
     // An unanswered join stays pending, and the next start explains how to undo it.

@@ -70,7 +70,7 @@ async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let end = wait_for_stage(&node, "1", "escalated").await;
     assert_eq!(end["task"]["board"]["owner"]["name"], "two", "{end}");
     let late = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
-    assert_has(&one.try_call("board", late).await.unwrap_err(), "it is two's");
+    assert_has(&one.try_call("board", late).await.unwrap_err(), "it is assigned to two");
     assert_has(&anna(&node, &["inbox"]).await, "needs a person");
 }
 

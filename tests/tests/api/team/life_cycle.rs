@@ -130,7 +130,10 @@ async fn only_agents_need_a_reason_to_cancel_a_task_with_criteria() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     one.call("create_task", json!({"title": "Add a cart", "criteria": ["it works"]})).await;
-    assert_has(&one.try_call("board", action("cancel", "1")).await.unwrap_err(), "must say why");
+    assert_has(
+        &one.try_call("board", action("cancel", "1")).await.unwrap_err(),
+        "must give a reason",
+    );
     anna(&node, &["task", "cancel", "1", "typo"]).await;
     assert_has(&anna(&node, &["task", "show", "1"]).await, "reason given: typo");
 }

@@ -192,8 +192,8 @@ mod tests {
                 "messageId: message 7: has 500 stances",
             ),
             (
-                conflict("messageId: message 7 is not a PROPOSAL, which a stance needs"),
-                "messageId: message 7 is not a PROPOSAL, which a stance needs",
+                conflict("messageId: message 7 is not a PROPOSAL; a stance needs one"),
+                "messageId: message 7 is not a PROPOSAL; a stance needs one",
             ),
             (conflict("meeting m: has ended"), "meetingId: meeting m: has ended"),
         ] {

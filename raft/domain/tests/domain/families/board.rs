@@ -110,5 +110,5 @@ fn the_search_for_a_cycle_is_bounded() {
         cluster.run(PIA, plan("", &[last]));
     }
     let refusal = cluster.refused(PIA, step(2, Move::Depend(vec![1])));
-    assert!(refusal.contains("over 1,000 tasks wait"), "{refusal}");
+    assert!(refusal.contains("more than 1,000 tasks depend"), "{refusal}");
 }

@@ -211,7 +211,7 @@ fn the_oldest_archived_meeting_makes_room_for_a_new_one() {
     cluster.store.put(&[0x44], value).unwrap();
     let start = Command::Meeting(MeetingCommand::Start { topic: "more".into() });
     let refusal = cluster.refused("mcp-1", start.clone());
-    assert!(refusal.starts_with("meetings: the cluster keeps 10,000"), "{refusal}");
+    assert!(refusal.starts_with("meetings: the cluster has 10,000"), "{refusal}");
     for id in [&ids[1], &ids[0]] {
         cluster.run("mcp-1", end(id));
         cluster.run("mcp-1", archive(id));
@@ -259,10 +259,10 @@ fn pending_meeting_news_is_bounded() {
     }
     assert_eq!(involved(&cluster, "claude:a"), most);
     let refusal = cluster.refused("mcp-1", reopen(&ids[most]));
-    assert!(refusal.contains("a member takes part in 512 active meetings"), "{refusal}");
+    assert!(refusal.contains("a member is in 512 active meetings"), "{refusal}");
     let start = Command::Meeting(MeetingCommand::Start { topic: "more".into() });
     let refusal = cluster.refused("claude:a", start.clone());
-    assert!(refusal.starts_with("caller: takes part in 128 active meetings"), "{refusal}");
+    assert!(refusal.starts_with("caller: is in 128 active meetings"), "{refusal}");
     // The refusals give the right advice, and an ended meeting also makes room for a reopened one.
     cluster.run("mcp-1", end(&ids[0]));
     cluster.run("mcp-1", reopen(&ids[most]));
