@@ -26,7 +26,8 @@ Any step may also have
 Served: POST /v1/messages (whole and streamed), POST /v1/messages/count_tokens, POST /v1/responses
 and POST /v2/chat/completions (streamed; below another path, so that each is tested alone). A
 request without tools, such as one for a title, takes no step. Each request is one line of --log:
-{"at", "path", "key", "step", "answer", "result", "mismatch"?, "tools", "instructions", "input"},
+{"at", "path", "key", "step", "answer", "result", "mismatch"?, "tools", "namespaced_tools",
+"instructions", "input"},
 where "result" is the newest tool result as the client passed it on.
 
   scripted_model.py --steps STEPS.json [--log LOG.jsonl] [--port 0] [--seconds 900]
@@ -169,6 +170,11 @@ class Script:
             "answer": step,
             "result": result,
             "tools": [it.get("function", it).get("name") for it in request.get("tools") or []],
+            "namespaced_tools": [
+                it.get("name")
+                for group in request.get("tools") or []
+                for it in group.get("tools") or []
+            ],
             "instructions": request.get("system") or request.get("instructions"),
             "input": request.get("messages") or request.get("input"),
         }

@@ -1,6 +1,7 @@
 //! `nexus mcp`: hands standard input and output over to the MCP server.
 
 use std::io::IsTerminal as _;
+use std::path::Path;
 
 use nexus_adapter::stdio::{self, Options};
 use nexus_contract::catalog::ToolSet;
@@ -43,9 +44,13 @@ pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
         })?),
         (None, None) => None,
     };
+    let folder = args.local.folder()?;
     let set = match args.tools {
         Some(set) => set,
-        None => Settings::read(&args.local.folder()?.settings()).map_err(anyhow::Error::new)?.tools,
+        // The working directory identifies a task's agent: Codex does not pass its environment on
+        // to MCP servers.
+        None if folder.is_in_task_worktree(Path::new(".")) => ToolSet::Core,
+        None => Settings::read(&folder.settings()).map_err(anyhow::Error::new)?.tools,
     };
     let options = Options::for_this_process(
         args.local.source()?,

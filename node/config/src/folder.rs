@@ -121,6 +121,12 @@ impl Folder {
         &self.0
     }
 
+    /// Returns whether a path is inside the worktree of a task. Resolves symbolic links.
+    pub fn is_in_task_worktree(&self, path: &Path) -> bool {
+        let worktrees = self.0.join(nexus_domain::tasks::WORKTREES).canonicalize();
+        worktrees.is_ok_and(|root| path.canonicalize().is_ok_and(|path| path.starts_with(root)))
+    }
+
     /// Returns the path of `settings.json`.
     pub fn settings(&self) -> PathBuf {
         self.0.join("settings.json")

@@ -26,6 +26,16 @@ impl Mcp {
     /// Starts `nexus mcp` on a node's data folder with trace logging, without a handshake.
     fn start(node: &Node, stateless: bool, arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+        Self::start_in(folder, node, stateless, arguments)
+    }
+
+    /// Like [`Self::start`], with `folder` as the working directory.
+    fn start_in(
+        folder: tempfile::TempDir,
+        node: &Node,
+        stateless: bool,
+        arguments: &[&str],
+    ) -> Self {
         let file = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
         let mut command = node.command(&["mcp"]);
         command.args(arguments).current_dir(folder.path()).env("NEXUS_LOG", "trace");
@@ -335,4 +345,23 @@ async fn refusals_are_results_and_never_retried() {
         mcp.close().await;
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_in_task_worktrees_get_the_core_tools_by_default() {
+    let node = Node::bootstrap("desk").await;
+    let (worktrees, other) = (node.data().join("task-worktrees"), node.data().join("other"));
+    for (parent, arguments, has_all) in [
+        (&worktrees, vec![], false),
+        (&worktrees, vec!["--tools", "all"], true),
+        (&other, vec![], true),
+    ] {
+        std::fs::create_dir_all(parent).unwrap();
+        let folder = tempfile::tempdir_in(parent).unwrap();
+        let mut mcp = Mcp::start_in(folder, &node, true, &arguments);
+        let listed = mcp.ask("tools/list", json!({})).await;
+        let tools = listed["result"]["tools"].as_array().unwrap();
+        let has = |name: &str| tools.iter().any(|tool| tool["name"] == name);
+        assert_eq!((has("peers"), has("host_maintenance")), (true, has_all), "{listed}");
+    }
 }

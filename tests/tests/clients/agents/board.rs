@@ -112,6 +112,16 @@ async fn work(new: Program, there: Program) {
     phone.shows("Accepted by judge: it rolls. Returned before: 1.");
     let costs = lap.nexus(&["usage", "--by", "task", "--json"]).await.json();
     assert!((0..3).all(|row| costs["rows"][row]["sum"].as_u64() > Some(0)), "{costs}");
+    assert_only_core_tools(new, &model);
+}
+
+/// Checks the tools that the worker's agents offered to their model.
+fn assert_only_core_tools(of: Program, model: &Model) {
+    let names = |request: &Value| json!([request["tools"], request["namespaced_tools"]]);
+    let tools = Value::from_iter(model.requests().iter().map(names)).to_string();
+    assert!(!tools.contains("host_maintenance"), "{tools}");
+    // Codex may leave the tools of MCP servers to its tool search.
+    assert!(of != Program::Claude || tools.contains("__peers"), "{tools}");
 }
 
 /// Waits until the first task is handed in with a line, and returns what the board shows of it.
