@@ -126,7 +126,7 @@ impl Programs {
     }
 
     /// Returns the vendors and their configuration folders.
-    pub(crate) fn homes(&self) -> &Homes {
+    pub fn homes(&self) -> &Homes {
         &self.homes
     }
 

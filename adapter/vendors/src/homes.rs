@@ -46,6 +46,15 @@ impl Homes {
         &self.entry(agent).1
     }
 
+    /// Makes a folder absolute. `shop` and `~/shop` are both inside the user's home.
+    pub fn resolve_folder(&self, folder: &str) -> PathBuf {
+        let path = Path::new(folder);
+        if path.is_absolute() {
+            return path.to_owned();
+        }
+        self.user.components().chain(path.strip_prefix("~").unwrap_or(path).components()).collect()
+    }
+
     fn entry(&self, agent: AgentKind) -> &(VendorRef, PathBuf) {
         let entry = self.vendors.iter().find(|(vendor, _)| vendor.kind() == agent);
         entry.expect("every agent that the API accepts is registered")
@@ -59,6 +68,20 @@ mod tests {
     fn folders(environment: impl Fn(&str) -> Option<OsString>) -> [String; 3] {
         let homes = Homes::find(Path::new("/home/x"), environment);
         AgentKind::ALL.map(|agent| homes.of(agent).display().to_string())
+    }
+
+    #[test]
+    fn relative_folders_start_at_the_home() {
+        let homes = Homes::find(Path::new("/home/x"), |_| None);
+        for (given, expected) in [
+            ("shop", "/home/x/shop"),
+            ("~/shop/", "/home/x/shop"),
+            ("~", "/home/x"),
+            ("~anna", "/home/x/~anna"),
+            ("/srv/shop", "/srv/shop"),
+        ] {
+            assert_eq!(homes.resolve_folder(given).to_str(), Some(expected));
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! `nexus runs`: starts, follows and stops runs of coding agents on any machine.
 
+use std::path::Path;
+
 use nexus_adapter::ClientError;
 use nexus_contract::agents::{
     PermissionMode, Phase, Run, RunEvent, RunEventKind, RunStatus, Session,
@@ -143,12 +145,12 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let workspace = match args.machine.on {
-        Some(_) => args.folder,
-        None => {
-            let whole = std::path::absolute(args.folder.as_deref().unwrap_or("."));
-            whole.ok().map(|folder| folder.display().to_string())
-        }
+    let folder = Path::new(args.folder.as_deref().unwrap_or("."));
+    // The target machine resolves `~` and relative paths against its home folder.
+    let workspace = if args.machine.on.is_some() || folder.starts_with("~") {
+        args.folder.clone()
+    } else {
+        std::path::absolute(folder).ok().map(|folder| folder.display().to_string())
     };
     let request = SendRequest {
         agent: args.agent,

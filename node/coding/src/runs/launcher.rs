@@ -87,7 +87,7 @@ impl RunLauncher {
         {
             return Ok(run);
         }
-        let mut workspace = request.workspace.filter(|folder| !folder.is_empty());
+        let mut workspace = self.absolute_folder(request.workspace);
         let within = permissions.allowed_folders(required_for(freedom), agent);
         if session_id.is_none() && workspace.is_none() {
             workspace = within.first().map(|root| root.display().to_string());
@@ -137,6 +137,13 @@ impl RunLauncher {
         let run = self.runs.start(run_request).map_err(api_error)?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
+    }
+
+    /// Resolves a requested folder against the user's home, so that permissions are checked for
+    /// the folder in which the agent will work.
+    fn absolute_folder(&self, folder: Option<String>) -> Option<String> {
+        let folder = folder.filter(|folder| !folder.is_empty())?;
+        Some(self.programs.homes().resolve_folder(&folder).display().to_string())
     }
 
     /// Checks that the permissions cover every folder of a run. Returns whether the run must stay

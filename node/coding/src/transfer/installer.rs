@@ -66,9 +66,8 @@ impl Installer {
         let aside = self.context.data.join("coding/set-aside");
         let aside = aside.join(self.context.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
-        // Resolve relative paths against the home folder, not the node's working directory.
-        let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
-        let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
+        let folder = folder.filter(|folder| !folder.is_empty());
+        let folder = folder.map(|folder| sessions.homes().resolve_folder(&folder));
         let target = transfer::target_folder(&archive, sessions.homes(), folder.as_deref());
         if let Some(target) = target.map_err(internal_error)? {
             Box::pin(self.check_work_tree_is_idle(&target, id)).await?;

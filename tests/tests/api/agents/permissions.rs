@@ -146,15 +146,20 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
         json!({"workspace": private}),
         json!({"workspace": shop.join("out")}),
         json!({"workspace": shop.join("../private")}),
+        json!({"workspace": "private"}),
+        json!({"workspace": "~"}),
+        json!({"workspace": "~/shop/../private"}),
         json!({"workspace": shop, "agent": "codex"}),
         json!({"workspace": shop, "session_id": SESSION}),
         json!({"session_id": SESSION}),
     ] {
         assert_eq!(outcome(&sofa, "send", prompt(more.clone())).await, "not_allowed", "{more}");
     }
-    for (folder, code) in
-        [("shop".into(), "usage"), (shop.join("typo"), "usage"), (private.join("x"), "not_allowed")]
-    {
+    for (folder, code) in [
+        ("shop/typo".into(), "usage"),
+        (shop.join("typo"), "usage"),
+        (private.join("x"), "not_allowed"),
+    ] {
         assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": folder}))).await, code);
     }
     assert!(!desk.home.path().join("arguments").exists(), "no program was started");
@@ -368,4 +373,15 @@ async fn permissions_are_granted_and_revoked_on_a_phone() {
     browser.wait_for("!document.querySelector('#grant-sofa')");
     assert_eq!(get_outcome(&sofa, "sessions").await, "not_allowed");
     assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn relative_folders_start_at_the_home_of_the_target_machine() {
+    let (desk, sofa) = pair().await;
+    let shop = folder(&desk, "shop");
+    allow(&desk, &["send", "--folder", shop.to_str().unwrap()]).await;
+    for name in ["shop", "~/shop"] {
+        let start = ["runs", "start", "claude", "x", "--on", "desk", "--json", "--folder", name];
+        assert_eq!(sofa.nexus(&start).await.success().json()["workspace"], json!(shop));
+    }
 }
