@@ -239,11 +239,11 @@ impl Runs {
     }
 
     /// Interrupts the current turn of a session: a run of this node, a background session, or a
-    /// turn in the shared server. Returns true if there was one.
-    pub async fn interrupt(&self, agent: AgentKind, session: &str) -> bool {
+    /// turn in the shared server. Returns true if there was one. A run records the reason.
+    pub async fn interrupt(&self, agent: AgentKind, session: &str, reason: Option<&str>) -> bool {
         let run = lock(&self.0.table).active_run(agent, session).map(|(run, _)| run.id.clone());
         match (run, BackgroundSession::find(&self.0, agent, session)) {
-            (Some(run), _) => self.stop(&run),
+            (Some(run), _) => self.stop_with_reason(&run, reason),
             (None, Some(background)) => background.interrupt().await,
             (None, None) => {
                 shared::send_request(
@@ -305,7 +305,12 @@ impl Runs {
     ///
     /// The session is free once its processes have ended.
     pub fn stop(&self, run: &str) -> bool {
-        let is_stopped = lock(&self.0.table).stop(run, self.0.now());
+        self.stop_with_reason(run, None)
+    }
+
+    /// Like [`Runs::stop`], and records a reason as the run's error.
+    pub fn stop_with_reason(&self, run: &str, reason: Option<&str>) -> bool {
+        let is_stopped = lock(&self.0.table).stop(run, reason, self.0.now());
         if is_stopped {
             self.0.notify_change();
             self.save_soon();

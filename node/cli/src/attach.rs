@@ -88,7 +88,10 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
             }
         }
         shown = Some(all);
-        let failed = |run: &&Run| run.status == RunStatus::Failed && run.id != reported;
+        // A run that was stopped on request has its status as its error.
+        let has_news = |run: &&Run| {
+            !run.error.is_empty() && run.error != run.status.as_str() && run.id != reported
+        };
         let path = args.machine.path(PATH_APPROVALS, &[]);
         let asked: ApprovalList = args.machine.local.node()?.get(&path).await?;
         for approval in asked.approvals.iter().filter(|approval| approval.session_id == session.id)
@@ -97,7 +100,7 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
                 show_approval(approval, out);
             }
         }
-        if let Some(run) = found.runs.last().filter(failed) {
+        if let Some(run) = found.runs.last().filter(has_news) {
             out.warning(&run.error);
             reported.clone_from(&run.id);
         }

@@ -81,9 +81,10 @@ impl Models {
         let text = "no model was added here under this name: `nexus agents` lists them";
         let unknown = || ApiError::because(Reason::UnknownAgent, text);
         self.endpoints.try_update(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
+        let reason = format!("the model {name} was removed");
         for run in self.runs.list(usize::MAX) {
             if run.endpoint.as_ref() == Some(&name) {
-                self.runs.stop(&run.id);
+                self.runs.stop_with_reason(&run.id, Some(&reason));
             }
         }
         Ok(())

@@ -108,13 +108,22 @@ impl Record {
         self.note(remark.to_owned());
     }
 
+    /// Marks the run as stopped. [`Self::end`] keeps the reason as the run's error.
+    pub(super) fn mark_stopped(&mut self, reason: Option<&str>) {
+        self.run.status = RunStatus::Stopped;
+        self.run.error = reason.map(str::to_owned).unwrap_or_default();
+    }
+
     /// Ends the run. The last event of a run is `done` or `error`.
     pub(super) fn end(&mut self, outcome: Outcome, now: f64) {
         self.run.ended_at = Some(now);
         let (status, error) = match outcome {
             Outcome::Done => (RunStatus::Done, String::new()),
             Outcome::Failed(error) => (RunStatus::Failed, error),
-            Outcome::Stopped => (RunStatus::Stopped, "stopped".to_owned()),
+            Outcome::Stopped if self.run.error.is_empty() => {
+                (RunStatus::Stopped, "stopped".to_owned())
+            }
+            Outcome::Stopped => (RunStatus::Stopped, self.run.error.clone()),
         };
         self.run.status = status;
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();

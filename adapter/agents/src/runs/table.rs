@@ -95,20 +95,21 @@ impl RunTable {
         self.forget_oldest();
     }
 
-    /// Stops a run; returns false if it is neither running nor queued.
-    pub(super) fn stop(&mut self, run: &str, now: f64) -> bool {
+    /// Stops a run; returns false if it is neither running nor queued. A reason becomes its error.
+    pub(super) fn stop(&mut self, run: &str, reason: Option<&str>, now: f64) -> bool {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.record.run.id == run) else {
             return false;
         };
         match &entry.state {
             State::Queued(..) => {
                 entry.state = State::Ended;
+                entry.record.mark_stopped(reason);
                 entry.record.end(Outcome::Stopped, now);
                 true
             }
             State::Active(active) if entry.record.run.status == RunStatus::Running => {
                 active.stop.cancel();
-                entry.record.run.status = RunStatus::Stopped;
+                entry.record.mark_stopped(reason);
                 true
             }
             State::Active(_) | State::Ended => false,
@@ -140,7 +141,7 @@ impl RunTable {
         self.is_closed = true;
         let runs: Vec<_> = self.entries.iter().map(|entry| entry.record.run.id.clone()).collect();
         for run in runs {
-            self.stop(&run, now);
+            self.stop(&run, None, now);
         }
     }
 

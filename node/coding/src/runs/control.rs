@@ -24,6 +24,8 @@ const RESTRICTED_RUNS_MAX: usize = 2;
 /// Maximum runs per minute from a machine without `steer`. Must be below the number of runs kept.
 const RUNS_PER_WINDOW_MAX: usize = 20;
 const RATE_WINDOW: Duration = Duration::from_secs(60);
+/// The error of a run that its sender's permissions stopped covering.
+const PERMISSION_ENDED: &str = "the sender's permission was revoked or has expired";
 
 /// An accepted request, kept to deduplicate retries.
 #[derive(Debug)]
@@ -113,7 +115,7 @@ impl RunControl {
         let _no_submission = self.submissions.lock().await;
         for (run, permissions) in self.live_runs_of_others() {
             if !permissions.covers(required_for(run.freedom), run.agent, &run.workspace) {
-                self.runs.stop(&run.id);
+                self.runs.stop_with_reason(&run.id, Some(PERMISSION_ENDED));
             }
         }
     }

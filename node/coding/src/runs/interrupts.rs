@@ -55,7 +55,7 @@ impl Interrupts {
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let id = self.store.successor(agent, &id).unwrap_or(id);
-        let Stopped { stopped } = self.interrupt(requester, (agent, &id)).await?;
+        let Stopped { stopped } = self.interrupt(requester, (agent, &id), None).await?;
         let is_closed = close && self.terminals.close(agent, &id).await;
         Ok(Stopped { stopped: stopped || is_closed })
     }
@@ -65,9 +65,10 @@ impl Interrupts {
         &self,
         requester: Requester<'_>,
         (agent, id): (AgentKind, &str),
+        reason: Option<&str>,
     ) -> Result<Stopped, ApiError> {
         let stopped = self.terminals.has_active_turn(agent, id).await?;
-        if stopped && !self.runs.interrupt(agent, id).await {
+        if stopped && !self.runs.interrupt(agent, id, reason).await {
             self.terminals.state.record_interrupt(id, requester.by);
             self.approvals.dialogs.wake();
             terminals::end_commands(&self.sessions, agent, id).await;

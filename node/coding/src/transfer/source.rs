@@ -75,12 +75,17 @@ impl MoveSource {
         // An older node would send other senders' prompts in its own name.
         let is_carried =
             |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == requester.node);
+        let target = self.owners.remote_owner_name(agent, id);
+        let target = target.as_deref().unwrap_or("another machine");
+        let reason = format!("the session was being moved to {target}");
         queued.retain(|run| {
-            run.status == RunStatus::Queued && self.runs.stop(&run.id) && is_carried(run)
+            run.status == RunStatus::Queued
+                && self.runs.stop_with_reason(&run.id, Some(&reason))
+                && is_carried(run)
         });
         queued.reverse();
-        let turn_mode =
-            self.interrupts.interrupt(requester, (agent, id)).await?.stopped.then_some(freedom);
+        let interrupted = self.interrupts.interrupt(requester, (agent, id), Some(&reason)).await?;
+        let turn_mode = interrupted.stopped.then_some(freedom);
         if turn_mode.is_some() {
             // Otherwise commands would finish here while the agent repeats them on the target.
             self.runs.end_commands(agent, id).await;

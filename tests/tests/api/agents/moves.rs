@@ -263,6 +263,7 @@ async fn queued_prompts_survive_any_failure_during_a_move() {
     assert_eq!(freedoms, ["read-only"; 2]);
     let left = team.desk.http().get("/api/coding").await.unwrap()["runs"][0].take();
     assert_eq!((&left["status"], &left["output"]), (&json!("stopped"), &json!("")), "{left}");
+    assert_eq!(left["error"], "the session was being moved to sofa");
 }
 
 /// Waits until a machine gets answers from another one, and both are up to date.

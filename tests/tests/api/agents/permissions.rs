@@ -185,7 +185,9 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     // A narrower grant stops the runs that it does not cover.
     let (_, path) = start_run(&sofa).await;
     allow(&desk, &["send", "--folder", private.to_str().unwrap()]).await;
-    assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
+    let run = get(&desk.node, &path).await["run"].take();
+    assert_eq!(run["status"], "stopped");
+    assert_eq!(run["error"], "the sender's permission was revoked or has expired");
 }
 
 #[tokio::test(flavor = "multi_thread")]

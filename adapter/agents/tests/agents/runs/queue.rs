@@ -93,3 +93,14 @@ async fn a_session_holds_twenty_messages_and_a_machine_four_agents() {
     machine.runs.shutdown().await;
     assert_eq!(machine.runs.start(resume("x")).unwrap_err(), RunError::Stopping);
 }
+
+#[tokio::test]
+async fn stopped_runs_keep_the_reason() {
+    let machine = Machine::new(WORK);
+    let runs = ["a", "b"].map(|text| machine.runs.start(resume(text)).unwrap());
+    for run in runs.iter().rev() {
+        assert!(machine.runs.stop_with_reason(&run.id, Some("it moved")));
+        let ended = machine.ended(&run.id).await;
+        assert_eq!((ended.status, ended.error.as_str()), (RunStatus::Stopped, "it moved"));
+    }
+}
