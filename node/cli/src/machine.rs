@@ -4,7 +4,7 @@ use nexus_contract::agents::Session;
 use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
 use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::PATH_PEERS;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, spelling};
 
 use crate::person::PersonArgs;
 use crate::{Failure, LocalArgs, percent_encoded};
@@ -109,7 +109,12 @@ impl MachineArgs {
         match (found.next(), found.next()) {
             (Some(session), None) => Ok(session),
             (None, _) => {
-                let text = format!("no session is called {name:?}: `nexus sessions` lists them");
+                let known = peers.peers.iter().map(|peer| peer.name.as_str());
+                let fix = match spelling::nearest(name, known).filter(|_| peer.is_none()) {
+                    Some(nearest) => format!("did you mean {nearest}?"),
+                    None => "run `nexus sessions` to list them".to_owned(),
+                };
+                let text = format!("session {name:?} not found: {fix}");
                 Err(ApiError::new(ErrorCode::NotFound, text).into())
             }
             (Some(one), Some(other)) => {

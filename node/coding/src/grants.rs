@@ -158,7 +158,7 @@ impl Grants {
                 Err(ApiError::new(ErrorCode::InvalidArguments, text))
             }
             Err(error) => {
-                let text = format!("{error}; a person is {PERSON}NAME, and all is everybody");
+                let text = format!("{error} (or use {PERSON}NAME for a person, all for everyone)");
                 Err(ApiError::new(ErrorCode::NotFound, text))
             }
         }

@@ -11,7 +11,7 @@ use nexus_contract::endpoints::{EndpointRequest, EndpointView};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
 
-use crate::peers::Peers;
+use crate::peers::{Peers, unknown_name};
 use crate::persisted::Persisted;
 
 /// Maximum number of added models; the web UI lists them all. Further ones are refused.
@@ -78,9 +78,13 @@ impl Models {
     /// If there is none of this name.
     pub fn remove_endpoint(&self, name: &str) -> Result<(), ApiError> {
         let name = name.to_lowercase();
-        let text = "no model was added here under this name: `nexus agents` lists them";
-        let unknown = || ApiError::because(Reason::UnknownAgent, text);
-        self.endpoints.try_update(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
+        self.endpoints.try_update(|all| {
+            if all.remove(&name).is_some() {
+                return Ok(());
+            }
+            let known: Vec<&str> = all.keys().map(String::as_str).collect();
+            Err(ApiError::because(Reason::UnknownAgent, unknown_name("added model", &name, &known)))
+        })?;
         let reason = format!("the model {name} was removed");
         for run in self.runs.list(usize::MAX) {
             if run.endpoint.as_ref() == Some(&name) {
@@ -101,9 +105,10 @@ impl Models {
         if all.contains_key(&endpoint) {
             return Ok((nexus_vendors::endpoint_host().kind(), Some(endpoint)));
         }
-        name.parse().map(|agent| (agent, None)).map_err(|mut text: String| {
-            text.extend(all.keys().map(|name| format!(", or {name}")));
-            ApiError::because(Reason::UnknownAgent, text)
+        name.parse().map(|agent| (agent, None)).map_err(|_without_models: String| {
+            let mut known: Vec<&str> = AgentKind::ALL.map(AgentKind::id).to_vec();
+            known.extend(all.keys().map(String::as_str));
+            ApiError::because(Reason::UnknownAgent, unknown_name("agent", name, &known))
         })
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_contract::error::coding::PeerError;
 use nexus_contract::moving::MOVE_TIMEOUT;
-use nexus_contract::{ApiError, Hint, Listing, Reason};
+use nexus_contract::{ApiError, Hint, Listing, Reason, spelling};
 use nexus_domain::NodeId;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, peer};
@@ -19,6 +19,8 @@ use crate::protocol::{AgentRequest, PeerRequest, RequestEnvelope};
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 /// The timeout for catching up with the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum length of an unknown name in an error. The rest is cut off.
+const SHOWN_NAME_CHARS_MAX: usize = 64;
 
 /// Finds the cluster's machines, and sends requests to them.
 #[derive(Debug)]
@@ -50,9 +52,7 @@ impl Peers {
             return Ok((member.id != self.context.cluster.node()).then(|| member.clone()));
         }
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        let names = join_names(&names, "and");
-        let text = format!("there is no machine {name:?}: there are {names}");
-        Err(ApiError::because(Reason::NoDevice, text))
+        Err(ApiError::because(Reason::NoDevice, unknown_name("machine", name, &names)))
     }
 
     /// Sends a request to another machine.
@@ -114,6 +114,18 @@ pub(crate) fn find_member<'a>(members: &'a [MemberStatus], name: &str) -> Option
     by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
 }
 
+/// Returns the message for an unknown machine, agent or model: the most similar known name, or else
+/// all of them.
+pub(crate) fn unknown_name(kind: &str, given: &str, known: &[&str]) -> String {
+    let given: String = given.chars().take(SHOWN_NAME_CHARS_MAX).collect();
+    let fix = match spelling::nearest(&given, known.iter().copied()) {
+        Some(nearest) => format!("did you mean {nearest}?"),
+        None if known.is_empty() => format!("there are no {kind}s yet"),
+        None => format!("use {}", join_names(known, "or")),
+    };
+    format!("unknown {kind} {given:?}: {fix}")
+}
+
 /// Returns the error for a machine that did not answer.
 pub(crate) fn no_response_error(name: &str, error: &AskError) -> ApiError {
     tracing::debug!(name, "no answer about agents: {error}");
@@ -132,6 +144,15 @@ pub(crate) fn no_response_error(name: &str, error: &AskError) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unknown_names_get_a_suggestion_or_the_known_names() {
+        let message = |given| unknown_name("machine", given, &["desk", "sofa"]);
+        assert_eq!(message("dsek"), "unknown machine \"dsek\": did you mean desk?");
+        assert_eq!(message("x"), "unknown machine \"x\": use desk or sofa");
+        let none = unknown_name("model", "x", &[]);
+        assert_eq!(none, "unknown model \"x\": there are no models yet");
+    }
 
     #[test]
     fn unsupported_request_is_distinguished_from_an_offline_machine() {
