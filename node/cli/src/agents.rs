@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
+use crate::session_labels::short_id;
 use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
@@ -265,12 +266,13 @@ async fn search_sessions(search: &SearchArgs, out: &mut Out) -> Result<Exit, Fai
             found.left_out.is_empty() && found.machines.iter().all(|it| it.trouble.is_none());
         out.line(if is_complete { "no matches" } else { "no matches in what could be searched" });
     }
+    let ids: Vec<&str> = found.hits.iter().map(|hit| hit.session.id.as_str()).collect();
     for hit in &found.hits {
         let machine = hit.session.device.as_deref().map(|name| format!(" on {name}"));
         out.line(&format!(
             "{}:{}{}  {}",
             hit.session.agent.id(),
-            hit.session.id,
+            short_id(&hit.session.id, &ids),
             machine.unwrap_or_default(),
             hit.session.title
         ));

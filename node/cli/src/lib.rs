@@ -38,6 +38,7 @@ pub mod room;
 pub mod runs;
 pub mod send;
 pub mod service;
+mod session_labels;
 pub mod sessions;
 pub mod status;
 pub mod task;

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
+use crate::session_labels::short_id;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -123,6 +124,7 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
     } else if copies.copies.is_empty() {
         out.line("no copies");
     } else {
+        let ids: Vec<&str> = copies.copies.iter().map(|copy| copy.session_id.as_str()).collect();
         let row = |copy: &CopyView| {
             let state = copy
                 .trouble
@@ -130,10 +132,11 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
                 .or_else(|| copy.as_of.as_deref().map(local_text))
                 .unwrap_or_default();
             let (from, on, title) = (copy.from.clone(), copy.on.clone(), copy.title.clone());
-            vec![copy.session_id.clone(), copy.agent.id().to_owned(), from, on, state, title]
+            let id = short_id(&copy.session_id, &ids).to_owned();
+            vec![id, copy.agent.id().to_owned(), from, on, state, title]
         };
         let rows = copies.copies.iter().map(row).collect();
-        out.table(&["ID", "AGENT", "OF", "ON", "AS OF", "TITLE"], rows);
+        out.table(&["ID", "AGENT", "MACHINE", "COPY ON", "UPDATED", "TITLE"], rows);
     }
     Exit::Done
 }

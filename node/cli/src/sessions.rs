@@ -3,12 +3,13 @@
 use nexus_contract::agents::{
     AgentKind, Changes, Role, Session, SessionMessage, SessionStatus, Transcript,
 };
-use nexus_contract::coding::PATH_SESSIONS;
+use nexus_contract::coding::{PATH_SESSIONS, SessionList};
 use nexus_node_config::value;
 use nexus_node_format::time::local_time;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
+use crate::session_labels::{AgentNames, short_id};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -99,8 +100,7 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
     if list.sessions.is_empty() {
         out.line("no sessions");
     } else {
-        let rows = list.sessions.iter().map(row).collect();
-        out.table(&["ID", "AGENT", "MACHINE", "STATE", "WRITTEN", "TITLE", "FOLDER"], rows);
+        show_list(&list, &AgentNames::fetch(&args.machine.local).await, out);
     }
     crate::agents::warn_unanswered(&list.machines, out);
     crate::agents::warn_omitted(list.more, &list.left_out, args.count, out);
@@ -124,16 +124,30 @@ async fn diff(machine: &MachineArgs, session: &Session, out: &mut Out) -> Result
     Ok(Exit::Done)
 }
 
-fn row(session: &Session) -> Vec<String> {
+fn show_list(list: &SessionList, names: &AgentNames, out: &mut Out) {
+    let ids: Vec<&str> = list.sessions.iter().map(|session| session.id.as_str()).collect();
+    let here = list.machines.iter().find(|machine| machine.is_this);
+    let here = here.map_or("this machine", |machine| machine.name.as_str());
+    let rows = list.sessions.iter().map(|session| row(session, &ids, names, here)).collect();
+    out.table(&["ID", "AGENT", "MACHINE", "STATE", "UPDATED", "TITLE", "FOLDER"], rows);
+}
+
+fn row(session: &Session, ids: &[&str], names: &AgentNames, here: &str) -> Vec<String> {
+    let kind = session.endpoint.as_deref().unwrap_or(session.agent.id());
+    let agent = match names.get(&format!("{}:{}", session.agent.id(), session.id)) {
+        Some(name) if name.starts_with(kind) => name.to_owned(),
+        Some(name) => format!("{name} ({kind})"),
+        None => kind.to_owned(),
+    };
     let state = match session.status {
-        SessionStatus::Running => "at work",
-        SessionStatus::Active => "just now",
+        SessionStatus::Running => "working",
+        SessionStatus::Active => "recent",
         SessionStatus::Idle => "",
     };
     vec![
-        session.id.clone(),
-        session.endpoint.as_deref().unwrap_or(session.agent.id()).to_owned(),
-        session.device.clone().unwrap_or_else(|| "this one".to_owned()),
+        short_id(&session.id, ids).to_owned(),
+        agent,
+        session.device.as_deref().unwrap_or(here).to_owned(),
         match &session.moved_to {
             Some(machine) => format!("moved to {machine}"),
             None if session.also_on.is_empty() => state.to_owned(),

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use nexus_contract::usage::{Cost, DAYS, Grouping, PATH_USAGE, UsageReport};
+use nexus_contract::usage::{Cost, DAYS, Grouping, PATH_USAGE, UsageReport, UsageRow};
 use nexus_node_config::value;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
+use crate::session_labels::{AgentNames, short_id};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -25,8 +26,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct UsageArgs {
-    /// A row for each conversation, task, machine or day
-    #[arg(long, value_name = "WHAT", default_value = "conversation")]
+    /// Group by agent, task, machine or day
+    #[arg(long, value_name = "GROUP", default_value = "agent", value_parser = parse_grouping)]
     by: Grouping,
     /// How many days, today included
     #[arg(long, value_name = "COUNT", default_value_t = DAYS.into())]
@@ -60,16 +61,40 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
     if report.rows.is_empty() {
         out.line("no work of agents is written down for these days");
     } else {
+        let (heading, labels): (&str, Vec<String>) = if args.by == Grouping::Conversation {
+            ("agent", agent_labels(&report.rows, &AgentNames::fetch(&args.machine.local).await))
+        } else {
+            (args.by.as_str(), report.rows.iter().map(|row| row.name.clone()).collect())
+        };
         let head = line(
-            &args.by.as_str().to_uppercase(),
+            &heading.to_uppercase(),
             Cost::headings(args.by).iter().map(|name| name.to_uppercase()).collect(),
             "TITLE",
         );
-        let rows =
-            report.rows.iter().map(|row| line(&row.name, row.cost.cells(args.by), &row.title));
+        let rows = report.rows.iter().zip(&labels);
+        let rows = rows.map(|(row, label)| line(label, row.cost.cells(args.by), &row.title));
         let rows = rows.chain([line("total", report.total.cells(args.by), "")]).collect();
         out.table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows);
     }
     crate::agents::warn_unanswered(&report.machines, out);
     Ok(Exit::Done)
+}
+
+/// Returns the name of each row's agent, or else its short id.
+fn agent_labels(rows: &[UsageRow], names: &AgentNames) -> Vec<String> {
+    let ids: Vec<&str> = rows.iter().filter_map(|row| Some(row.name.split_once(':')?.1)).collect();
+    let label = |row: &UsageRow| match (names.get(&row.name), row.name.split_once(':')) {
+        (Some(name), _) => name.to_owned(),
+        (None, Some((kind, id))) => format!("{kind}:{}", short_id(id, &ids)),
+        (None, None) => row.name.clone(),
+    };
+    rows.iter().map(label).collect()
+}
+
+/// Parses `--by`. The API calls the grouping by agent `conversation`, which is accepted too.
+fn parse_grouping(word: &str) -> Result<Grouping, &'static str> {
+    if word.eq_ignore_ascii_case("agent") {
+        return Ok(Grouping::Conversation);
+    }
+    word.parse::<Grouping>().ok().ok_or("use agent, task, machine or day")
 }

@@ -110,7 +110,10 @@ async fn remote_access_follows_granted_permissions() {
     let seen = seen.await;
     assert_eq!((&seen["id"], &seen["device"]), (&json!(KNOWN), &json!("desk")));
     assert_eq!(seen["title"], "why does the kiln test flake");
-    let said = sofa.nexus(&["sessions", "5f0c"]).await.success();
+    let table = sofa.nexus(&["sessions"]).await.success().stdout;
+    let short = table.lines().nth(1).unwrap().split_whitespace().next().unwrap();
+    assert!(KNOWN.starts_with(short) && short.len() < KNOWN.len(), "{table}");
+    let said = sofa.nexus(&["sessions", short]).await.success();
     assert!(said.stdout.contains("It reads the clock **twice**."), "{said:?}");
     let prompt = ["runs", "start", "claude", "mend it", "--on", "desk"];
     assert!(sofa.nexus(&prompt).await.stderr.contains("has not let you steer"));
