@@ -16,9 +16,9 @@ pub(super) fn data_warning(folder: &Path) -> Option<String> {
     let found = [REGISTRY, DATABASE].iter().map(|name| folder.join(name)).find(|it| it.exists())?;
     Some(format!(
         "{} is data of n2n-nexus, which nexus neither imports nor changes. You can copy projects, \
-         documents and the strategy with sync_project_assets and sync_global_doc: see \"Coming \
-         from n2n-nexus\" in ops/docs/upgrading.md. Meetings with their decisions, chat and tasks \
-         stay behind, and project files must be uploaded again.",
+         documents and the strategy with sync_project_assets and sync_global_doc: see \
+         ops/docs/migrating.md. Meetings with their decisions, chat and tasks stay behind, \
+         and project files must be uploaded again.",
         found.display()
     ))
 }

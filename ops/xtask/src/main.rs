@@ -15,7 +15,7 @@ const UPDATE: &str = "UPDATE_GOLDENFILES";
 
 const USAGE: &str = "\
 usage: cargo run -p nexus-xtask -- VERB
-  verify   check the house rules, the format and the goldens; writes nothing
+  verify   check the style rules, the format and the goldens; writes nothing
   fix      break wide comments, format the code, rewrite the goldens; review the diff like code";
 
 fn main() -> ExitCode {

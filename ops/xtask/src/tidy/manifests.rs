@@ -7,8 +7,6 @@ use crate::{Finding, Tree};
 
 /// The allowed dependencies between our crates. A crate in `node/` may also use everything that
 /// the `node/` crates in its row may use.
-///
-/// A new dependency between our crates needs an entry in `ops/docs/decisions`.
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-domain", &["nexus-domain"]),
     ("nexus-rt", &[]),
@@ -84,7 +82,7 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
         findings.push(Finding::new(
             path,
             1,
-            "the crate does not take the lints of the house",
+            "the crate does not use the workspace lints",
             "add `[lints]` with `workspace = true`",
         ));
     }
@@ -105,7 +103,7 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
             path,
             1,
             format!("{name} has no row in the table of arrows"),
-            "add one in ops/xtask/src/tidy/manifests.rs, and an entry in ops/docs/decisions",
+            "add one in ops/xtask/src/tidy/manifests.rs",
         ));
     }
     for (dependency, value) in dependencies(&table) {

@@ -1,11 +1,14 @@
 //! The security page: every guarantee names a test that exists.
 
-use super::contract::{quoted, tests};
+use std::collections::BTreeSet;
+
 use crate::{Finding, Tree};
 
 const PAGE: &str = "ops/docs/security.md";
 /// The header of a table of guarantees.
 const HEADER: &str = "| Guarantee | Tests |";
+/// The maximum distance from a test attribute to its function. Other attributes may come between.
+const ATTRIBUTE_LINES: usize = 4;
 
 /// Finds guarantees without a test, and names of tests that do not exist.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
@@ -31,4 +34,30 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Returns the names of all functions that are tests.
+fn tests(tree: &Tree) -> BTreeSet<&str> {
+    let mut found = BTreeSet::new();
+    for (_, text) in tree.rust() {
+        let mut lines_left = 0_usize;
+        for line in text.lines().map(str::trim_start) {
+            if line.starts_with("#[test]") || line.starts_with("#[tokio::test") {
+                lines_left = ATTRIBUTE_LINES;
+            } else if lines_left > 0 {
+                lines_left -= 1;
+                let name = line.strip_prefix("async fn ").or_else(|| line.strip_prefix("fn "));
+                if let Some((name, _)) = name.and_then(|name| name.split_once('(')) {
+                    found.insert(name);
+                    lines_left = 0;
+                }
+            }
+        }
+    }
+    found
+}
+
+/// Returns the parts of a line that are in backticks.
+fn quoted(line: &str) -> impl Iterator<Item = &str> {
+    line.split('`').skip(1).step_by(2)
 }
