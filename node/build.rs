@@ -1,4 +1,4 @@
-//! Linker options of the two binaries (decision 82).
+//! Linker options of the two binaries.
 //!
 //! `nexus` listens on the network and contains C++, so it keeps Rust's defaults: PIE and full
 //! RELRO. `nexus-hook` runs at every step of an agent's turn, so it is linked to start quickly.

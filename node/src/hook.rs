@@ -1,5 +1,5 @@
 //! The `nexus-hook` binary: `nexus hook` without the node's code, which takes longer to load than
-//! the hook takes to run (decision 84).
+//! the hook takes to run.
 
 use std::process::ExitCode;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 /// jemalloc is faster than the system's allocator for the frequent allocations of RocksDB and
-/// nexus, and returns unused memory to the system (decision 33).
+/// nexus, and returns unused memory to the system.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

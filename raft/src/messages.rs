@@ -303,7 +303,7 @@ pub(crate) struct MemberAddresses {
     pub(crate) addresses: Vec<String>,
 }
 
-/// The join request of a machine that has no certificate yet (decision 116).
+/// The join request of a machine that has no certificate yet.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JoinRequest {
     /// The public part of the invite.

@@ -2,8 +2,7 @@
 //!
 //! `commit_notice` coalesces messages that only announce a commit, and `snapshots` sends snapshots.
 //! Every message that claims to come from a leader or candidate is checked where it arrives,
-//! against the certificate of its sender: openraft would let any node claim any vote (decision
-//! 109).
+//! against the certificate of its sender: openraft would let any node claim any vote.
 
 pub(crate) mod commit_notice;
 mod snapshots;

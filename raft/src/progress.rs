@@ -11,7 +11,7 @@ use crate::types::LogId;
 /// The maximum number of hints that a listener may lag behind before it gets a reset instead.
 const HINTS_MAX: usize = 1024;
 
-/// A change notification for listeners. It is only a hint: the state decides (decision 110).
+/// A change notification for listeners. It is only a hint: the state decides.
 #[derive(Clone, Debug)]
 pub enum Hint {
     /// Entries were applied.

@@ -82,7 +82,7 @@ fn malformed(text: &str) -> Refusal {
     Refusal::new(code::MALFORMED, format!("request: {text}"))
 }
 
-/// Refuses a message whose leader or candidate is not the node of the certificate (decision 109).
+/// Refuses a message whose leader or candidate is not the node of the certificate.
 fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
     let claimed = match call {
         Call::Append(append) => append.vote,

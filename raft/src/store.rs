@@ -3,7 +3,7 @@
 //! ```text
 //! DATA/format     the format version of this folder; an unknown one is refused, nothing is touched
 //! DATA/log/       RocksDB: entries, vote, committed marker, boot number; one flush thread
-//! DATA/log.mark   how far the log was on disk a moment ago: last index and vote (decision 22)
+//! DATA/log.mark   how far the log was on disk a moment ago: last index and vote
 //! DATA/log.torn   the last log whose unsynced tail was torn by a power failure, for inspection
 //! DATA/state/     generations of the state, one current, and at most two snapshots
 //! DATA/local/     node-local files: peer records and last known addresses

@@ -4,6 +4,9 @@
 //! the last heartbeat, a follower waits `lease (= election max) + random(election min..max)`, and
 //! in `wifi` until the leader has been silent for longer (`leader/campaigns.rs`). Then come two
 //! rounds of calls with an fsync. `failover` is the worst-case total.
+//!
+//! Users choose a profile instead of five related numbers. Heartbeats are at least 250 ms apart:
+//! openraft cancels a heartbeat after one interval, and Wi-Fi in power save can take 200 ms.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -93,6 +96,7 @@ impl Profile {
             heartbeat_interval: self.heartbeat_millis,
             election_timeout_min: self.election_min_millis,
             election_timeout_max: self.election_max_millis,
+            // Otherwise a laptop that wakes raises its term and deposes a healthy leader.
             enable_pre_vote: Some(true),
             // Two election periods. Without it, a partial partition can prevent any leader from
             // being elected.

@@ -1,4 +1,4 @@
-//! Added models: OpenAI-compatible endpoints that run inside Codex (decisions 136 and 137).
+//! Added models: OpenAI-compatible endpoints that run inside Codex (decision 136).
 //!
 //! Codex never connects to an endpoint itself, and does not get its API key.
 //!

@@ -3,6 +3,8 @@
 //! Models and scripts write `12` for `"12"`, `"5"` for `5`, `"True"` for `true`, `"Running"` for
 //! `"running"`, an object or a list as JSON text, an id with a trailing newline, and base64 with
 //! line breaks. Any other mismatch is left unchanged, and validation refuses it.
+//!
+//! A fraction never becomes a string, because `1.10` has already lost its last digit.
 
 use serde_json::{Map, Number, Value};
 

@@ -4,7 +4,7 @@
 //! a log line. Terminal escape sequences, such as colours, are common in program output, so they
 //! are removed and the caller gets a note. A form feed is kept: many plain texts have one, and it
 //! only moves a terminal by one line. All other control characters are refused, because their
-//! meaning is unknown (decision 71).
+//! meaning is unknown.
 
 use crate::validate::Violation;
 

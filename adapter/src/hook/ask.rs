@@ -2,7 +2,7 @@
 //!
 //! A user at the terminal never waits for this hook. If the agent shows its dialog meanwhile, it
 //! ignores a late answer. If it shows the dialog only after its hooks, the hook waits only while
-//! the user is away, and exits at their first key (decision 129).
+//! the user is away, and exits at their first key.
 
 use std::io::{Read, Write};
 use std::path::Path;

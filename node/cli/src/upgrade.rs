@@ -1,4 +1,7 @@
 //! `nexus upgrade`: installs a newer binary from another machine, and restarts the node.
+//!
+//! Only a person on this machine starts an upgrade, and confirms its source. Any member can claim a
+//! newer version, and automatic upgrades would spread a faulty one before anyone noticed.
 
 mod staging;
 

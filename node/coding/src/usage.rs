@@ -1,6 +1,8 @@
 //! Token and time usage, read on demand from the agents' session files.
 //!
 //! Each machine counts what was used on it, so a session that has moved is not counted twice.
+//!
+//! Counting only runs would miss the turns typed in terminals, and hooks report no tokens.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -3,6 +3,9 @@
 //! An accented letter such as é has two Unicode forms that look the same: keyboards compose it, and
 //! macOS decomposes it in file names. Names are stored and compared in the composed form (NFC).
 //! Lookups also find names that earlier versions stored in another form.
+//!
+//! The state machine cannot normalize: Unicode's tables change between versions, so nodes would
+//! compute different states.
 
 use unicode_normalization::UnicodeNormalization as _;
 

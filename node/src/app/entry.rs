@@ -1,7 +1,10 @@
-//! Decides whether a data folder creates, resumes or joins a cluster (decision 117).
+//! Decides whether a data folder creates, resumes or joins a cluster.
 //!
 //! The folder, the settings and the command line are compared before anything is created. A folder
 //! is never emptied, only set aside.
+//!
+//! An empty folder is refused if the settings name a cluster, unless `--new` is given. Otherwise a
+//! node that lost its data would silently start a cluster of its own.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

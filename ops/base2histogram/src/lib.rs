@@ -1,4 +1,4 @@
-//! A small replacement for the histogram crate that openraft uses (decision 27).
+//! A small replacement for the histogram crate that openraft uses.
 //!
 //! The original computes the tables of all its sixteen scales, 27 MB, when the first histogram is
 //! created, and openraft creates one at every start. With our features, openraft only records batch

@@ -5,6 +5,9 @@
 //! own gRPC; building this crate needs `protoc` and the types that
 //! come with it (Debian: `protobuf-compiler libprotobuf-dev`). To run it:
 //! `cargo build` (nexus), then `cargo run -p nexus-bench -- --nexus target/debug/nexus`.
+//!
+//! The loads are similar but not equal: nexus is driven from inside the leader's process, and etcd
+//! over gRPC from another process.
 
 mod etcd;
 mod nexus;

@@ -3,6 +3,9 @@
 //! A terminal may be paused (Ctrl-S), a pipe may be full, and either may be closed, while the node
 //! runs for months. So lines are queued, and a dedicated thread writes them. If the queue is full
 //! or a write fails, lines are dropped and counted. The count is logged once writing works again.
+//!
+//! Only long-running commands use this; short ones wait for their reader, so a pager loses nothing.
+//! `tracing-appender` does not report what it drops, and can panic at exit.
 
 use std::collections::VecDeque;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! Chat rooms: numbered messages, and a cursor for each reader (decision 106).
+//! Chat rooms: numbered messages, and a cursor for each reader.
 //!
 //! Reading unread messages moves a cursor, so it is a command. A cursor has two positions: `taken`,
 //! up to which messages were returned, and `seen`, up to which they certainly arrived, because the

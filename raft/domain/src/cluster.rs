@@ -1,4 +1,4 @@
-//! Nodes and invites: cluster membership and admission (decision 116).
+//! Nodes and invites: cluster membership and admission.
 //!
 //! A node's id is the index of the entry that admitted it, so it is never reused; only the first
 //! node has the fixed id 1. The log never contains an invite's secret, only its hash: the leader

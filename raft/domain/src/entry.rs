@@ -25,7 +25,7 @@ pub enum Actor {
     Caller(#[n(0)] String),
 }
 
-/// Identifies a call across retries, within the scope of its actor (decisions 107, 108).
+/// Identifies a call across retries, within the scope of its actor (decision 107).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum RequestId {
     /// Made by a node: unique by its boot number and a counter within that boot.

@@ -1,5 +1,5 @@
-//! Hints about what an entry changed. They only wake waiters (decision 110): nothing is ever
-//! concluded from an event's payload.
+//! Hints about what an entry changed. They only wake waiters: nothing is ever concluded from an
+//! event's payload.
 
 use alloc::string::String;
 

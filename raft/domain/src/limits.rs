@@ -63,7 +63,7 @@ pub const MEMBERS_MAX: usize = 128;
 /// days.
 pub const GONE_TICKS: u64 = 30 * DAY_TICKS;
 
-/// Voters in one `Voters` command: at most five are planned, and a joint change names both sets.
+/// Voters in one `Voters` command: three are planned, and a joint change names both sets.
 pub const VOTERS_MAX: usize = 16;
 
 /// Characters of a member's name, so that it fits a line of `nexus status`.

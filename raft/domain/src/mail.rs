@@ -5,7 +5,7 @@
 //! returned to the reader, seen when the reader was active again afterwards, and answered when
 //! there was a reply. These states are marks in the inbox's row, so one write updates a thousand
 //! messages. If a message stays unread for a day in which the reader's node was up, the sender is
-//! notified, and nothing else changes (decisions 45, 46).
+//! notified, and nothing else changes (decision 45).
 //!
 //! A text is deleted a day after it was seen, when no repeated call can ask for it any more. The
 //! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand

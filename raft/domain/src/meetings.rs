@@ -9,8 +9,8 @@
 //!
 //! A conversation's pending news (messages, ends, stances on its draft, reminders) follows from
 //! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
-//! a node misses a hint (decision 110). With `MarkDelivered`, a node reports the news that it
-//! delivered, and the conversations that it woke.
+//! a node misses a hint. With `MarkDelivered`, a node reports the news that it delivered, and the
+//! conversations that it woke.
 
 mod approvals;
 mod drafts;

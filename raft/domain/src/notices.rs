@@ -2,8 +2,7 @@
 //!
 //! They are not messages: nobody sends them, and no tool reads them. Each conversation has a
 //! numbered list and a mark. A hook shows the notices after the mark, and then has the mark raised.
-//! After a crash in between, a notice comes twice, but none gets lost (decision 80). The newest
-//! hundred are kept.
+//! After a crash in between, a notice comes twice, but none gets lost. The newest hundred are kept.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Request ids: one effect and one answer for each, in tables that stay small (decisions 107, 108).
+//! Request ids: one effect and one answer for each, in tables that stay small (decision 107).
 //!
 //! Records of a node's own ids are deleted when the node says that they were answered. Below this
 //! watermark, a request either has a record or is refused; it never runs. A client's ids are kept
@@ -40,7 +40,7 @@
 //!   `identical_retry_after_a_lost_response_has_one_effect`,
 //!   `a_lost_response_is_taken_over_once_within_a_minute`
 //! - **A long text or file that is sent in parts is written once, too.**
-//!   `node/tools/src/content/uploads.rs`, decision 50;
+//!   `node/tools/src/content/uploads/ids.rs`;
 //!   `long_document_retried_on_any_node_is_written_once`,
 //!   `upload_with_one_request_id_is_stored_once`
 

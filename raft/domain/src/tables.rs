@@ -105,7 +105,7 @@ pub(crate) const PRUNING: Table<(), Pruning> = Table::new(0x24);
 pub(crate) const EVENTS: Table<u64, EventRow> = Table::new(0x28);
 /// The range of kept event numbers, one row.
 pub(crate) const EVENT_WINDOW: Table<(), Window> = Table::new(0x29);
-/// Events by action: the action, number.
+/// Events by action: the action, number. Without it, listing a rare action would scan all events.
 pub(crate) const EVENT_ACTIONS: Table<(String, u64), ()> = Table::new(0x2a);
 
 /// Projects by id: what is searched and listed.

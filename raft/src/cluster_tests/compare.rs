@@ -1,4 +1,4 @@
-//! Detection of a state that was modified outside the log (decision 26).
+//! Detection of a state that was modified outside the log (decision 122).
 
 use nexus_domain::{Direction, KeyRange, Read as _};
 

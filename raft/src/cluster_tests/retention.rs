@@ -1,4 +1,4 @@
-//! Postponed snapshots, short-lived nodes, and a member that sleeps for too long (decision 24).
+//! Postponed snapshots, short-lived nodes, and a member that sleeps for too long (decision 4).
 
 use super::*;
 use crate::jobs::retention::{KEEP_TICKS, SNAPSHOT_LOG_BYTES};

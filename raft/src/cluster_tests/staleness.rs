@@ -1,5 +1,5 @@
 //! The time of a stale answer: that of the last heartbeat that a quorum acknowledged, not of the
-//! last read (decision 29).
+//! last read.
 
 use nexus_rt::{Clock as _, SystemClock};
 

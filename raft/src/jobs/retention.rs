@@ -1,4 +1,4 @@
-//! Pure rules for purging the log and for scheduling snapshots (decision 24).
+//! Pure rules for purging the log and for scheduling snapshots (decision 4).
 //!
 //! The log is kept for the slowest known member, up to [`KEEP_BYTES_MAX`] and up to [`KEEP_TICKS`],
 //! and is purged at most as far as a snapshot on this disk reaches. So a member that was away for

@@ -1,10 +1,12 @@
-//! Divergence detection: the leader compares the state digests of all members (decision 26).
+//! Divergence detection: the leader compares the state digests of all members (decision 122).
 //!
 //! Every minute, it picks an index that all reachable members have applied, at a multiple of 64,
 //! and asks each for its digests there. An index that has been compared is not asked for again, so
 //! an idle cluster makes no calls. If most members agree, the others are told what the majority
 //! has. Each of them checks its own state before it believes that, and then stops. Without a
 //! majority nobody stops, and `status` names them all.
+//!
+//! The majority is that of the members compared, not of all members, since some may be asleep.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! Handover of leadership and of the sole vote, before a shutdown or when this node's disk hangs.
+//!
+//! A leader whose disk hangs still sends heartbeats, but applies nothing (decision 15), so no write
+//! would be answered. The sole vote moves in one change, never through a pair of voters of which
+//! one is about to sleep.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The join protocol, which gives a new machine its id and certificate (decision 116).
+//! The join protocol, which gives a new machine its id and certificate.
 //!
 //! Any member answers a joining machine, and passes its request on to the leader, which checks the
 //! secret and proposes `Admit`. A signer then issues a certificate for exactly the (id, key) in the
@@ -103,6 +103,7 @@ impl Core {
         let admitted = self.propose(Request { actor: Actor::Node, id: None, command }).await;
         match admitted.map(|committed| committed.reply) {
             Ok(Reply::Admitted { node, name }) => {
+                // Replication starts before the new member can write its addresses to the log.
                 self.peers.add_addresses(Some(node), &listens);
                 self.welcome(node, name).await
             }

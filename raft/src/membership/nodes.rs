@@ -1,7 +1,6 @@
-//! Member liveness, recorded in the state by the leader (decision 53). Every node therefore shows
-//! the same liveness, mail expiry counts only the hours in which the recipient's machine was awake,
-//! and a wait for all members skips one that has been offline for 30 days, across changes of
-//! leader.
+//! Member liveness, recorded in the state by the leader. Every node therefore shows the same
+//! liveness, mail expiry counts only the hours in which the recipient's machine was awake, and a
+//! wait for all members skips one that has been offline for 30 days, across changes of leader.
 //!
 //! A member is recorded as up at once. It is recorded as down after ten seconds without an
 //! acknowledgement, but not within ten seconds of having been recorded as up: an unstable link

@@ -1,10 +1,12 @@
 //! The transport's directory of members: their permission to connect, and their addresses.
 //!
 //! It is kept in memory and refreshed when members change, because the transport asks on every
-//! call. A connection is accepted (decision 109) if the membership records its key for that node
-//! id. For append, vote, snapshot and circuits only, a certificate of this cluster is enough if its
-//! node id is above our applied index, because that node may have been admitted since. A circuit
-//! gives no rights: what it carries has a handshake of its own.
+//! call. A connection is accepted if the membership records its key for that node id. For append,
+//! vote, snapshot and circuits only, a certificate of this cluster is enough if its node id is
+//! above our applied index, because that node may have been admitted since. A circuit gives no
+//! rights: what it carries has a handshake of its own.
+//!
+//! Without that exception, a node that slept would refuse a leader that joined in the meantime.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

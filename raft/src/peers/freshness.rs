@@ -1,4 +1,4 @@
-//! The time up to which the local state is known to be complete (decision 29).
+//! The time up to which the local state is known to be complete.
 //!
 //! Two things show that: a read index that was requested at a known time, and a quorum's
 //! acknowledgement of the leader, which the leader reports with its heartbeats. Both name an index,

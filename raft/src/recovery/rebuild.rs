@@ -1,5 +1,5 @@
 //! Rebuilds a cluster from a backup, or from the folder of a machine that has lost the other
-//! members (decision 102).
+//! members (decision 85).
 //!
 //! The new folder is that of a node that has just installed a snapshot: the state, a snapshot of
 //! it, and a log that begins after it. Its keys are new, so no node of the old cluster is mistaken

@@ -1,4 +1,4 @@
-//! Opening the log after a crash or a power failure (decision 22).
+//! Opening the log after a crash or a power failure.
 //!
 //! The strict recovery mode accepts only an incomplete last record. If a power failure has torn a
 //! page of the unsynced tail, it refuses. Then a copy is opened in a mode that reads as far as it

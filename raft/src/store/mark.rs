@@ -1,10 +1,11 @@
-//! The durable mark: how far the log was on disk a moment ago, in a small file of its own
-//! (decision 22).
+//! The durable mark: how far the log was on disk a moment ago, in a small file of its own.
 //!
 //! It is written next to later groups, does not delay any answer, and trails the log by
 //! [`MARK_INTERVAL`] at most. When a damaged log has been opened as far as it can be read, the mark
 //! tells whether something acknowledged is missing. The mark may be behind the disk but never ahead
 //! of it: it is lowered before entries are removed.
+//!
+//! A mark for every group would double the syncs and slow all writes.
 
 use std::convert::Infallible;
 use std::fs::File;

@@ -6,6 +6,8 @@
 //! restarts.
 //!
 //! An answer is accurate to one step, and too high rather than too low.
+//!
+//! RocksDB's own sizes are no substitute: they are compressed, and include purged entries.
 
 use std::collections::BTreeMap;
 

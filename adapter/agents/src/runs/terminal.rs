@@ -1,6 +1,6 @@
 //! A pseudo-terminal attached to an agent's background session.
 //!
-//! Input from any attached terminal counts as the user's, so nexus types like one (decision 130).
+//! Input from any attached terminal counts as the user's, so nexus types like one.
 
 use std::ffi::OsString;
 use std::io;

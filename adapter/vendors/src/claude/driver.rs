@@ -18,7 +18,7 @@ use crate::driver::{
 use policy::{Policy, REGISTRATION};
 
 /// Any number of terminals can attach to a background session, and their input counts as the
-/// user's (decision 130).
+/// user's.
 static BACKGROUND: BackgroundUi = BackgroundUi {
     attach: "attach",
     stop: "stop",

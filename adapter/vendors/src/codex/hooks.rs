@@ -69,7 +69,7 @@ impl Hooks for CodexHooks {
         if is_queued { Wake::Delivered } else { Wake::Failed }
     }
 
-    /// After an interrupt, only the server starts a turn before the next prompt (decision 81).
+    /// After an interrupt, only the server starts a turn before the next prompt.
     fn can_wake_interrupted(&self, environment: &Environment, session: &str) -> bool {
         environment.home(&INFO).is_some_and(|home| socket::has_open(&home, session))
     }

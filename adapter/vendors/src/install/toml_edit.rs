@@ -1,5 +1,7 @@
 //! Edits TOML settings by adding and removing whole lines. In an inline table, only the entry
 //! itself changes.
+//!
+//! The `toml_edit` crate would change line endings, and put new tables before trailing comments.
 
 use std::ops::Range;
 

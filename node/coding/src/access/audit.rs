@@ -3,6 +3,8 @@
 //! Entries are JSON lines in a file that only the user can read. They hold the start and the hash
 //! of a prompt, but no agent output. Every command is recorded. Reads and refusals are deduplicated
 //! and capped per machine, so that they cannot push out other entries.
+//!
+//! The audit stays out of the replicated log, because every member can read that.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -2,6 +2,9 @@
 //!
 //! A terminal accepts no outside commands, but its agent calls a hook for each tool. To interrupt a
 //! turn, nexus kills the running command if possible, and hooks end the turn or deny further tools.
+//!
+//! A run never resumes such a session beside the terminal. Claude Code would let both processes
+//! write to one file, and the next resume would lose the turns of one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

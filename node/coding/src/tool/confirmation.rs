@@ -3,6 +3,8 @@
 //! The calling agent may be following a prompt injection. The confirmation is an ordinary approval,
 //! and approving it executes the call. A tool call cannot wait as long as a person may take, so the
 //! outcome is stored and returned when the call is repeated.
+//!
+//! It is off by default, because programs that send without a person present would stop working.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,5 +1,9 @@
 //! Tools for the global chat and for messages in meetings. Reading unread messages moves the
 //! reader's cursor, so it is a write, unless there is nothing to read.
+//!
+//! Without `meetingId`, sending and reading use the same room: the newest active meeting that the
+//! caller has joined, else the global chat. Otherwise one open meeting would take everyone's
+//! messages.
 
 mod history;
 

@@ -2,9 +2,8 @@
 //!
 //! A waiter is a process that long-polls the node for a conversation. News is computed from the
 //! state and from marks of what was already announced. The home node keeps those marks until the
-//! log has them, so concurrent hooks do not repeat an announcement (decision 80). Applied entries
-//! only wake the waiters, which then read the state (decision 110). Hooks read the local state and
-//! never wait for the log.
+//! log has them, so concurrent hooks do not repeat an announcement. Applied entries only wake the
+//! waiters, which then read the state. Hooks read the local state and never wait for the log.
 
 mod clients;
 mod introduction;

@@ -2,7 +2,7 @@
 //!
 //! A message id is a number from the log, formatted so that ids sort as strings. Reading moves the
 //! reader's cursor, so it is a write, unless there is nothing to read. A delivered message counts
-//! as seen only after the same process is active again (decision 106).
+//! as seen only after the same process is active again.
 
 use std::time::Duration;
 

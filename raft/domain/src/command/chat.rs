@@ -55,7 +55,7 @@ pub enum ChatCommand {
         #[n(2)]
         category: Category,
     },
-    /// Takes the next unread messages (decision 106).
+    /// Takes the next unread messages.
     #[n(1)]
     Take {
         /// The room.

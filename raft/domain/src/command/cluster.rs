@@ -23,7 +23,7 @@ pub enum Role {
     Learner,
 }
 
-/// The cluster's timing (decision 5).
+/// The cluster's timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Timing {

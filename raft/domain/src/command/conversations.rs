@@ -99,7 +99,7 @@ pub enum ConversationCommand {
         #[n(0)]
         on: bool,
     },
-    /// Records which nodes are up, asleep or down (decision 53). Leader only.
+    /// Records which nodes are up, asleep or down. Leader only.
     #[n(5)]
     Nodes {
         /// Nodes and their new states, at most 128.

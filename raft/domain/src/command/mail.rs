@@ -42,7 +42,7 @@ pub enum MailCommand {
         #[n(3)]
         wake: bool,
     },
-    /// Takes the next unread messages (decision 106).
+    /// Takes the next unread messages.
     #[n(2)]
     Take {
         /// The maximum number of messages, 1 to 50.

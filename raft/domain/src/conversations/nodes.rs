@@ -1,6 +1,5 @@
 //! Node liveness and accumulated downtime. Time in which a machine slept does not count towards the
-//! unread limit of its mail (decision 46), and a wait for all members skips one that is gone
-//! (decision 103).
+//! unread limit of its mail, and a wait for all members skips one that is gone (decision 103).
 //!
 //! The leader records its observations. The tick of a record survives leader changes and restarts,
 //! and is later than the node's last sign of life, so no node counts as gone too early. If leaders

@@ -1,4 +1,7 @@
 //! Assets: files of a project, each with its own name.
+//!
+//! Unsafe characters become `_`, so two names can collide. An asset therefore remembers its
+//! original name, and a file with another original name cannot replace it by accident.
 
 use alloc::format;
 use alloc::string::String;

@@ -30,7 +30,8 @@ pub(super) struct Arriving {
 /// A change of the file from which Codex resumes a thread.
 ///
 /// Codex records that file in its database and never looks for a newer one. Without this change,
-/// a thread that was rewound on another machine would resume with the discarded turns.
+/// a thread that was rewound on another machine would resume with the discarded turns. Codex has no
+/// call for this, and the case is too rare to link `SQLite`, so nexus runs the `sqlite3` program.
 #[derive(Debug)]
 struct Switch {
     database: PathBuf,

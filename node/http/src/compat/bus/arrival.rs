@@ -2,6 +2,9 @@
 //!
 //! The response is the last on its connection. A client that has read it closes cleanly. A client
 //! that closes earlier, or with unread bytes, resets the connection. A broken link times out.
+//!
+//! The next poll cannot serve as the acknowledgement: the client also polls again after a response
+//! that it never received.
 
 use std::io;
 use std::net::SocketAddr;

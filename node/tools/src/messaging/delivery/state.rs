@@ -1,4 +1,7 @@
 //! The in-memory delivery state of a conversation: its announcement marks and its waiter.
+//!
+//! A conversation has one waiter, and a monitor takes priority: it lives as long as the client, and
+//! works after an interrupted turn, when no hook runs.
 
 use nexus_contract::hook::WaitKind;
 use nexus_node_core::presence::Marks;
