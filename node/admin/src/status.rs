@@ -6,7 +6,7 @@ use nexus_contract::http::{
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::cluster;
 use nexus_node_core::{Context, errors};
-use nexus_node_format::{join_names, time, to_u64, versions};
+use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{
     CertificateStatus, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
@@ -49,15 +49,14 @@ pub async fn view(context: &Context) -> ClusterView {
 
 /// Returns a warning about this machine's queued messages. `since` is the time of the oldest.
 fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
-    let (noun, verb) = if count == 1 { ("message", "waits") } else { ("messages", "wait") };
-    let since = time::text(since);
+    let messages = if count == 1 { "1 message".to_owned() } else { format!("{count} messages") };
+    let queued = format!("{messages} queued on this machine since {}", time::text(since));
     if !is_cut_off {
-        let is = if count == 1 { "is" } else { "are" };
-        return format!("{count} {noun} that waited on this machine since {since} {is} being sent");
+        return format!("sending {queued}");
     }
     format!(
-        "{count} {noun} {verb} on this machine since {since}, to be sent once a majority of the \
-         voters answers; `nexus receipts NAME` lists the direct ones of a conversation"
+        "{queued} will be sent once a majority of the machines is reachable. `nexus receipts \
+         NAME` lists an agent's direct messages"
     )
 }
 
@@ -67,15 +66,15 @@ fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
     let error =
         life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
     Some(format!(
-        "the certificate of {node} ends in {} days and could not be renewed ({error}): start a \
-         machine that holds authority.key, or put the copies of authority.key and authority.crt \
-         into the data folder of a member and restart that one",
+        "the certificate of {node} expires in {} days and could not be renewed ({error}). Start a \
+         machine that has authority.key, or copy your backup of authority.key and authority.crt \
+         into the data folder of any machine and restart its node",
         life.days_left
     ))
 }
 
 fn cluster_view(status: &Status, own: u64) -> ClusterView {
-    ClusterView {
+    let mut view = ClusterView {
         cluster: status.cluster.clone(),
         node: member_name(status, own),
         leader: status.leader.map(|leader| member_name(status, leader)),
@@ -96,8 +95,10 @@ fn cluster_view(status: &Status, own: u64) -> ClusterView {
             majority: difference.majority,
             members: difference.members.iter().map(|id| member_name(status, *id)).collect(),
         }),
-        warnings: warnings(status),
-    }
+        warnings: Vec::new(),
+    };
+    view.warnings = warnings(status, &view);
+    view
 }
 
 /// Returns the name of a member.
@@ -138,67 +139,40 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
 }
 
 /// Returns warnings about membership, the quorum, diverged state and old versions.
-fn warnings(status: &Status) -> Vec<String> {
+fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
     let refused = status.refused.as_ref();
     let mut warnings: Vec<String> = refused
-        .map(|text| format!("another member refuses this node: {text}"))
+        .map(|text| format!("another machine refuses this one: {text}"))
         .into_iter()
         .collect();
     for name in moved_on(status) {
-        let stay = format!("; to go on without it: nexus node remove {name}");
+        let stay = format!(". To continue without it, run `nexus node remove {name}`");
         warnings.push(format!(
-            "{name} has founded another cluster with its copy (nexus recover), and nothing that is \
-             written here arrives there: {}{}",
+            "{name} has started a separate cluster with `nexus recover`, and does not receive \
+             writes from this one: {}{}",
             nexus_raft::rejoin_instructions(name),
             if status.stale { "" } else { &stay }
         ));
     }
-    let voters = |up: bool| {
-        let of = status.members.iter().filter(move |member| {
-            member.role == MemberRole::Voter && (member.state == nexus_raft::MemberState::Up) == up
-        });
-        of.map(|member| member.name.as_str()).collect::<Vec<_>>()
-    };
-    let (up, offline) = (voters(true), voters(false));
     if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
         // The voters are irrelevant to a removed node.
         warnings.push(
-            "this node is no longer a member of the cluster: it was removed; to come back, type \
-             `nexus invite` on a member; then, here, `nexus down`, and the command that it has \
-             printed, with --discard added"
+            "this machine was removed from the cluster. To rejoin, run `nexus invite` on another \
+             machine. Then run `nexus down` here, followed by the printed command with --discard \
+             added"
                 .to_owned(),
         );
         return warnings;
-    } else if to_u64(up.len()) < status.quorum {
-        warnings.push(match offline.as_slice() {
-            [only] if status.quorum == 1 => format!(
-                "writes are blocked until {only} is back, which decides alone: wake it or check \
-                 the network"
-            ),
-            _ => format!(
-                "writes are blocked: {} voters must be up, and {} away; wake them or check the \
-                 network",
-                status.quorum,
-                names_with_verb(&offline)
-            ),
-        });
-    } else if !offline.is_empty() && status.tolerance == 0 {
-        warnings.push(format!(
-            "{} away; writes stop as soon as one more of these is: {}",
-            names_with_verb(&offline),
-            up.join(", ")
-        ));
-    } else if status.members.len() > 1 && status.tolerance == 0 {
-        warnings.push(format!(
-            "writes stop when {} is away; with three voters, one may be away: nexus invite --voter",
-            join_names(&up, "or")
-        ));
     }
+    warnings.extend(health::availability_warning(view));
     if status.single_copy == Some(true) {
+        let up = view.members.iter().filter(|member| member.state == MemberState::Up);
+        let voters = up.filter(|member| member.role == Role::Voter);
+        let voters: Vec<&str> = voters.map(|member| member.name.as_str()).collect();
         warnings.push(format!(
-            "what is written now is on the disk of {} alone, since no other machine keeps up: wake \
-             one, or connect it again",
-            join_names(&up, "and")
+            "new writes are stored only on {}, because no other machine is in sync: wake or \
+             reconnect one",
+            join_names(&voters, "and")
         ));
     }
     warnings.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
@@ -215,8 +189,8 @@ fn older_warning(status: &Status) -> Option<String> {
     (!older.is_empty()).then(|| {
         let (who, runs) = (join_names(&older, "and"), if older.len() > 1 { "run" } else { "runs" });
         format!(
-            "{who} {runs} an older nexus than {newest}: type `nexus upgrade` there, or install \
-             {newest} by hand if its node no longer starts"
+            "{who} {runs} an older nexus than {newest}: run `nexus upgrade` there, or install \
+             {newest} manually if its node does not start"
         )
     })
 }
@@ -226,24 +200,19 @@ fn key_warning(signers: &[String], status: &Status) -> Option<String> {
     match signers {
         [alone] => (status.members.len() > 1).then(|| {
             format!(
-                "{alone} alone holds the key that lets machines join: keep a copy of \
-                 authority.key and authority.crt from its data folder in a safe place, or invite \
-                 another machine with --voter, which gets it, too"
+                "only {alone} has the key that lets machines join. Back up authority.key and \
+                 authority.crt from its data folder, or share the key by adding a machine with \
+                 `nexus invite --voter`"
             )
         }),
         [] => (!status.stale).then(|| {
-            "no member is known to hold the key that lets machines join and renews certificates: \
-             put the copies of authority.key and authority.crt into the data folder of a member, \
-             and restart it"
+            "no machine is known to have the key that lets machines join and renews certificates. \
+             Copy your backup of authority.key and authority.crt into the data folder of any \
+             machine, and restart its node"
                 .to_owned()
         }),
         [_, ..] => None,
     }
-}
-
-fn names_with_verb(names: &[&str]) -> String {
-    let verb = if names.len() > 1 { "are" } else { "is" };
-    format!("{} {verb}", join_names(names, "and"))
 }
 
 /// Returns the warning about members whose state differs, and what to do about it.
@@ -254,13 +223,14 @@ fn difference_warning(status: &Status, found: &Difference) -> String {
     let (all, index) = (join_names(&names, "and"), found.index);
     if found.majority {
         return format!(
-            "the state of {all} differs from that of most members at entry {index}, so it stops; \
-             replace it: nexus node remove {first}, then join again with an empty folder"
+            "the data of {all} differs from that of the majority at log entry {index}, so its node \
+             stops. Run `nexus node remove {first}`, then join it again with an empty data folder"
         );
     }
     format!(
-        "the states of {all} differ at entry {index}, and no majority has one of them: look at \
-         nexus status --digest on each, replace the one whose disk is damaged, and report it"
+        "the data of {all} differs at log entry {index}, and no majority agrees. Compare `nexus \
+         status --digest` on each, replace the machine whose disk is damaged, and report the \
+         problem"
     )
 }
 
@@ -291,11 +261,11 @@ fn only_signer_protected(name: &str) -> ApiError {
     ApiError::new(
         ErrorCode::Conflict,
         format!(
-            "{name} alone holds authority.key, as far as the cluster knows: without it, no machine \
-             can join and no certificate can be renewed. Invite another machine with --voter, \
-             which gets the key, too; or copy authority.key and authority.crt from its data folder \
-             into that of another member, and restart that one. If the key may be lost, use \
-             --force (force=true); nothing was done"
+            "only {name} is known to have authority.key, which is needed to add machines and renew \
+             certificates, so nothing was done. First add a machine with `nexus invite --voter`, \
+             which shares the key. Or copy authority.key and authority.crt from its data folder to \
+             that of another machine, and restart that node. To accept losing the key, use --force \
+             (force=true)"
         ),
     )
 }
@@ -318,7 +288,7 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         return Err(ApiError::new(
             ErrorCode::NotFound,
-            format!("member {name:?} does not exist; the members are {}", names.join(", ")),
+            format!("machine {name:?} does not exist: the machines are {}", names.join(", ")),
         ));
     };
     if signers == [member.id] && members.len() > 1 && !force {
@@ -327,8 +297,8 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     let how_to_check = if member.id == handle.node() {
         // A removed node gets no updates, so its web UI cannot show the outcome.
         Hint::text(
-            "this node itself is being removed, and a removed node gets no more updates: check the \
-             status on another machine",
+            "a removed machine gets no more updates: run `nexus status` on another machine to \
+             check the result",
         )
     } else {
         Hint::CheckList { of: Listing::Machines }
@@ -339,8 +309,8 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
     Ok(Done::new(format!(
-        "{} (node {}) is removed; its data folder can no longer be used with this cluster",
-        member.name, member.id
+        "Removed {}. Its data folder can no longer be used with this cluster.",
+        member.name
     )))
 }
 
@@ -368,6 +338,10 @@ mod tests {
         Status { node: 1, quorum, tolerance, members, ..Status::default() }
     }
 
+    fn warnings_of(status: &Status) -> Vec<String> {
+        cluster_view(status, status.node).warnings
+    }
+
     fn differing(differs: Option<Difference>) -> Status {
         let voters = [("alpha", Up), ("beta", Up), ("gamma", Up)];
         let members = voters.into_iter().zip([1, 7, 9]).map(|(voter, id)| member(voter, id));
@@ -380,19 +354,20 @@ mod tests {
         for (status, expected_text) in [
             (
                 status(2, 0, &[("desk", Up), ("box", Down), ("lap", Down)]),
-                "writes are blocked: 2 voters must be up, and box and lap are away; wake",
+                "writes are blocked: no majority of the machines is reachable. Start or wake box \
+                 and lap",
             ),
             (
                 status(2, 0, &[("desk", Up), ("box", Up), ("lap", Down)]),
-                "lap is away; writes stop as soon as one more of these is: desk, box",
+                "lap is offline: writes stop if desk or box goes offline too",
             ),
             (
                 status(3, 0, &[("a", Up), ("b", Up), ("c", Up), ("d", Down), ("e", Down)]),
-                "d and e are away; writes stop as soon as one more of these is: a, b, c",
+                "d and e are offline: writes stop if a, b or c goes offline too",
             ),
-            (status(2, 0, &[("desk", Up), ("box", Up)]), "writes stop when desk or box is away;"),
+            (status(2, 0, &[("desk", Up), ("box", Up)]), "writes stop if desk or box fails."),
         ] {
-            let found = warnings(&status);
+            let found = warnings_of(&status);
             assert!(found.first().is_some_and(|it| it.starts_with(expected_text)), "{found:?}");
         }
     }
@@ -400,11 +375,11 @@ mod tests {
     #[test]
     fn single_copy_causes_a_warning() {
         let alone = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
-        let expected_text = "what is written now is on the disk of desk alone";
+        let expected_text = "new writes are stored only on desk,";
         assert!(
-            warnings(&alone).iter().any(|it| it.starts_with(expected_text)),
+            warnings_of(&alone).iter().any(|it| it.starts_with(expected_text)),
             "{:?}",
-            warnings(&alone)
+            warnings_of(&alone)
         );
     }
 
@@ -412,9 +387,9 @@ mod tests {
     fn removed_node_warns_only_of_its_removal() {
         let mut removed = status(2, 0, &[("desk", Down), ("box", Down)]);
         removed.node = 9;
-        let found = warnings(&removed);
+        let found = warnings_of(&removed);
         let [only] = found.as_slice() else { panic!("{found:?}") };
-        assert!(only.starts_with("this node is no longer a member of the cluster"), "{only}");
+        assert!(only.starts_with("this machine was removed from the cluster"), "{only}");
     }
 
     #[test]
@@ -432,12 +407,15 @@ mod tests {
         };
         assert!(has_warning(
             &view,
-            "the state of beta differs from that of most members at entry 128"
+            "the data of beta differs from that of the majority at log entry 128"
         ));
         assert!(has_warning(&view, "nexus node remove beta"), "{:?}", view.warnings);
         let split = Difference { index: 64, majority: false, members: vec![1, 9] };
         let view = cluster_view(&differing(Some(split)), 1);
-        assert!(has_warning(&view, "the states of alpha and gamma differ at entry 64"), "{view:?}");
+        assert!(
+            has_warning(&view, "the data of alpha and gamma differs at log entry 64"),
+            "{view:?}"
+        );
         assert!(!has_warning(&view, "node remove"), "no member should be removed: {view:?}");
     }
 

@@ -1,14 +1,15 @@
 //! `nexus status`: shows the cluster's health and members, or why no node answers.
 
+mod report;
+
 use std::time::Duration;
 
-use nexus_contract::http::{
-    ClusterView, DigestPoint, DigestView, MemberState, MemberView, PATH_CLUSTER, PATH_DIGEST, Role,
-};
+use nexus_contract::http::{ClusterView, DigestPoint, DigestView, PATH_CLUSTER, PATH_DIGEST};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, value};
 use nexus_node_format::health::{self, HealthLevel};
-use nexus_node_format::time::{local_text, local_time, local_times, stale_notice};
+use nexus_node_format::time::local_time;
+use report::Report;
 use tokio::time::Instant;
 
 use crate::out::Out;
@@ -27,17 +28,17 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct StatusArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Show digests of this node's state instead, to compare nodes at an index that both have
+    /// Show checksums of this machine's data, to compare machines at the same log index
     #[arg(long)]
     digest: bool,
-    /// Wait up to a minute, until this node has applied that index
+    /// Wait up to a minute for this machine to apply a log index
     #[arg(long, value_name = "INDEX")]
     #[arg(value_parser = value::whole_number, allow_negative_numbers = true)]
     wait: Option<u64>,
-    /// Show terms, indexes and ids, too
+    /// Also show Raft details: ids, roles, the leader, the term and the log index
     #[arg(long, short)]
     verbose: bool,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -104,75 +105,15 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
         tokio::time::sleep(POLL_INTERVAL).await;
         view = node.get(PATH_CLUSTER).await?;
     }
-    let (level, sentence) = health::summary(&view);
     if out.is_json() {
         // Scripts read the cluster's health from the JSON, not from the exit code.
         out.value(&view);
         return Ok(Exit::Done);
     }
-    out.health(level, &sentence);
-    cluster_table(&view, args.verbose, out);
-    Ok(if level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done })
-}
-
-fn cluster_table(view: &ClusterView, verbose: bool, out: &mut Out) {
-    if let Some(text) = health::describe_tolerance(view) {
-        out.line(&text);
-    }
-    // In a stale view, the last known leader may be gone.
-    let leader = view.leader.as_deref().filter(|_| view.stale != Some(true)).unwrap_or("none");
-    let more = if verbose {
-        format!(", term {}, applied {}", view.term, view.applied)
-    } else {
-        String::new()
-    };
-    // A removed node has no name.
-    let own = view.node.strip_prefix("node ").unwrap_or(&view.node);
-    out.line(&format!("cluster {}, node {own}, leader {leader}{more}", view.cluster));
-    out.line("");
-    // The lag is shown only if a member is behind.
-    let has_lag = verbose || view.members.iter().any(|member| member.lag > Some(0));
-    let shown = |column: &str| match column {
-        "ID" => verbose,
-        "LAG" => has_lag,
-        _ => true,
-    };
-    let columns = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
-    let rows = view.members.iter().map(|member| {
-        let cells = columns.into_iter().zip(member_row(member));
-        cells.filter(|(column, _)| shown(column)).map(|(_, cell)| cell).collect()
-    });
-    let header: Vec<&str> = columns.into_iter().filter(|column| shown(column)).collect();
-    out.table(&header, rows.collect());
-    if view.stale == Some(true) {
-        out.warning(&format!("no leader answers: {}", stale_notice(view.as_of.as_deref())));
-    }
-    for warning in &view.warnings {
-        out.warning(&local_times(warning));
-    }
-}
-
-fn member_row(member: &MemberView) -> Vec<String> {
-    let role = match member.role {
-        Role::Voter => "voter",
-        Role::Learner => "learner",
-    };
-    let state = match member.state {
-        MemberState::Up => "up",
-        MemberState::Asleep => "asleep",
-        MemberState::Down => "down",
-        MemberState::Joining => "joining",
-    };
-    vec![
-        member.id.to_string(),
-        member.name.clone(),
-        role.to_owned(),
-        state.to_owned(),
-        member.since.as_deref().map_or("-".to_owned(), local_text),
-        member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
-        member.version.clone(),
-        member.addresses.join(" "),
-    ]
+    let report = Report::new(&view, args.verbose);
+    let exit = if report.level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done };
+    report.print(out);
+    Ok(exit)
 }
 
 fn digest_table(view: &DigestView, out: &mut Out) {
@@ -186,30 +127,30 @@ fn digest_table(view: &DigestView, out: &mut Out) {
     };
     let mut rows = vec![row("now", &view.now)];
     rows.extend(view.kept.iter().rev().map(|point| row("kept", point)));
-    out.table(&["", "INDEX", "CONTENT", "BOOKS"], rows);
+    out.table(&["", "INDEX", "CONTENT", "METADATA"], rows);
 }
 
 /// Explains why no node answers, with the command that fixes it.
 fn explain_unreachable(folder: &Folder, up: &str) -> String {
     let path = folder.path().display();
     if !folder.path().exists() {
-        return format!("no node has been started in {path} yet; start one with: {up}");
+        return format!("nexus has never run in {path}: start it with `{up}`");
     }
     match (folder.holder(), folder.read_endpoint()) {
         (Some(holder), Some(_)) => format!(
-            "{path} is in use by {holder}, which does not answer; look at its log, or {}",
+            "{path} is in use by {holder}, which does not answer: check `nexus logs`, or {}",
             kill_hint(&holder)
         ),
         (Some(holder), None) => format!(
-            "{path} is in use by {holder}, or is waiting to join; look at its log, or try again \
-             in a moment"
+            "{path} is in use by {holder} or waiting to join: check `nexus logs`, or try again in \
+             a moment"
         ),
         (None, Some(endpoint)) => format!(
-            "the node in {path} is gone: it was started {} as process {} and never shut down \
-             properly; its data is safe; start it again with: {up}",
+            "nexus is not running in {path}: the node (started {}, process {}) crashed or was \
+             killed. Its data is safe: start it with `{up}`",
             local_time(endpoint.started_at),
             endpoint.pid
         ),
-        (None, None) => format!("no node is running in {path}; start it with: {up}"),
+        (None, None) => format!("nexus is not running: start it with `{up}`"),
     }
 }

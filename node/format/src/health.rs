@@ -1,4 +1,4 @@
-//! A one-sentence summary of the cluster's health, and which machines can go offline.
+//! A short summary of the cluster's health, and which machines can go offline.
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 
@@ -6,97 +6,137 @@ use crate::join_names;
 
 /// Returns the cluster's health, with a sentence that says whether writes are possible.
 pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
-    let voters = |up: bool| {
-        let of = view.members.iter().filter(move |member| {
-            member.role == Role::Voter && (member.state == MemberState::Up) == up
-        });
-        names(of)
-    };
-    let (up, away) = (voters(true), voters(false));
-    let quorum = usize::try_from(view.quorum).unwrap_or(usize::MAX);
-    if !view.members.is_empty() && view.members.iter().all(|member| member.name != view.node) {
-        return (HealthLevel::Bad, "This machine is no longer a member of the cluster.".to_owned());
+    if is_removed(view) {
+        return (HealthLevel::Bad, "This machine was removed from the cluster.".to_owned());
     }
-    let missing = quorum.saturating_sub(up.len());
-    if missing > 0 && !away.is_empty() {
-        let who = match missing {
-            all if all >= away.len() => join_names(&away, "and"),
-            1 => join_names(&away, "or"),
-            some => format!("{some} of {}", join_names(&away, "and")),
+    let (up, offline) = voters(view);
+    let missing = quorum(view).saturating_sub(up.len());
+    if missing > 0 && !offline.is_empty() {
+        let needed = match missing {
+            all if all >= offline.len() => join_names(&offline, "and"),
+            1 => join_names(&offline, "or"),
+            some => format!("{some} of {}", join_names(&offline, "and")),
         };
-        return (
-            HealthLevel::Bad,
-            format!("Writing is blocked: wake {who}, or check the network."),
-        );
+        let cause = blocked_cause(view, &offline);
+        let text =
+            format!("Writes are blocked: {cause}. Start or wake {needed}, or check the network.");
+        return (HealthLevel::Bad, text);
     }
     if view.stale == Some(true) {
-        return (
-            HealthLevel::Bad,
-            "Writing is blocked: no leader answers this machine.".to_owned(),
-        );
+        let text = "Writes are blocked: the cluster does not answer this machine.";
+        return (HealthLevel::Bad, text.to_owned());
     }
-    if !away.is_empty() {
-        return (HealthLevel::Fair, format!("Writing works without {}.", join_names(&away, "and")));
+    let count = view.members.len();
+    let online = view.members.iter().filter(|member| member.state == MemberState::Up).count();
+    if !offline.is_empty() {
+        let offline = join_names(&offline, "and");
+        let text = format!("Writes work without {offline}: {online} of {count} machines online.");
+        return (HealthLevel::Fair, text);
     }
-    let (count, spare) = (view.members.len(), view.tolerance);
-    let text = match spare {
-        _ if count < 2 => format!("All is well: {} is the only machine.", view.node),
-        0 => "All is well.".to_owned(),
-        _ if count != up.len() => "All is well.".to_owned(),
-        1 => format!("All is well: any one of {count} machines may go."),
-        more => format!("All is well: any {more} of {count} machines may go."),
+    let text = if count < 2 {
+        "Healthy: 1 machine online.".to_owned()
+    } else if online == count {
+        format!("Healthy: {count} machines online.")
+    } else {
+        format!("Healthy: {online} of {count} machines online.")
     };
     (HealthLevel::Good, text)
 }
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
 pub fn is_electing(view: &ClusterView) -> bool {
-    let is_up =
-        |member: &&MemberView| member.role == Role::Voter && member.state == MemberState::Up;
-    let up = view.members.iter().filter(is_up).count();
-    view.stale == Some(true) && up >= usize::try_from(view.quorum).unwrap_or(usize::MAX)
+    view.stale == Some(true) && voters(view).0.len() >= quorum(view)
+}
+
+/// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
+/// has one machine, or already lacks a quorum.
+///
+/// A clean shutdown or sleep is `nexus down` or a sleep that the system announces: the sole vote
+/// then moves to a machine that stays online.
+pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
+    let (up, _offline) = voters(view);
+    if view.members.len() < 2 || view.stale == Some(true) || up.len() < quorum(view) {
+        return None;
+    }
+    let is_copy =
+        |member: &&MemberView| member.role == Role::Learner && member.state == MemberState::Up;
+    let copies = names(view.members.iter().filter(is_copy));
+    let has_successor = view.members.iter().filter(is_copy).any(|member| !member.never_votes);
+    let (needed, free) = (join_names(&up, "and"), join_names(&copies, "and"));
+    let spare = if view.tolerance == 1 { "one".to_owned() } else { view.tolerance.to_string() };
+    Some(match (view.tolerance, copies.is_empty()) {
+        (0, true) => format!("{needed} must stay online."),
+        (0, false) if up.len() == 1 && has_successor => {
+            format!(
+                "{free} can go offline at any time, {needed} only by a clean shutdown or sleep."
+            )
+        }
+        (0, false) => format!("{free} can go offline, but {needed} must stay online."),
+        (_, true) if up.len() == view.members.len() => format!("Any {spare} can go offline."),
+        (_, true) => format!("Any {spare} of {needed} can go offline."),
+        (_, false) => format!("{free} can go offline, and so can any {spare} of {needed}."),
+    })
+}
+
+/// Returns a warning if writes are blocked, or if one more offline machine would block them.
+pub fn availability_warning(view: &ClusterView) -> Option<String> {
+    let (up, offline) = voters(view);
+    let needed = join_names(&up, "or");
+    if up.len() < quorum(view) {
+        Some(format!(
+            "writes are blocked: {}. Start or wake {}, or check the network",
+            blocked_cause(view, &offline),
+            join_names(&offline, "and")
+        ))
+    } else if view.tolerance > 0 || view.members.len() < 2 {
+        None
+    } else if offline.is_empty() {
+        Some(format!(
+            "writes stop if {needed} fails. With three machines, any one can go offline: add one \
+             with `nexus invite --voter`"
+        ))
+    } else {
+        Some(format!("{}: writes stop if {needed} goes offline too", describe_offline(&offline)))
+    }
+}
+
+/// Returns the warnings that [`summary`] and [`describe_tolerance`] do not already cover.
+pub fn other_warnings(view: &ClusterView) -> Vec<&str> {
+    let covered = availability_warning(view);
+    view.warnings.iter().filter(|it| Some(*it) != covered.as_ref()).map(String::as_str).collect()
+}
+
+fn is_removed(view: &ClusterView) -> bool {
+    !view.members.is_empty() && view.members.iter().all(|member| member.name != view.node)
+}
+
+fn quorum(view: &ClusterView) -> usize {
+    usize::try_from(view.quorum).unwrap_or(usize::MAX)
+}
+
+/// Returns the names of the voters that are online, and of those that are not.
+fn voters(view: &ClusterView) -> (Vec<&str>, Vec<&str>) {
+    let all = || view.members.iter().filter(|member| member.role == Role::Voter);
+    let is_up = |member: &&MemberView| member.state == MemberState::Up;
+    (names(all().filter(is_up)), names(all().filter(|member| !is_up(member))))
 }
 
 fn names<'a>(members: impl Iterator<Item = &'a MemberView>) -> Vec<&'a str> {
     members.map(|member| member.name.as_str()).collect()
 }
 
-/// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
-/// has one machine, or already lacks a quorum.
-///
-/// "With notice" means `nexus down` or a sleep that the system announces: the sole vote then moves
-/// to a machine that stays online.
-pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
-    let up = |role: Role| {
-        let up = view.members.iter().filter(|member| member.state == MemberState::Up);
-        up.filter(|member| member.role == role).map(|it| it.name.as_str()).collect::<Vec<_>>()
-    };
-    let (voters, learners) = (up(Role::Voter), up(Role::Learner));
-    let is_enough = voters.len() >= usize::try_from(view.quorum).unwrap_or(usize::MAX);
-    if view.members.len() < 2 || view.stale == Some(true) || !is_enough {
-        return None;
-    }
-    let named = join_names(&voters, "and");
-    let spare = match view.tolerance {
-        0 => None,
-        1 => Some(format!("one of {named}")),
-        more => Some(format!("{more} of {named}")),
-    };
-    let has_spare = spare.is_some();
-    let has_heir = view.members.iter().any(|member| {
-        member.state == MemberState::Up && member.role == Role::Learner && !member.never_votes
-    });
-    let free =
-        (!learners.is_empty()).then(|| join_names(&learners, "and")).into_iter().chain(spare);
-    let free = free.collect::<Vec<_>>().join(", and ");
-    let free = if free.is_empty() { "nobody".to_owned() } else { free };
-    Some(if has_spare {
-        format!("may go at any time: {free}")
-    } else if voters.len() == 1 && has_heir {
-        format!("may go at any time: {free}; only with notice: {named}")
+fn blocked_cause(view: &ClusterView, offline: &[&str]) -> String {
+    // With a sole voter, most machines may well be reachable.
+    if view.quorum == 1 {
+        describe_offline(offline)
     } else {
-        format!("may go at any time: {free}; must stay: {named}")
-    })
+        "no majority of the machines is reachable".to_owned()
+    }
+}
+
+fn describe_offline(names: &[&str]) -> String {
+    let verb = if names.len() > 1 { "are" } else { "is" };
+    format!("{} {verb} offline", join_names(names, "and"))
 }
 
 /// The health of the cluster.
@@ -156,38 +196,44 @@ mod tests {
         let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
         let (far, copy, d) = (("lap", Learner, Up), ("copy", Learner, Up), ("d", Learner, Up));
         let gone = |name| (name, Voter, Down);
-        let three = "All is well: any one of 3 machines may go.";
-        for (tolerance, members, level, text, may_go) in [
-            (0, vec![desk], HealthLevel::Good, "All is well: desk is the only machine.", ""),
-            (0, vec![desk, far], HealthLevel::Good, "All is well.", "lap; only with notice: desk"),
-            (0, vec![desk, copy], HealthLevel::Good, "All is well.", "copy; must stay: desk"),
+        let (two, three) = ("Healthy: 2 machines online.", "Healthy: 3 machines online.");
+        let good = HealthLevel::Good;
+        for (tolerance, members, level, text, can_go) in [
+            (0, vec![desk], good, "Healthy: 1 machine online.", ""),
+            (
+                0,
+                vec![desk, far],
+                good,
+                two,
+                "lap can go offline at any time, desk only by a clean shutdown or sleep.",
+            ),
+            (0, vec![desk, copy], good, two, "copy can go offline, but desk must stay online."),
             (
                 0,
                 vec![desk, ("lap", Learner, Asleep)],
-                HealthLevel::Good,
-                "All is well.",
-                "nobody; must stay: desk",
+                good,
+                "Healthy: 1 of 2 machines online.",
+                "desk must stay online.",
             ),
-            (1, vec![desk, bx, lap], HealthLevel::Good, three, "one of desk, box and lap"),
+            (1, vec![desk, bx, lap], good, three, "Any one can go offline."),
             (
                 1,
                 vec![desk, bx, lap, d],
-                HealthLevel::Good,
-                "All is well.",
-                "d, and one of desk, box and lap",
+                good,
+                "Healthy: 4 machines online.",
+                "d can go offline, and so can any one of desk, box and lap.",
             ),
             (
                 0,
                 vec![desk, bx, gone("lap")],
                 HealthLevel::Fair,
-                "Writing works without lap.",
-                "nobody; must stay: desk and box",
+                "Writes work without lap: 2 of 3 machines online.",
+                "desk and box must stay online.",
             ),
         ] {
             let view = cluster(tolerance, &members);
             assert_eq!(summary(&view), (level, text.to_owned()));
-            let may_go = (!may_go.is_empty()).then(|| format!("may go at any time: {may_go}"));
-            assert_eq!(describe_tolerance(&view), may_go, "{text}");
+            assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
         }
     }
 
@@ -197,24 +243,25 @@ mod tests {
         use Role::Voter;
         let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
         let gone = |name| (name, Voter, Down);
+        let blocked = |needed: &str| {
+            format!(
+                "Writes are blocked: no majority of the machines is reachable. Start or wake \
+                 {needed}, or check the network."
+            )
+        };
+        let sole = "Writes are blocked: box is offline. Start or wake box, or check the network.";
         for (members, text) in [
-            (
-                vec![desk, gone("box"), ("lap", Voter, Asleep)],
-                "Writing is blocked: wake box or lap, or check the network.",
-            ),
-            (vec![desk, gone("box")], "Writing is blocked: wake box, or check the network."),
-            (
-                vec![desk, bx, gone("a"), gone("b"), gone("c")],
-                "Writing is blocked: wake a, b or c, or check the network.",
-            ),
-            (vec![bx], "This machine is no longer a member of the cluster."),
+            (vec![desk, gone("box"), ("lap", Voter, Asleep)], blocked("box or lap")),
+            (vec![desk, gone("box")], blocked("box")),
+            (vec![desk, bx, gone("a"), gone("b"), gone("c")], blocked("a, b or c")),
+            (vec![("desk", Role::Learner, Up), gone("box")], sole.to_owned()),
+            (vec![bx], "This machine was removed from the cluster.".to_owned()),
         ] {
-            let view = cluster(0, &members);
-            assert_eq!(summary(&view), (HealthLevel::Bad, text.to_owned()));
+            assert_eq!(summary(&cluster(0, &members)), (HealthLevel::Bad, text));
         }
         let cut_off = ClusterView { stale: Some(true), ..cluster(1, &[desk, bx, lap]) };
         let (level, text) = summary(&cut_off);
-        assert_eq!((level, text.contains("no leader answers")), (HealthLevel::Bad, true), "{text}");
+        assert_eq!((level, text.contains("does not answer")), (HealthLevel::Bad, true), "{text}");
         assert!(is_electing(&cut_off) && !is_electing(&cluster(1, &[desk, bx, lap])));
     }
 }

@@ -49,13 +49,15 @@ pub fn local_time(millis: u64) -> String {
 
 /// Describes the age of a stale read. `as_of` is a timestamp, or the reason why there is none.
 pub fn stale_notice(as_of: Option<&str>) -> String {
-    let Some(as_of) = as_of else {
-        return "this is the last that this node knew, and its age is not known".to_owned();
-    };
-    let shown = as_of.split(' ').map(local_text).collect::<Vec<_>>().join(" ");
-    match as_of.parse::<jiff::Timestamp>() {
-        Ok(_) => format!("this is what this node knew at {shown}"),
-        Err(_words) => format!("this is the last that this node knew, and its age is {shown}"),
+    let as_of = as_of.unwrap_or_default();
+    if let Ok(stamp) = as_of.parse::<jiff::Timestamp>() {
+        return format!("showing this machine's data as of {}", local(stamp));
+    }
+    let notice = "showing this machine's data, which may be outdated";
+    // The reason ends with the time of the last log entry, if there is one.
+    match as_of.rsplit(' ').next().and_then(|word| word.parse::<jiff::Timestamp>().ok()) {
+        Some(stamp) => format!("{notice} (last change: {})", local(stamp)),
+        None => notice.to_owned(),
     }
 }
 

@@ -202,13 +202,10 @@ fn stale_warning_works_with_and_without_a_time() {
     let time = "2026-12-01T04:00:00.007Z";
     let local = local_text(time);
     assert_ne!(local, time);
-    assert_eq!(stale_notice(Some(time)), format!("this is what this node knew at {local}"));
-    let words = "not known since this node's start; its last entry is of";
-    assert_eq!(
-        stale_notice(Some(&format!("{words} {time}"))),
-        format!("this is the last that this node knew, and its age is {words} {local}")
-    );
-    let bare = "this is the last that this node knew, and its age is not known";
+    assert_eq!(stale_notice(Some(time)), format!("showing this machine's data as of {local}"));
+    let bare = "showing this machine's data, which may be outdated";
+    let reason = format!("not known since this node's start; its last entry is of {time}");
+    assert_eq!(stale_notice(Some(&reason)), format!("{bare} (last change: {local})"));
     assert_eq!(stale_notice(None), bare);
 }
 

@@ -6,7 +6,7 @@ use nexus_contract::http::{
     ClusterView, InviteList, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
 };
 use nexus_node_admin::{invites, status};
-use nexus_node_format::health::{HealthLevel, describe_tolerance, summary};
+use nexus_node_format::health::{HealthLevel, describe_tolerance, other_warnings, summary};
 use nexus_node_format::versions;
 
 use crate::layout::View;
@@ -40,9 +40,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             @if let Some(text) = describe_tolerance(&cluster) { br; (text) }
         }
         (members(&cluster))
-        @if !cluster.warnings.is_empty() {
+        @if !other_warnings(&cluster).is_empty() {
             h2 { "To know" }
-            ul { @for warning in &cluster.warnings { li { (warning) } } }
+            ul { @for warning in other_warnings(&cluster) { li { (warning) } } }
         }
         h2 { "Add a machine" }
         @if cluster.members.len() < 3 {

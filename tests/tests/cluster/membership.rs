@@ -355,7 +355,7 @@ async fn node_without_quorum_is_unready_and_reports_staleness() {
     for (verb, code) in [(latest, 0), (&["status"], 4)] {
         let ended = two.nexus(verb).await;
         assert_eq!(ended.code(), code, "{verb:?}: {ended}");
-        let words = "answers: this is what this node knew at 20";
+        let words = ": showing this machine's data as of 20";
         assert!(ended.stderr.contains(words), "{verb:?}: {ended}");
     }
     // After a start it has heard nobody yet.
@@ -365,8 +365,7 @@ async fn node_without_quorum_is_unready_and_reports_staleness() {
     for (verb, code) in [(latest, 0), (&["status"], 4)] {
         let ended = two.nexus(verb).await;
         assert_eq!(ended.code(), code, "{verb:?}: {ended}");
-        let words = "answers: this is the last that this node knew, and its age is not known \
-                     since this node's start; its last entry is of 20";
+        let words = ": showing this machine's data, which may be outdated (last change: 20";
         assert!(ended.stderr.contains(words), "{verb:?}: {ended}");
     }
     let status = two.status().await;

@@ -67,7 +67,7 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     assert_eq!((&posted["ok"], &posted["state"]), (&json!(true), &json!("queued-local")));
     assert!(posted.get("messageId").is_none(), "{posted}");
     assert_eq!(receipt(&one, &a, &first).await["state"], "queued-local");
-    assert!(warnings(&one).await.contains("3 messages wait on this machine"));
+    assert!(warnings(&one).await.contains("3 messages queued on this machine"));
 
     // Nothing of it is lost with the process.
     one.kill();

@@ -39,7 +39,7 @@ async fn process_on_a_crashed_nodes_port_gets_no_secrets() {
     let received = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
     let message = r#"{"message": "a secret"}"#;
     for (arguments, words) in [
-        (&["status"][..], "never shut down properly"),
+        (&["status"][..], "crashed or was killed"),
         (&["down"], "does not prove that it is the node"),
         (&["call", "send_message", message], "does not prove that it is the node"),
     ] {

@@ -196,7 +196,7 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
     let mut two = Node::join("two", &one, &["--voter"]).await;
     wait::until("a second copy", TIMEOUT, async || {
         let warnings = one.status().await["warnings"].to_string();
-        if warnings.contains("is on the disk of") { Err(warnings) } else { Ok(()) }
+        if warnings.contains("are stored only on") { Err(warnings) } else { Ok(()) }
     })
     .await;
     let mut answered = BTreeSet::new();
@@ -230,7 +230,7 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
     one.start(&["--seed", &seed]).await;
     wait::until("a hint", TIMEOUT, async || {
         let warnings = one.status().await["warnings"].to_string();
-        let says = warnings.contains("two has founded another cluster")
+        let says = warnings.contains("two has started a separate cluster")
             && warnings.contains("run `nexus invite` on two");
         if says { Ok(()) } else { Err(warnings) }
     })

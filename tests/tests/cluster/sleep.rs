@@ -162,7 +162,11 @@ async fn either_of_two_machines_can_sleep() {
         wait::until("a second copy", TIMEOUT, async || {
             let status = stays.0.status().await;
             let warnings = status["warnings"].to_string();
-            if warnings.contains("is on the disk of") { Err(format!("{status:#}")) } else { Ok(()) }
+            if warnings.contains("are stored only on") {
+                Err(format!("{status:#}"))
+            } else {
+                Ok(())
+            }
         })
         .await;
         goes.1.suspend().await;
@@ -214,7 +218,7 @@ async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
         let (here, there) = (one.0.status().await, two.0.status().await);
         let is_well = here["leader"] == there["leader"] && here["leader"].is_string();
         let up = here["members"].as_array().unwrap().iter().all(|it| it["state"] == "up");
-        let is_safe = !here["warnings"].to_string().contains("is on the disk of");
+        let is_safe = !here["warnings"].to_string().contains("are stored only on");
         if is_well && up && is_safe { Ok(text(&here["leader"])) } else { Err(format!("{here:#}")) }
     })
     .await;
@@ -235,7 +239,8 @@ async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
     let [decides, other] = leader_first(pair).await;
     let shown = decides.0.nexus(&["status"]).await.success().stdout;
     let (free, held) = (other.0.name(), decides.0.name());
-    let said = format!("may go at any time: {free}; only with notice: {held}");
+    let said =
+        format!("{free} can go offline at any time, {held} only by a clean shutdown or sleep");
     assert!(shown.contains(&said), "{shown}");
     other.0.freeze();
     let answer = write_one(&decides.0, "may go at any time").await.unwrap();

@@ -51,7 +51,7 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     assert_ne!(before, after);
 
     // The status names the outdated machine, and the command to run there.
-    let advice = format!("desk runs an older nexus than {after}: type `nexus upgrade` there");
+    let advice = format!("desk runs an older nexus than {after}: run `nexus upgrade` there");
     wait::until("the advice", TIMEOUT, async || {
         let shown = lap.nexus(&["status"]).await;
         if shown.stderr.contains(&advice) { Ok(()) } else { Err(shown.to_string()) }

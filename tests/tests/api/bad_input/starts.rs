@@ -361,7 +361,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
     refused(&kept, 1, &["authority.key", "authority.crt", "--force", "nothing was done"]);
     assert!(!kept.stderr.contains("hint: "), "{kept}");
     let warnings = second.status().await["warnings"].to_string();
-    assert!(warnings.contains("first alone holds the key"), "{warnings}");
+    assert!(warnings.contains("only first has the key"), "{warnings}");
     let third = Node::join("third", &first, &["--voter"]).await;
     let fourth = Node::join("fourth", &first, &["--voter"]).await;
     wait::until("three voters and signers", TIMEOUT, async || {
@@ -379,7 +379,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
     drop(first);
     let fifth = Node::join("fifth", &fourth, &["--learner"]).await;
     let warnings = fifth.status().await["warnings"].to_string();
-    assert!(!warnings.contains("holds the key"), "{warnings}");
+    assert!(!warnings.contains("the key that lets"), "{warnings}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

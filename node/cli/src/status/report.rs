@@ -1,0 +1,186 @@
+//! The text of `nexus status`, computed from the cluster's view without any I/O.
+
+use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
+use nexus_node_format::health::{self, HealthLevel};
+use nexus_node_format::time::{local_text, local_times, stale_notice};
+
+use crate::out::Out;
+
+const COLUMNS: [&str; 8] = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
+const THIRD_MACHINE_HINT: &str =
+    "with three machines, any one can go offline: add one with `nexus invite --voter`";
+
+/// The parts of the output, in the order in which they are printed.
+#[derive(Debug)]
+pub(super) struct Report {
+    pub(super) level: HealthLevel,
+    headline: String,
+    /// The Raft details, under `--verbose`.
+    details: Option<String>,
+    header: Vec<&'static str>,
+    rows: Vec<Vec<String>>,
+    warnings: Vec<String>,
+    hint: Option<&'static str>,
+}
+
+impl Report {
+    /// Describes a cluster.
+    pub(super) fn new(view: &ClusterView, verbose: bool) -> Self {
+        let (level, summary) = health::summary(view);
+        let headline = match health::describe_tolerance(view) {
+            Some(tolerance) => format!("{summary} {tolerance}"),
+            None => summary,
+        };
+        let has_lag = view.members.iter().any(|member| member.lag > Some(0));
+        let is_shown = |column: &str| match column {
+            "ID" | "ROLE" => verbose,
+            "LAG" => verbose || has_lag,
+            _ => true,
+        };
+        let row = |member: &MemberView| -> Vec<String> {
+            let cells = COLUMNS.into_iter().zip(cells(member, view));
+            cells.filter(|(column, _)| is_shown(column)).map(|(_, cell)| cell).collect()
+        };
+        let stale = (view.stale == Some(true)).then(|| stale_notice(view.as_of.as_deref()));
+        let stale = stale.map(|notice| format!("the cluster does not answer: {notice}"));
+        let others = health::other_warnings(view).into_iter().map(local_times);
+        let is_pair = level == HealthLevel::Good && view.members.len() == 2;
+        Self {
+            level,
+            headline,
+            details: verbose.then(|| details(view)),
+            header: COLUMNS.into_iter().filter(|column| is_shown(column)).collect(),
+            rows: view.members.iter().map(row).collect(),
+            warnings: stale.into_iter().chain(others).collect(),
+            hint: is_pair.then_some(THIRD_MACHINE_HINT),
+        }
+    }
+
+    /// Prints the report.
+    pub(super) fn print(self, out: &mut Out) {
+        out.health(self.level, &self.headline);
+        if let Some(details) = &self.details {
+            out.line(details);
+        }
+        out.line("");
+        out.table(&self.header, self.rows);
+        for warning in &self.warnings {
+            out.warning(warning);
+        }
+        if let Some(hint) = self.hint {
+            out.hint(hint);
+        }
+    }
+}
+
+fn details(view: &ClusterView) -> String {
+    // In a stale view, the last known leader may be gone.
+    let leader = view.leader.as_deref().filter(|_| view.stale != Some(true)).unwrap_or("none");
+    // A removed node has no name.
+    let own = view.node.strip_prefix("node ").unwrap_or(&view.node);
+    let ClusterView { cluster, term, applied, .. } = view;
+    format!("cluster {cluster}, node {own}, leader {leader}, term {term}, applied {applied}")
+}
+
+/// Returns a machine's cell for each of the [`COLUMNS`].
+fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
+    let role = match member.role {
+        Role::Voter => "voter",
+        Role::Learner => "learner",
+    };
+    let state = match member.state {
+        MemberState::Up => "online",
+        MemberState::Asleep => "asleep",
+        MemberState::Down => "offline",
+        MemberState::Joining => "joining",
+    };
+    let mark = if member.name == view.node { " (this machine)" } else { "" };
+    [
+        member.id.to_string(),
+        format!("{}{mark}", member.name),
+        role.to_owned(),
+        state.to_owned(),
+        member.since.as_deref().map_or("-".to_owned(), local_text),
+        member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
+        member.version.clone(),
+        member.addresses.join(" "),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use MemberState::{Down, Up};
+    use Role::{Learner, Voter};
+
+    use super::*;
+
+    /// Returns the view of `desk`, with the availability warning that its node would add.
+    fn cluster(machines: &[(&str, Role, MemberState)]) -> ClusterView {
+        let member = |(&(name, role, state), id): (&(&str, Role, MemberState), u64)| MemberView {
+            id,
+            name: name.to_owned(),
+            role,
+            state,
+            addresses: vec![format!("10.0.0.{id}:5689")],
+            version: "1.0.0".to_owned(),
+            lag: (state == Up).then_some(0),
+            since: None,
+            clock_ahead_millis: None,
+            never_votes: false,
+        };
+        let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
+        let quorum = voters().count() / 2 + 1;
+        let up = voters().filter(|(_, _, state)| *state == Up).count();
+        let mut view = ClusterView {
+            cluster: "c1".to_owned(),
+            node: "desk".to_owned(),
+            leader: Some("desk".to_owned()),
+            term: 2,
+            applied: 40,
+            quorum: u32::try_from(quorum).unwrap(),
+            tolerance: u32::try_from(up.saturating_sub(quorum)).unwrap(),
+            members: machines.iter().zip(1..).map(member).collect(),
+            founder: None,
+            signers: Vec::new(),
+            moved_on: Vec::new(),
+            stale: (up < quorum).then_some(true),
+            as_of: None,
+            time_ahead_millis: 0,
+            differs: None,
+            queued: 0,
+            warnings: Vec::new(),
+        };
+        view.warnings = health::availability_warning(&view).into_iter().collect();
+        view
+    }
+
+    fn text(title: &str, view: &ClusterView, verbose: bool) -> String {
+        let report = Report::new(view, verbose);
+        let mut lines = vec![format!("# {title}: {:?}", report.level), report.headline];
+        lines.extend(report.details);
+        lines.push(report.header.join(" | "));
+        lines.extend(report.rows.iter().map(|row| row.join(" | ")));
+        lines.extend(report.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.extend(report.hint.map(|hint| format!("hint: {hint}")));
+        lines.join("\n")
+    }
+
+    #[test]
+    fn status_text_matches_its_snapshot() {
+        let (desk, lap, server) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
+        let offline = |name| (name, Voter, Down);
+        let mut three = cluster(&[desk, lap, server]);
+        let mut all = vec![
+            text("one machine", &cluster(&[desk]), false),
+            text("two machines", &cluster(&[desk, ("lap", Learner, Up)]), false),
+            text("three machines", &three, false),
+            text("one offline", &cluster(&[desk, lap, offline("box")]), false),
+            text("no majority", &cluster(&[desk, offline("lap"), offline("box")]), false),
+        ];
+        three.warnings.push("lap runs an older nexus".to_owned());
+        all.push(text("verbose, with a warning", &three, true));
+        insta::with_settings!({snapshot_path => "snapshots"}, {
+            insta::assert_snapshot!("status", all.join("\n\n"));
+        });
+    }
+}
