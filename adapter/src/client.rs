@@ -50,6 +50,8 @@ pub enum ClientError {
         maybe_executed: bool,
         /// True if the user gave the address, so that it may not belong to this data folder's node.
         address_given: bool,
+        /// True if the node was stopped or never started, which needs no further explanation.
+        is_stopped: bool,
         /// The command that starts the node.
         up: String,
     },
@@ -74,6 +76,7 @@ impl ClientError {
                 reason,
                 maybe_executed: false,
                 address_given,
+                is_stopped,
                 up,
             } => {
                 let fix = if address_given {
@@ -81,8 +84,11 @@ impl ClientError {
                 } else {
                     format!("start it with: {up}")
                 };
-                let text =
-                    format!("the local node is not reachable ({place}): {reason}; {consequence}");
+                let text = if is_stopped {
+                    format!("nexus is not running; {consequence}")
+                } else {
+                    format!("the local node is not reachable ({place}): {reason}; {consequence}")
+                };
                 ApiError::new(ErrorCode::NodeUnreachable, text).with_hint(Hint::text(fix))
             }
             ClientError::NotReachable { place, reason, maybe_executed: true, .. } => {
@@ -446,7 +452,8 @@ impl LocalNode {
     ) -> ClientError {
         let address_given = self.source.endpoint.is_some();
         let (reason, up) = (reason.into(), self.source.up_command());
-        ClientError::NotReachable { place, reason, maybe_executed, address_given, up }
+        let is_stopped = self.source.is_stopped();
+        ClientError::NotReachable { place, reason, maybe_executed, address_given, is_stopped, up }
     }
 }
 

@@ -141,6 +141,14 @@ impl EndpointSource {
         holder(&self.data).is_some_and(|holder| holder.http.as_deref() == Some(url))
     }
 
+    /// Returns whether the data folder's node was stopped or never started, as opposed to one that
+    /// crashed, hangs or is starting.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.endpoint.is_none()
+            && matches!(self.data.join(ENDPOINT_FILE).try_exists(), Ok(false))
+            && holder(&self.data).is_none()
+    }
+
     /// Returns the address or endpoint file of this source, for messages.
     pub fn location(&self) -> String {
         match &self.endpoint {

@@ -298,7 +298,7 @@ async fn an_unreachable_node_is_reported_with_what_to_do() {
     let result = client.call("send_message", json!({"message": "x"})).await;
     assert_eq!(result["isError"], true);
     let actual = text(&result).to_owned();
-    assert!(actual.starts_with("node_unreachable: the local node is not reachable"), "{actual}");
+    assert!(actual.starts_with("node_unreachable: nexus is not running"), "{actual}");
     assert!(actual.contains("nothing was done") && actual.contains("nexus up"), "{actual}");
 
     // A killed node leaves the address of a port where nobody listens.

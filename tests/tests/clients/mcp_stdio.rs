@@ -212,7 +212,7 @@ async fn call_without_a_node_fails_as_unreachable() {
     assert_eq!(result["isError"], true);
     let said = text(&result);
     assert!(said.starts_with("node_unreachable: ") && said.contains("nexus up"), "{said}");
-    assert!(said.contains("not reachable") && said.contains("nothing was done"), "{said}");
+    assert!(said.contains("is not running") && said.contains("nothing was done"), "{said}");
     mcp.close().await;
 }
 
