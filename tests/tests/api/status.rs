@@ -1,4 +1,4 @@
-//! The JSON output of `nexus status`.
+//! The JSON output of `nexus status`, and `nexus logs`.
 
 use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
@@ -18,4 +18,13 @@ async fn status_prints_the_json_of_its_routes() {
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_shows_the_log_of_a_detached_node() {
+    let node = Node::bootstrap("desk").await;
+    // This is where `nexus up --detach` sends the node's standard error.
+    std::fs::write(format!("{}.log", node.data().display()), "first\nsecond\n").unwrap();
+    let shown = node.nexus(&["logs", "-n", "1"]).await.success();
+    assert_eq!(shown.stdout, "second\n", "{shown}");
 }

@@ -151,26 +151,11 @@ impl Manager {
 
     /// Returns the command that shows the log.
     pub(super) fn log(&self, lines: u32, follows: bool, file: &Path) -> Command {
-        let lines = lines.to_string();
-        let mut command = match self.kind {
-            Kind::Systemd { is_system } => {
-                let mut command = Command::new("journalctl");
-                let unit = if is_system { "--unit" } else { "--user-unit" };
-                command.args([unit, UNIT, "--output", "cat", "--no-pager", "--lines", &lines]);
-                command
-            }
-            Kind::Launchd { .. } => {
-                let mut command = Command::new("tail");
-                command.args(["-n", &lines]);
-                command
-            }
-        };
-        if follows {
-            command.arg("-f");
-        }
-        if let Kind::Launchd { .. } = self.kind {
-            command.arg(file);
-        }
+        let Kind::Systemd { is_system } = self.kind else { return tail(lines, follows, file) };
+        let unit = if is_system { "--unit" } else { "--user-unit" };
+        let mut command = Command::new("journalctl");
+        command.args([unit, UNIT, "--output", "cat", "--no-pager", "--lines", &lines.to_string()]);
+        command.args(follows.then_some("-f"));
         command
     }
 
@@ -188,6 +173,13 @@ impl Manager {
         let scope = if self.is_system() { "--system" } else { "--user" };
         run("systemctl", &[&[scope], arguments].concat())
     }
+}
+
+/// Returns the command that shows the end of a log file.
+pub(super) fn tail(lines: u32, follows: bool, file: &Path) -> Command {
+    let mut command = Command::new("tail");
+    command.args(["-n", &lines.to_string()]).args(follows.then_some("-f")).arg(file);
+    command
 }
 
 /// Returns the `Library` folder of the machine or of this user, on macOS.
