@@ -62,6 +62,7 @@ fn parse(words: &[String]) -> Result<RemindInput, Failure> {
     let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));
     let ends_well = |at: &[String]| at.last().is_some_and(|last| !when::FILLERS.contains(&&**last));
     let found = parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_valid(&at.join(" ")));
+    let found = found.filter(|(at, text)| !when::is_cut_short(&at.join(" "), &text.join(" ")));
     let Some((at, text)) = found else {
         let usage = "say whom, when and what, such as: nexus remind me at 15:30 call the printer";
         return Err(Failure::Usage(usage.to_owned()));

@@ -8,6 +8,17 @@ use nexus_domain::command::board::TimeSpec;
 /// Prepositions that are ignored in a time.
 pub const FILLERS: [&str; 3] = ["in", "at", "on"];
 
+/// The time of day for a day that is given without one.
+const DEFAULT_CLOCK: &str = "9:00";
+
+/// Returns whether `rest` seems to continue the time `given` with an invalid time of day, as in
+/// `tomorrow` and `at 5 call the bank`. The default time of day would then be a surprise.
+pub fn is_cut_short(given: &str, rest: &str) -> bool {
+    let is_day = !given.contains(|letter: char| letter.is_ascii_digit());
+    let first = rest.split_whitespace().find(|word| !FILLERS.contains(word));
+    is_day && first.is_some_and(|word| word.starts_with(|letter: char| letter.is_ascii_digit()))
+}
+
 /// Returns whether a text is a valid time or duration.
 pub fn is_valid(text: &str) -> bool {
     moment(text, 0, TimeZone::UTC).is_some()
@@ -34,12 +45,13 @@ pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<TimeSpec> {
     Some(TimeSpec { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
 }
 
-/// Returns the next occurrence of a time of day, which a day may precede or follow.
+/// Returns the next occurrence of a time of day, which a day may precede or follow. A future day
+/// alone means [`DEFAULT_CLOCK`].
 fn next(text: &str, now: DateTime) -> Option<DateTime> {
     let (first, last) = (text.split_once(' '), text.rsplit_once(' '));
-    let mut readings =
-        [Some(("", text)), first, last.map(|(clock, day)| (day, clock))].into_iter().flatten();
-    readings.find_map(|(day, clock)| {
+    let day_alone = (!["", "today"].contains(&text)).then_some((text, DEFAULT_CLOCK));
+    let readings = [Some(("", text)), first, last.map(|(clock, day)| (day, clock)), day_alone];
+    readings.into_iter().flatten().find_map(|(day, clock)| {
         let time = time_of_day(clock)?;
         let week = now.date().series(Span::new().days(1)).take(8);
         let mut week = week.map(|date| date.to_datetime(time));
@@ -85,6 +97,8 @@ mod tests {
             ("9:00", "31T07:00"),
             ("tomorrow at 15:30", "31T13:30"),
             ("15:30 tomorrow", "31T13:30"),
+            ("tomorrow", "31T07:00"),
+            ("on Sunday", "31T07:00"),
             ("3:30 pm", "30T13:30"),
             ("today 3PM", "30T13:00"),
             ("9 a.m. on Sunday", "31T07:00"),
@@ -100,6 +114,14 @@ mod tests {
         {
             assert_eq!(read(given), None, "{given}");
         }
+    }
+
+    #[test]
+    fn default_time_does_not_replace_an_invalid_one() {
+        assert!(is_cut_short("tomorrow", "at 5 call the bank"));
+        assert!(!is_cut_short("tomorrow", "call the bank at 5"));
+        assert!(!is_cut_short("tomorrow 9:00", "2 things"));
+        assert_eq!((read("today"), read("tomorrow 25:00")), (None, None));
     }
 
     proptest::proptest! {
