@@ -6,9 +6,10 @@ mod clocks;
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
 use nexus_contract::agents::AgentKind;
+use nexus_contract::conversations::PeersOutput;
 use nexus_contract::hook::HookStatus;
 use nexus_contract::http::{
-    ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, Role,
+    ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
 use nexus_node_config::VERSION;
 use nexus_vendors::install::{self, Setup};
@@ -60,8 +61,12 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
             found.extend(clients::check(client, &setup, &project));
         }
     }
-    let status: Option<HookStatus> = node.get(PATH_HOOK).await.ok();
-    found.extend(status.iter().flat_map(|status| clients::conversations(status, &setup)));
+    if let Ok(status) = node.get::<HookStatus>(PATH_HOOK).await {
+        let peers = node.get::<PeersOutput>(&format!("{PATH_PEERS}?includeOffline=true")).await;
+        // Without names, the findings show ids.
+        let peers = peers.map(|output| output.peers).unwrap_or_default();
+        found.extend(clients::conversations(&status, &peers, &setup));
+    }
     show(&found, out);
     let is_bad = found.iter().any(|finding| finding.severity == Severity::Bad);
     Ok(if is_bad { Exit::Failed } else { Exit::Done })

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_adapter::doctor::{self, Finding};
 use nexus_contract::agents::AgentKind;
+use nexus_contract::conversations::Profile;
 use nexus_contract::hook::{ConversationHookStatus, HookStatus, WaitKind};
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, Duplicate, Setup};
@@ -97,21 +98,24 @@ fn command(client: VendorRef, folder: &Path, setup: &Setup) -> String {
 }
 
 /// Reports how each conversation can be woken.
-pub(super) fn conversations(status: &HookStatus, setup: &Setup) -> Vec<Finding> {
-    status.conversations.iter().map(|one| conversation(one, setup)).collect()
+pub(super) fn conversations(status: &HookStatus, peers: &[Profile], setup: &Setup) -> Vec<Finding> {
+    status.conversations.iter().map(|one| conversation(one, peers, setup)).collect()
 }
 
-fn conversation(status: &ConversationHookStatus, setup: &Setup) -> Finding {
-    let id = &status.id;
+fn conversation(status: &ConversationHookStatus, peers: &[Profile], setup: &Setup) -> Finding {
+    let peer = peers.iter().find(|peer| peer.id == status.id);
+    let name = peer.map_or(&status.id, |peer| &peer.name);
     match status.waits {
-        Some(WaitKind::Monitor) => Finding::good(format!("{id} is woken by its monitor")),
-        Some(WaitKind::Idle) => Finding::good(format!("{id} is woken by its hook")),
-        Some(WaitKind::Listen) => Finding::good(format!("{id} listens")),
+        Some(WaitKind::Monitor) => {
+            Finding::good(format!("messages wake {name} through its monitor"))
+        }
+        Some(WaitKind::Idle) => Finding::good(format!("messages wake {name} through its hook")),
+        Some(WaitKind::Listen) => Finding::good(format!("{name} is waiting for messages")),
         None if status.is_working => {
-            Finding::good(format!("{id} is working, and hears of news at its next step"))
+            Finding::good(format!("{name} is working, and sees new messages at its next step"))
         }
         None => {
-            let text = format!("nothing wakes {id}: it hears of news at its next prompt");
+            let text = format!("messages cannot wake {name}: it sees them at its next prompt");
             Finding::warning(text, wake_fix(status.client, setup))
         }
     }

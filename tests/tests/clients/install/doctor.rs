@@ -195,7 +195,7 @@ async fn doctor_does_not_suggest_reinstalling_an_installed_client() {
     for (client, words) in
         [("claude", "claude --continue"), ("codex", "codex app-server daemon start")]
     {
-        let nothing = format!("nothing wakes {client}:1");
+        let nothing = format!("messages cannot wake {client}:1");
         let fix = format!("nexus install {client}, then start it anew");
         assert_eq!(finding(&doctor().await, &nothing), says("warning", &fix));
         let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.success();
