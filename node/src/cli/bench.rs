@@ -28,7 +28,7 @@ Examples:
   nexus bench scale                                       reads on a full and a near-empty node
   nexus bench file                                        a large file during a chat
   nexus bench wake --idle 0                               hooks, and messages that wake
-  nexus bench lids                                        the leader is killed; idle nodes";
+  nexus bench failover                                    leader failures, and idle nodes";
 
 const SCALE_AFTER_HELP: &str = "\
 Runs two nodes on loopback: one holds a page of everything, the other 100,000 messages, 1,000
@@ -115,8 +115,9 @@ enum Benchmark {
     File(FileArgs),
     /// Measure hooks, how soon a message wakes a conversation, and what idle ones cost
     Wake(WakeArgs),
-    /// Measure how long nobody writes when the leader goes, and what idle nodes use
-    Lids(FailoverArgs),
+    /// Measure how long writes pause when the leader fails, and what idle nodes use
+    #[command(alias = "lids")]
+    Failover(FailoverArgs),
 }
 
 impl BenchArgs {
@@ -126,7 +127,7 @@ impl BenchArgs {
             Some(Benchmark::Scale(args)) => args.targets.json,
             Some(Benchmark::File(args)) => args.targets.json,
             Some(Benchmark::Wake(args)) => args.targets.json,
-            Some(Benchmark::Lids(args)) => args.targets.json,
+            Some(Benchmark::Failover(args)) => args.targets.json,
             None => self.json,
         }
     }
@@ -148,7 +149,7 @@ async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(Benchmark::Scale(args)) => return scale(args, out).await,
         Some(Benchmark::File(args)) => return file(args, out).await,
         Some(Benchmark::Wake(args)) => return wake(args, out).await,
-        Some(Benchmark::Lids(args)) => return failover(args, out).await,
+        Some(Benchmark::Failover(args)) => return failover(args, out).await,
         None => {}
     }
     let options = options(&args)?;
@@ -305,7 +306,7 @@ async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
-/// Arguments of `nexus bench lids`.
+/// Arguments of `nexus bench failover`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct FailoverArgs {
     /// How often to kill the leader

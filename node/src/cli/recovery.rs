@@ -66,8 +66,9 @@ pub(crate) struct RecoverArgs {
     /// Do it; without this, it only says what would happen
     #[arg(long)]
     yes: bool,
-    /// Leave out what this machine never heard to be agreed on; it may have been answered
-    #[arg(long)]
+    /// Discard the last writes that this machine never saw confirmed, although some of them may
+    /// have been acknowledged
+    #[arg(long = "drop-unconfirmed", alias = "drop-tail")]
     drop_tail: bool,
     #[command(flatten)]
     target: FolderArgs,

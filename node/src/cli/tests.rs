@@ -198,6 +198,18 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
 }
 
 #[test]
+fn old_spellings_of_operational_commands_mean_the_same() {
+    for (old, new) in [
+        ("nexus up --log json", "nexus up --log-format json"),
+        ("nexus recover --yes --drop-tail", "nexus recover --yes --drop-unconfirmed"),
+        ("nexus bench lids --kills 1", "nexus bench failover --kills 1"),
+        ("nexus open shut 1f3a09c2", "nexus open revoke 1f3a09c2"),
+    ] {
+        assert_eq!(format!("{:?}", parse(old).unwrap()), format!("{:?}", parse(new).unwrap()));
+    }
+}
+
+#[test]
 fn stale_warning_works_with_and_without_a_time() {
     let time = "2026-12-01T04:00:00.007Z";
     let local = local_text(time);

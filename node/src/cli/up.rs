@@ -40,8 +40,9 @@ pub(crate) struct UpArgs {
     /// Go on in the background once the node serves
     #[arg(long)]
     detach: bool,
-    /// The format of log lines; `NEXUS_LOG` chooses what is logged
-    #[arg(long, value_enum, default_value_t = LogFormat::Text)]
+    /// Format of log lines (`NEXUS_LOG` sets the log level)
+    #[arg(long = "log-format", alias = "log", value_name = "FORMAT")]
+    #[arg(value_enum, default_value_t = LogFormat::Text)]
     pub(crate) log: LogFormat,
 }
 
