@@ -1,5 +1,5 @@
 # Puts nexus on this machine, and joins it to the cluster that handed this out.
-# Used as: sh FILE CODE
+# Used as: sh FILE CODE [--mine]
 set -eu
 
 cluster="@NODE@" url="@URL@"
@@ -19,6 +19,8 @@ clean() {
 trap clean EXIT
 
 code=${1:-}
+mine=""
+[ "${2:-}" != --mine ] || mine=yes
 [ -n "$code" ] || fail "the code is missing: copy the whole line that \`nexus invite\` printed"
 
 here="$(uname -s) $(uname -m)"
@@ -26,7 +28,7 @@ case "$here" in
 @PROGRAMS@
   *)
     fail "$cluster has the program for @SYSTEMS@, and this machine is $here:
-install nexus here as its README says, then type: nexus up --join CODE"
+install nexus here as its README says, then type: nexus up --join CODE${mine:+ --mine}"
     ;;
 esac
 
@@ -35,7 +37,8 @@ if [ -n "$glibc" ]; then
   [ -n "$have" ] || fail "the program of $cluster needs glibc $glibc, and this system has none"
   oldest=$(printf '%s\n%s\n' "$glibc" "$have" | sort -V | head -n 1)
   [ "$oldest" = "$glibc" ] || fail "the program of $cluster needs glibc $glibc, and this system has
-$have: install a package of nexus that is built for older systems, then type: nexus up --join CODE"
+$have: install a package of nexus that is built for older systems, then type:
+nexus up --join CODE${mine:+ --mine}"
 fi
 
 if command -v nexus >/dev/null 2>&1; then
@@ -43,7 +46,8 @@ if command -v nexus >/dev/null 2>&1; then
   nexus status >/dev/null 2>&1 || runs=$?
   # 4: it runs, and has no majority.
   [ "$runs" != 0 ] && [ "$runs" != 4 ] || fail "a node runs on this machine already. To
-bring it into the cluster of $cluster: nexus down, then nexus up --join CODE @SEEDS@"
+bring it into the cluster of $cluster: nexus down, then
+nexus up --join CODE${mine:+ --mine} @SEEDS@"
 fi
 
 if [ "$(id -u)" = 0 ]; then to=/usr/local/bin; else to="$HOME/.local/bin"; fi
@@ -75,8 +79,9 @@ case ":$PATH:" in
   *":$to:"*) nexus=nexus ;;
   *) nexus="$to/nexus" ;;
 esac
-"$to/nexus" up --detach --join "$code" @SEEDS@ || fail "nexus is in $to, and has not joined. To try
-again: $nexus up --detach --join CODE @SEEDS@"
+"$to/nexus" up --detach --join "$code" ${mine:+--mine} @SEEDS@ ||
+  fail "nexus is in $to, and has not joined. To try
+again: $nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
 
 echo "
 This machine is in the cluster of $cluster. What next:

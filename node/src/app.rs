@@ -214,6 +214,7 @@ impl App {
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
+        jobs.spawn("own machines", Arc::clone(&node.agents.own_machines).run(jobs.token()));
         // The worker stops before the runs do, so it does not treat them as stopped by a person.
         let data = config.folder.path().to_owned();
         jobs.spawn("board", Arc::clone(&node.agents.worker).run(data, node.stopping.clone()));
@@ -353,6 +354,17 @@ impl Running {
     pub(crate) fn ready_line(&self) -> String {
         let (name, cluster) = (self.node.name(), self.node.cluster.cluster_id());
         format!("nexus ready http={} node={name} cluster={cluster}", self.url)
+    }
+
+    /// Acts on `--mine`, and prints what was granted.
+    pub(crate) async fn join_own_machines(&self, out: &mut Out) {
+        let Some(code) = self.config.join.as_ref().filter(|_| self.config.mine) else { return };
+        match self.node.agents.own_machines.join(code.id()).await {
+            Ok(report) => out.note(&report),
+            Err(error) => out.warning(&error.to_string()),
+        }
+        // `--detach` shows the log up to the ready line.
+        nexus_rt::console::stderr().finish();
     }
 
     /// Serves until a stop is requested, then stops gracefully. Meanwhile, follows the system's

@@ -143,6 +143,9 @@ impl Node {
     pub async fn join_via(&mut self, inviter: &Node, role: &[&str]) {
         let invite = inviter.invite(role).await;
         let mut arguments = vec!["--join".to_owned(), text(&invite["code"])];
+        if invite["mine"] == true {
+            arguments.push("--mine".to_owned());
+        }
         for address in invite["addresses"].as_array().into_iter().flatten() {
             arguments.extend(["--seed".to_owned(), text(address)]);
         }

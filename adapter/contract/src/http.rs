@@ -481,6 +481,10 @@ pub struct InviteRequest {
     /// The code's lifetime. Default: one hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds: Option<u64>,
+    /// The new machine belongs to this machine's owner. If it joins with `--mine`, it and the
+    /// owner's other machines grant each other `steer`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mine: bool,
 }
 
 /// A new invite. Its code is shown only here.
@@ -493,6 +497,9 @@ pub struct NewInvite {
     pub id: String,
     /// The role of the new member; null as in [`InviteRequest`].
     pub role: Option<Role>,
+    /// True if the invite is for a machine of this machine's owner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mine: bool,
     /// The code's expiry time.
     pub expires_at: String,
     /// The command to run on the other machine.

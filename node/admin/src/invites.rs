@@ -55,11 +55,13 @@ pub async fn create(
         .await
         .map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
     let code = created.code.encode();
-    let command = format!("nexus up --join {code}");
+    let mine = if request.mine { " --mine" } else { "" };
+    let command = format!("nexus up --join {code}{mine}");
     let seeds: String = addresses.iter().map(|address| format!(" --seed {address}")).collect();
     Ok(NewInvite {
         id: created.id,
         role: request.role,
+        mine: request.mine,
         expires_at: time::text(created.expires_at_millis),
         seed_command: format!("{command}{seeds}"),
         line: None,

@@ -48,6 +48,9 @@ impl AskHandler for PeerRequestHandler {
                 PeerRequest::ArchivePart { ticket, offset } => {
                     agents.archives.read_part(&ticket, offset).await
                 }
+                PeerRequest::OwnMachines { machines } => {
+                    agents.own_machines.answer_peer(from, &machines).await
+                }
             };
             answer.map_err(AskError::Failed)
         })

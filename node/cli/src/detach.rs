@@ -48,6 +48,7 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
         }
     };
     if !line.is_empty() {
+        show(&mut log, out);
         out.line(line.trim_end());
         out.note(&format!("It runs in the background, and logs to {}.", path.display()));
         let is_default = Folder::find(None).is_ok_and(|usual| usual == *folder);

@@ -9,13 +9,14 @@ use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs};
+use crate::{Exit, Failure, LocalArgs, prompt};
 
 const AFTER_HELP: &str = "\
 The first invite opens this machine to the LAN: the node then listens on UDP port 5689 and
 announces itself by multicast DNS. `nexus lan off` undoes that, until another machine has joined.
 
 Examples:
+  nexus invite --mine           a machine of your own
   nexus invite --voter          for a machine that should vote as soon as it can
   nexus invite --ttl 15m        a code that works for 15 minutes
   nexus invite list
@@ -27,6 +28,10 @@ Examples:
 pub struct InviteArgs {
     #[command(subcommand)]
     verb: Option<InviteVerb>,
+    /// Invite a machine of your own: it and your other machines may use each other's agents, and
+    /// so run any command as you
+    #[arg(long)]
+    mine: bool,
     /// Let the machine vote once it has caught up, if the cluster needs a voter (one voter for one
     /// or two machines, three from three machines on)
     #[arg(long, conflicts_with = "learner")]
@@ -92,17 +97,35 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         None if args.learner => Some(Role::Learner),
         None => None,
     };
-    let request = InviteRequest { role, ttl_seconds: Some(args.ttl) };
     let node = args.local.node()?;
+    let mut mine = args.mine;
+    if !mine && prompt::is_interactive(out) {
+        // Fails before the question if no node runs.
+        node.get::<ClusterView>(PATH_CLUSTER).await?;
+        out.note("Your own machines can use each other's agents, and so run any command as you.");
+        mine = prompt::confirm("Is the new machine yours?", false, out)?;
+    }
+    let request = InviteRequest { role, ttl_seconds: Some(args.ttl), mine };
     let made: NewInvite = node.post(PATH_INVITES, &request).await?;
+    if mine && !made.mine {
+        // The code is never shown, so the invite is harmless even if it stays open.
+        node.delete::<Done>(&format!("{PATH_INVITES}/{}", made.id)).await.ok();
+        let text = "the running node is too old for --mine: run `nexus restart`, then try again";
+        return Err(anyhow::anyhow!(text).into());
+    }
     // The code exists, and works even if this request fails.
     if let Ok(view) = node.get::<ClusterView>(PATH_CLUSTER).await {
         signer_warning(&view).inspect(|warning| out.warning(warning));
     }
     if out.is_json() {
         out.value(&made);
-        return Ok(Exit::Done);
+    } else {
+        show(&made, matches!(args.role, Some(RoleArg::Witness)), out);
     }
+    Ok(Exit::Done)
+}
+
+fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
     let reached = made.addresses.join(", ");
     out.note(&format!(
         "This node can be reached at {reached}. The code lets one machine join, until {}. That \
@@ -110,7 +133,13 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         local_text(&made.expires_at),
         role_text(made.role)
     ));
-    if matches!(args.role, Some(RoleArg::Witness)) {
+    if made.mine {
+        out.note(
+            "If it joins with --mine, it and your other machines grant each other the steer \
+             permission. Keep this code as secret as a password.",
+        );
+    }
+    if is_witness {
         out.note("A witness is a voter like any other, on a machine that is always on.");
     }
     if let Some(line) = &made.line {
@@ -130,7 +159,6 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         "to see who joined: nexus invite list; to revoke the code: nexus invite withdraw {}",
         made.id
     ));
-    Ok(Exit::Done)
 }
 
 /// Returns a warning if no online member holds the key that admits machines.

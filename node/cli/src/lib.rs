@@ -30,6 +30,7 @@ pub mod peers;
 pub mod person;
 pub mod principles;
 pub mod progress;
+mod prompt;
 pub mod quota;
 pub mod receipts;
 pub mod remind;

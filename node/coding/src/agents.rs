@@ -16,6 +16,7 @@ use crate::copies::store::CopyStore;
 use crate::events::RunEvents;
 use crate::grants::Grants;
 use crate::grants::enforcement::GrantEnforcer;
+use crate::grants::own_machines::OwnMachines;
 use crate::grants::writer::GrantWriter;
 use crate::hooks::HookObserver;
 use crate::lists::ClusterLists;
@@ -55,6 +56,8 @@ pub struct Agents {
     pub grants: Arc<Grants>,
     /// The job that expires and enforces grants.
     pub grant_enforcer: Arc<GrantEnforcer>,
+    /// The automatic grants between one person's machines.
+    pub own_machines: Arc<OwnMachines>,
     /// The audit log.
     pub audit: Arc<AuditLog>,
     /// The open permission prompts of this machine.
@@ -101,7 +104,9 @@ impl Agents {
         let router = Router::new(&components, &remote_runs, dispatcher);
         let lists = ClusterLists::new(&components, &router, &copies);
         let writer = GrantWriter::new(&components);
-        let grants = Grants::new(&components, &router, &writer, &run_control, &copy_sender);
+        let own_machines = OwnMachines::new(&components, &writer);
+        let grants =
+            Grants::new(&components, &router, &writer, &own_machines, &run_control, &copy_sender);
         Arc::new(Self {
             tool: CodingTool::new(&components, rules, &router, &lists, &run_control),
             events: RunEvents::new(&components, &router, &remote_runs),
@@ -115,6 +120,7 @@ impl Agents {
             router,
             lists,
             grants,
+            own_machines,
             archives,
             copies,
             remote_runs,

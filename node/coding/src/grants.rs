@@ -1,18 +1,20 @@
 //! Grants of access to this machine's coding agents.
 
 pub(crate) mod enforcement;
+pub(crate) mod own_machines;
 pub(crate) mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::rights::{Grant, GrantList, RightsRequest, Terms};
+use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents::Grantee;
 use nexus_domain::conversations;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
+use own_machines::OwnMachines;
 use writer::GrantWriter;
 
 use crate::access::control::AccessControl;
@@ -32,6 +34,7 @@ pub struct Grants {
     control: Arc<AccessControl>,
     router: Arc<Router>,
     writer: Arc<GrantWriter>,
+    own_machines: Arc<OwnMachines>,
     run_control: Arc<RunControl>,
     copy_sender: Arc<CopySender>,
 }
@@ -41,6 +44,7 @@ impl Grants {
         components: &Components,
         router: &Arc<Router>,
         writer: &Arc<GrantWriter>,
+        own_machines: &Arc<OwnMachines>,
         run_control: &Arc<RunControl>,
         copy_sender: &Arc<CopySender>,
     ) -> Arc<Self> {
@@ -50,6 +54,7 @@ impl Grants {
             control: Arc::clone(&components.control),
             router: Arc::clone(router),
             writer: Arc::clone(writer),
+            own_machines: Arc::clone(own_machines),
             run_control: Arc::clone(run_control),
             copy_sender: Arc::clone(copy_sender),
         })
@@ -114,6 +119,11 @@ impl Grants {
         if terms.rights.is_empty() && request.seconds.is_some() {
             let text = "only rights can be given for a while; name some";
             return Err(ApiError::invalid(text).with_field("seconds"));
+        }
+        if let Grantee::Member(node) = &who
+            && !terms.has(Access::Steer)
+        {
+            self.own_machines.exclude(*node).await;
         }
         self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
         // Revoking a person includes their bound grants; binding replaces a grant spelled the same.

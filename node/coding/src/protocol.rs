@@ -1,6 +1,6 @@
 //! Requests about a machine's coding agents, which nodes exchange as JSON.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
@@ -367,6 +367,11 @@ pub enum PeerRequest {
         /// The number of bytes that were already received.
         #[serde(rename = "from")]
         offset: u64,
+    },
+    /// Exchanges the lists of one person's machines; see `grants/own_machines.rs`.
+    OwnMachines {
+        /// The machines that the sender trusts as its owner's.
+        machines: BTreeSet<NodeId>,
     },
 }
 

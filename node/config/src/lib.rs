@@ -70,6 +70,10 @@ pub struct Flags {
     /// With --join: leave the current cluster; its data is kept next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
+    /// With a code from `nexus invite --mine`: grant steer to your other machines, which lets them
+    /// use this machine's agents and run any command as you
+    #[arg(long, requires = "join")]
+    pub mine: bool,
 }
 
 /// The address that the cluster's port is bound to.
@@ -253,6 +257,8 @@ pub struct Config {
     pub new: bool,
     /// Leaves the current cluster to join that of the invite code.
     pub discard: bool,
+    /// Consents to mutual grants with the machines of the invite's creator.
+    pub mine: bool,
     /// Warnings to show before the node starts.
     pub warnings: Vec<String>,
 }
@@ -335,6 +341,7 @@ impl Config {
             join,
             new: flags.new,
             discard: flags.discard,
+            mine: flags.mine,
             warnings,
             folder,
         })

@@ -159,13 +159,14 @@ impl BootstrapServer {
             scripts.pop_first();
         }
         scripts.insert(name.clone(), script);
-        let code = &invite.code;
+        let arguments = format!("{}{}", invite.code, if invite.mine { " --mine" } else { "" });
         let no_answer = format!("{node} does not answer: has the invite ended?");
         // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
         let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
         Some(format!(
             "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
-             ! echo '{no_answer}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f {code}"
+             ! echo '{no_answer}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f \
+             {arguments}"
         ))
     }
 

@@ -498,6 +498,7 @@ impl Parts<'_> {
             if self.config.no_mdns {
                 more.push_str(" --no-mdns");
             }
+            more.push_str(if self.config.mine { " --mine" } else { "" });
             let code = code.encode();
             let command = format!("nexus up --data '{data}' --join {code}{more} --discard");
             return Err(EntryError::AlreadyMember { path: folder.path().into(), why, command });

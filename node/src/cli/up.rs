@@ -96,6 +96,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
     };
     let running = app.spawn().map_err(anyhow::Error::new)?;
+    running.join_own_machines(out).await;
     // Scripts take this line to mean that the node keeps running.
     if !stop.is_cancelled() {
         out.line(&running.ready_line());
@@ -124,7 +125,7 @@ fn restart() -> Result<anyhow::Error, Failure> {
     Ok(anyhow::Error::new(error).context(text))
 }
 
-/// Removes `--join`, `--discard` and `--new`, which a restart must not repeat.
+/// Removes `--join`, `--discard`, `--mine` and `--new`, which a restart must not repeat.
 fn without_first_start_flags(arguments: Vec<OsString>) -> Vec<OsString> {
     let mut kept = Vec::new();
     let mut arguments = arguments.into_iter();
@@ -132,7 +133,9 @@ fn without_first_start_flags(arguments: Vec<OsString>) -> Vec<OsString> {
         let text = argument.to_string_lossy();
         if text == "--join" {
             arguments.next();
-        } else if !text.starts_with("--join=") && text != "--discard" && text != "--new" {
+        } else if !text.starts_with("--join=")
+            && !["--discard", "--mine", "--new"].contains(&&*text)
+        {
             kept.push(argument);
         }
     }
@@ -148,7 +151,7 @@ mod tests {
         let words = |text: &str| text.split(' ').map(OsString::from).collect::<Vec<_>>();
         for (before, after) in [
             ("up --join CODE --seed 10.0.0.1:5689 --discard", "up --seed 10.0.0.1:5689"),
-            ("up --join=CODE --data /new --new", "up --data /new"),
+            ("up --join=CODE --mine --data /new --new", "up --data /new"),
             ("up --name joined", "up --name joined"),
         ] {
             assert_eq!(without_first_start_flags(words(before)), words(after));

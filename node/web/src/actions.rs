@@ -179,7 +179,7 @@ async fn submit_machines(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiE
         "invite" => {
             visit.check_may_grant()?;
             let role = form.is_checked("voter").then_some(Role::Voter);
-            let request = InviteRequest { role, ttl_seconds: None };
+            let request = InviteRequest { role, ..InviteRequest::default() };
             let made = visit.web.invite_from(visit.browser, &request).await?;
             return Ok(Outcome::Notice(machines::invitation(&made)));
         }

@@ -7,6 +7,7 @@ mod interfaces;
 mod lists;
 mod measure;
 mod moves;
+mod own_machines;
 mod permissions;
 mod remote;
 mod revocation;

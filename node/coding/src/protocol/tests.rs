@@ -12,6 +12,7 @@ fn assert_round_trip<T: Serialize + DeserializeOwned>(message: &Value) {
 #[test]
 fn peer_requests_keep_their_wire_names() {
     assert_round_trip::<PeerRequest>(&json!({"parcel": {"ticket": "t", "from": 7}}));
+    assert_round_trip::<PeerRequest>(&json!({"ownMachines": {"machines": [1, 7]}}));
     for request in [
         json!({"choose": {"id": "a", "answers": {}}}),
         json!({"atWork": {"agent": "codex", "id": "a"}}),
