@@ -12,15 +12,18 @@ use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, prompt};
 
 const AFTER_HELP: &str = "\
-The first invite opens this machine to the LAN: the node then listens on UDP port 5689 and
-announces itself by multicast DNS. `nexus lan off` undoes that, until another machine has joined.
+The first invite opens this machine to the LAN: the node listens on UDP port 5689 and announces
+itself by multicast DNS. Until another machine has joined, `nexus lan off` undoes that.
+
+Without --mine, no machine gets access to the agents of another. On a terminal, nexus asks whether
+the new machine is yours.
 
 Examples:
-  nexus invite --mine           a machine of your own
-  nexus invite --voter          for a machine that should vote as soon as it can
-  nexus invite --ttl 15m        a code that works for 15 minutes
-  nexus invite list
-  nexus invite withdraw k3f9qa";
+  nexus invite --mine           invite a machine of your own
+  nexus invite --voter          invite a machine that is usually online
+  nexus invite --ttl 15m        create a code that expires in 15 minutes
+  nexus invite list             show the invites, and who used them
+  nexus invite revoke k3f9qa    revoke an unused code";
 
 /// Arguments of `nexus invite`.
 #[derive(Debug, clap::Args)]
@@ -32,18 +35,18 @@ pub struct InviteArgs {
     /// so run any command as you
     #[arg(long)]
     mine: bool,
-    /// Let the machine vote once it has caught up, if the cluster needs a voter (one voter for one
-    /// or two machines, three from three machines on)
+    /// Count the machine toward the majority that writes need, as soon as it has caught up. One
+    /// machine counts in a cluster of one or two, and three count in a larger one
     #[arg(long, conflicts_with = "learner")]
     voter: bool,
-    /// Let the machine hold a copy, but never vote
+    /// Keep a copy of the data on the machine, but never count it toward the majority
     #[arg(long)]
     learner: bool,
-    /// The same as a word. A witness is a small machine that is always on and has nothing to do but
-    /// vote
+    /// Choose the role by name. A witness is a small machine that is always on, and only helps to
+    /// form a majority
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["voter", "learner"])]
     role: Option<RoleArg>,
-    /// How long the code works: a number followed by s, m, h or d
+    /// Let the code expire after this time, such as 15m, 2h or 7d
     #[arg(long, default_value = "1h", value_parser = seconds, allow_negative_numbers = true)]
     ttl: u64,
     #[command(flatten)]
@@ -63,15 +66,16 @@ enum RoleArg {
 
 #[derive(Debug, clap::Subcommand)]
 enum InviteVerb {
-    /// List the codes by id, with their state and who joined with them
+    /// List the invites, and the machines that joined with them
     List(LocalArgs),
-    /// Revoke a code
-    Withdraw(WithdrawArgs),
+    /// Revoke an unused invite code
+    #[command(alias = "withdraw")]
+    Revoke(RevokeArgs),
 }
 
 #[derive(Debug, clap::Args)]
-struct WithdrawArgs {
-    /// The code's id, as `nexus invite list` shows it
+struct RevokeArgs {
+    /// The invite's id, as `nexus invite list` shows it
     id: String,
     #[command(flatten)]
     local: LocalArgs,
@@ -85,7 +89,7 @@ pub async fn run(args: InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => create(&args, out).await,
         Some(InviteVerb::List(local)) => list(&local, out).await,
-        Some(InviteVerb::Withdraw(args)) => withdraw(&args, out).await,
+        Some(InviteVerb::Revoke(args)) => revoke(&args, out).await,
     }
 }
 
@@ -126,13 +130,12 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
-    let reached = made.addresses.join(", ");
     out.note(&format!(
-        "This node can be reached at {reached}. The code lets one machine join, until {}. That \
-         machine {}.",
+        "This invite code lets one machine join until {}. {}",
         local_text(&made.expires_at),
         role_text(made.role)
     ));
+    out.note(&format!("This machine is reachable at {}.", made.addresses.join(", ")));
     if made.mine {
         out.note(
             "If it joins with --mine, it and your other machines grant each other the steer \
@@ -140,23 +143,23 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
         );
     }
     if is_witness {
-        out.note("A witness is a voter like any other, on a machine that is always on.");
+        out.note("A witness joins like any other machine. Keep it switched on.");
     }
     if let Some(line) = &made.line {
-        out.note("\nOn a machine without nexus, paste this; it fetches the program from here:\n");
+        out.note("\nOn a machine without nexus, paste this. It downloads nexus from here:\n");
         out.line(&format!("  {line}"));
     }
     out.note("\nOn a machine that has nexus:\n");
     out.line(&format!("  {}", made.command));
-    out.note("\nIf that does not find this node (some networks carry no multicast):\n");
+    out.note("\nIf that does not find this machine (some networks block multicast):\n");
     out.line(&format!("  {}", made.seed_command));
     out.note(
-        "\nIn a source checkout, type `ops/up` instead of `nexus up`. If a node already runs \
-         there, stop it\nfirst (`nexus down`, or Ctrl-C). If it was alone and has no messages, its \
-         data is set aside\nautomatically; otherwise add --discard.",
+        "\nIf a node already runs on that machine, stop it first with `nexus down`. If that node \
+         has messages\nor belongs to another cluster, add --discard. Its data is kept next to its \
+         data folder.\nIn a source checkout, type `ops/up` instead of `nexus up`.",
     );
     out.hint(&format!(
-        "to see who joined: nexus invite list; to revoke the code: nexus invite withdraw {}",
+        "`nexus invite list` shows who joined, and `nexus invite revoke {}` revokes the code",
         made.id
     ));
 }
@@ -168,9 +171,9 @@ fn signer_warning(view: &ClusterView) -> Option<String> {
     }
     if view.signers.is_empty() {
         return Some(
-            "no known member can sign a certificate for the machine: those that held authority.key \
-             were removed; unless you have done so already, put the copies of authority.key and \
-             authority.crt into the data folder of a member and restart it"
+            "no machine can admit new ones, because all that held authority.key were removed: put \
+             your copies of authority.key and authority.crt into the data folder of a machine and \
+             restart its node, unless you have already done so"
                 .to_owned(),
         );
     }
@@ -181,7 +184,7 @@ fn signer_warning(view: &ClusterView) -> Option<String> {
     nobody.then(|| {
         let names: Vec<&str> = view.signers.iter().map(String::as_str).collect();
         format!(
-            "the code works once {} is back: nobody else can let machines join",
+            "the code works once {} is back online: no other machine can admit new ones",
             join_names(&names, "or")
         )
     })
@@ -194,12 +197,12 @@ async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if list.invites.is_empty() {
-        out.line("no invites");
-        out.hint("make one: nexus invite --voter");
+        out.line("No invites.");
+        out.hint("to add a machine, run `nexus invite`");
         return Ok(Exit::Done);
     }
     let rows = list.invites.iter().map(row).collect();
-    out.table(&["ID", "STATE", "ROLE", "MADE", "ENDS", "JOINED"], rows);
+    out.table(&["ID", "STATE", "ROLE", "CREATED", "EXPIRES", "JOINED"], rows);
     Ok(Exit::Done)
 }
 
@@ -208,7 +211,7 @@ fn row(invite: &InviteView) -> Vec<String> {
         InviteState::Open => "open",
         InviteState::Used => "used",
         InviteState::Expired => "expired",
-        InviteState::Withdrawn => "withdrawn",
+        InviteState::Withdrawn => "revoked",
         InviteState::Burned => "closed: wrong secrets",
     };
     let role = match invite.role {
@@ -226,12 +229,12 @@ fn row(invite: &InviteView) -> Vec<String> {
     ]
 }
 
-async fn withdraw(args: &WithdrawArgs, out: &mut Out) -> Result<Exit, Failure> {
+async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let is_id = |character: char| character.is_ascii_alphanumeric();
     if args.id.is_empty() || !args.id.chars().all(is_id) {
-        return Err(Failure::Usage(
-            "an invite id has only letters and digits: copy it from `nexus invite list`".to_owned(),
-        ));
+        let id = &args.id;
+        let text = format!("invalid invite id {id:?}: copy it from `nexus invite list`");
+        return Err(Failure::Usage(text));
     }
     let done: Done = args.local.node()?.delete(&format!("{PATH_INVITES}/{}", args.id)).await?;
     if out.is_json() {
@@ -244,8 +247,8 @@ async fn withdraw(args: &WithdrawArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 fn role_text(role: Option<Role>) -> &'static str {
     match role {
-        Some(Role::Voter) => "votes once it has caught up, if the cluster needs a voter",
-        Some(Role::Learner) => "holds a copy, and never votes",
-        None => "votes once it has been steady for ten minutes, if the cluster needs a voter",
+        Some(Role::Voter) => "If needed, it counts toward the majority once it has caught up.",
+        Some(Role::Learner) => "It keeps a copy of the data, and never counts toward the majority.",
+        None => "If needed, it counts toward the majority after ten minutes online.",
     }
 }
