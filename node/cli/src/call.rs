@@ -19,9 +19,11 @@ use crate::{Exit, Failure, LocalArgs};
 const REQUEST_ID_BYTES: usize = 10;
 
 const AFTER_HELP: &str = "\
-Acts as cli-<user> unless --instance names another instance. A call that changes something gets a
-request id. If its outcome is unknown, the error names that id: with --request-id ID you can repeat
-the call, and it still takes effect only once.
+The caller is cli-USER, unless you pass --as or --instance.
+
+Each call that changes something gets a request id. If the outcome is unknown,
+the error shows that id. Repeat the call with --request-id ID, and it takes
+effect only once.
 
 Examples:
   nexus call
@@ -35,28 +37,27 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP, disable_help_flag = true)]
 pub struct CallArgs {
-    /// The tool's name; without one, all are listed
+    /// The tool to call [default: list all tools]
     pub tool: Option<String>,
     /// The tool's arguments, as a JSON object; `-` reads them from standard input
     #[arg(default_value = "{}")]
     args: String,
-    /// The instance to act as [default: cli-USER]
+    /// Call with this instance id [default: cli-USER]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     instance: Option<String>,
-    /// The person to act as, who can also join meetings, approve drafts and get messages
+    /// Act as this person, who can also join meetings, endorse drafts and get messages
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
     #[arg(conflicts_with = "instance")]
     person: Option<String>,
-    /// An id under which the call takes effect once, however often it is sent [default: a random
-    /// one]
+    /// Make the call safe to repeat: calls with the same id take effect once [default: random]
     #[arg(long, value_name = "ID", value_parser = value::request_id)]
     request_id: Option<String>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the whole answer as JSON, errors too
+    /// Print the whole response as JSON, including errors
     #[arg(long)]
     pub json: bool,
-    /// Print help; after a tool's name, that tool's arguments
+    /// Print help, or the arguments of the given tool
     #[arg(long, short)]
     pub help: bool,
 }
@@ -128,13 +129,13 @@ pub(crate) fn show_marks(result: &Map<String, Value>, out: &mut Out) {
     let is = |key: &str, value: bool| result.get(key).and_then(Value::as_bool) == Some(value);
     if is("stale", true) {
         let stale_notice = stale_notice(result.get("asOf").and_then(Value::as_str));
-        out.warning(&format!("no majority of the voters answers: {stale_notice}"));
+        out.warning(&format!("no majority of the machines is reachable: {stale_notice}"));
     }
     if is("missingYourWrite", true) {
-        out.warning("an acknowledged write of yours does not show in this answer yet");
+        out.warning("this result does not include one of your recent changes yet");
     }
     if is("appliedHere", false) {
-        out.warning("done in the cluster; this node has yet to catch up, and will show it later");
+        out.warning("the change was made, but this machine is behind and will show it later");
     }
 }
 
@@ -143,7 +144,7 @@ fn parse(text: &str) -> Result<Value, Failure> {
         let mut input = Vec::new();
         std::io::stdin()
             .read_to_end(&mut input)
-            .map_err(|error| Failure::Usage(format!("standard input cannot be read: {error}")))?;
+            .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?;
         input
     } else {
         text.as_bytes().to_owned()

@@ -1,42 +1,44 @@
 //! `nexus chat`: reads and posts messages in the global chat, a room or a meeting.
 
+use std::mem::take;
+
 use nexus_contract::chat::{
-    GLOBAL, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
+    GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
+use nexus_contract::{ErrorCode, Hint};
 use nexus_node_format::time::local_text;
 
 use crate::out::Out;
-use crate::person::PersonArgs;
+use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, call, send, words};
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus chat                               the latest messages
-  nexus chat list                          the same
-  nexus chat -- list                       post the word \"list\"
-  nexus chat \"lunch is here\"
-  nexus chat --meeting ID \"I am for the second draft\"";
+  nexus chat                         show the latest messages
+  nexus chat \"lunch is here\"         post to the global chat
+  nexus chat --room backend \"hello\"  post to a room
+  nexus chat -- list                 post the word \"list\"";
 
 /// Arguments of `nexus chat`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ChatArgs {
-    /// What to say; without it, the latest messages are shown. `-` reads it from standard input
+    /// The message, or `-` for standard input [default: show the latest messages]
     words: Vec<String>,
-    /// Text to post as it is, even if it looks like a subcommand
+    /// A message to post even if it looks like a subcommand
     #[arg(last = true, value_name = "TEXT")]
     literal: Vec<String>,
-    /// A meeting or room, instead of the chat of all
-    #[arg(long, visible_alias = "room", value_name = "ID")]
-    meeting: Option<String>,
-    /// How many messages to show
+    /// Use this room or meeting instead of the global chat
+    #[arg(long, visible_alias = "meeting", value_name = "NAME")]
+    room: Option<String>,
+    /// Show this many messages
     #[arg(long, short = 'n', default_value_t = 20)]
     count: u32,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -45,43 +47,77 @@ pub struct ChatArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
-pub async fn run(args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let meeting_id = Some(args.meeting.unwrap_or_else(|| GLOBAL.to_owned()));
-    let words = message_words(args.words, args.literal)?;
-    if words.is_empty() {
-        let input = ReadMessagesInput {
-            count: args.count,
-            latest: Some(true),
-            meeting_id,
-            ..ReadMessagesInput::default()
-        };
-        let (read, result) = args.person.call::<ReadMessages>(&args.local, &input).await?;
-        if out.is_json() {
-            out.value(&result);
-            return Ok(Exit::Done);
-        }
-        if read.messages.is_empty() {
-            out.line("no messages yet");
-        }
-        for message in &read.messages {
-            let name = message.sender_name.as_ref().filter(|name| !name.is_empty());
-            let at = local_text(&message.timestamp);
-            out.line(&format!("{}, {at}", name.unwrap_or(&message.from)));
-            message.text.lines().for_each(|line| out.line(&format!("  {line}")));
-        }
+pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let words = message_words(take(&mut args.words), take(&mut args.literal))?;
+    let room = args.room.take().unwrap_or_else(|| GLOBAL.to_owned());
+    let done = if words.is_empty() {
+        read(&args, &room, out).await
+    } else {
+        post(&args, &room, send::text(words)?, out).await
+    };
+    done.map_err(|failure| hint_to_create(failure, &room))
+}
+
+async fn read(args: &ChatArgs, room: &str, out: &mut Out) -> Result<Exit, Failure> {
+    let input = latest(room, args.count);
+    let (read, result) = args.person.call::<ReadMessages>(&args.local, &input).await?;
+    if out.is_json() {
+        out.value(&result);
+    } else {
+        show_messages(&read.messages, out);
         call::show_marks(&result, out);
-        return Ok(Exit::Done);
     }
-    let message = send::text(words)?;
+    Ok(Exit::Done)
+}
+
+async fn post(
+    args: &ChatArgs,
+    room: &str,
+    message: String,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let meeting_id = Some(room.to_owned());
     let input = SendMessageInput { message, category: None, meeting_id, draft: None };
     let (sent, result) = args.person.call::<SendMessage>(&args.local, &input).await?;
     if out.is_json() {
         out.value(&result);
-        return Ok(Exit::Done);
+    } else {
+        out.line(&sent.message);
+        call::show_marks(&result, out);
     }
-    out.line(&sent.message);
-    call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Returns the arguments that read the latest messages of a room or meeting.
+pub(crate) fn latest(room: &str, count: u32) -> ReadMessagesInput {
+    let meeting_id = Some(room.to_owned());
+    ReadMessagesInput { count, latest: Some(true), meeting_id, ..ReadMessagesInput::default() }
+}
+
+/// Prints messages with their senders and times.
+pub(crate) fn show_messages(messages: &[Message], out: &mut Out) {
+    if messages.is_empty() {
+        out.line("No messages yet.");
+    }
+    for message in messages {
+        let name = display_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
+        out.line(&format!("{name}, {}", local_text(&message.timestamp)));
+        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+}
+
+/// Says how to create a room that does not exist, unless the node has a more specific hint.
+fn hint_to_create(failure: Failure, room: &str) -> Failure {
+    let Failure::Refused(error) = failure else { return failure };
+    let name = room.trim_start_matches('#');
+    let is_missing_room = error.code == ErrorCode::NotFound
+        && name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && matches!(error.hint(), Some(Hint::List { .. }));
+    if !is_missing_room {
+        return Failure::Refused(error);
+    }
+    let hint = format!("`nexus room` shows the rooms, and `nexus room join {name}` creates one");
+    error.with_hint(Hint::text(hint)).into()
 }
 
 /// Returns the words to post; none if the command asks for the latest messages.

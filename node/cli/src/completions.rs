@@ -11,7 +11,7 @@ use crate::out::Out;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  nexus completions bash > /etc/bash_completion.d/nexus")]
 pub struct CompletionsArgs {
-    /// The shell to print them for
+    /// The shell
     shell: Shell,
 }
 

@@ -1,4 +1,4 @@
-//! `nexus decide`: opens, votes on and settles decisions.
+//! `nexus decide`: opens votes, and casts and settles them.
 
 use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
 use nexus_node_format::time::{local_text, local_times};
@@ -9,8 +9,9 @@ use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus decide                     what is open, and what was decided
-  nexus decide open \"Which database?\" sqlite postgres --room backend --within 10m
+  nexus decide                     list open and finished votes
+  nexus decide open \"Which database?\" sqlite postgres --within 10m
+  nexus decide vote 3 sqlite
   nexus decide settle 3 postgres
   nexus decide reopen 3 \"it does not start on the build machine\"";
 
@@ -27,50 +28,50 @@ pub struct DecideArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// List the decisions
+    /// List open and finished votes
     List,
-    /// Ask those who are present
+    /// Open a vote among the agents and people who are online
     Open {
         /// The question
         question: String,
-        /// 2 to 10 answers
+        /// The options, from 2 to 10
         #[arg(required = true)]
         options: Vec<String>,
-        /// What holds if nobody decides [default: the first]
+        /// Choose this option if nobody decides [default: the first]
         #[arg(long, value_name = "OPTION")]
         default: Option<String>,
-        /// The room or meeting whose members vote [default: everybody]
+        /// Ask only the members of this room or meeting [default: everyone]
         #[arg(long)]
         room: Option<String>,
-        /// How long they have, and then a person [default: 5m]
+        /// Allow this long for voting, and as long again for a person to settle it [default: 5m]
         #[arg(long, value_name = "TIME")]
         within: Option<String>,
-        /// Which share has to agree [default: 51]
+        /// Require this percentage of voters to agree [default: 51]
         #[arg(long)]
         percent: Option<u32>,
     },
-    /// Vote, if you were asked
+    /// Cast your vote
     Vote {
-        /// The decision
+        /// The vote's id
         id: u64,
         /// Your choice
         option: String,
-        /// The round, if it was reopened
+        /// Vote in this round, if the vote was reopened
         #[arg(long)]
         round: Option<u32>,
     },
-    /// Decide it yourself
+    /// End a vote by choosing the result yourself
     Settle {
-        /// The decision
+        /// The vote's id
         id: u64,
-        /// What holds
+        /// The option that wins
         option: String,
     },
-    /// Ask again
+    /// Reopen a finished vote
     Reopen {
-        /// The decision
+        /// The vote's id
         id: u64,
-        /// What is known now that was not before
+        /// The new information that justifies another round
         evidence: String,
     },
 }
@@ -110,9 +111,10 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             if input.action != Action::List {
                 out.line(&local_times(&found.message));
             } else if found.decisions.is_empty() {
-                out.line("nothing was asked yet: nexus decide open QUESTION OPTION OPTION");
+                out.line("No votes yet.");
+out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
             } else {
-                out.table(
+                out.wrapped_table(
                     &["ID", "QUESTION", "VOTES", "STATE"],
                     found.decisions.into_iter().map(row).collect(),
                 );
@@ -128,9 +130,10 @@ fn row(decision: Decision) -> Vec<String> {
     };
     let until = local_text(&decision.until.unwrap_or_default());
     let state = match decision.decided.zip(decision.decided_by) {
+        Some((option, by)) if by == "quorum" => format!("{option}, by vote"),
         Some((option, by)) => format!("{option}, by {by}"),
-        None if decision.state == State::Voting => format!("round {round} until {until}"),
-        None => format!("needs a person by {until}, else {default}"),
+        None if decision.state == State::Voting => format!("open until {until} (round {round})"),
+        None => format!("needs a person by {until} (default: {default})"),
     };
     vec![
         id.to_string(),

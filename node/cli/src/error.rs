@@ -74,7 +74,7 @@ impl Invocation {
     pub fn hint(&self, error: &ApiError) -> Option<String> {
         use ErrorCode::{DiskFull, InviteEnded, NotHere};
         if let Some(id) = error.request_id.as_ref().filter(|_| self.is_tool_call) {
-            return Some(format!("call again with --request-id {id}: it has one effect"));
+            return Some(format!("call again with --request-id {id}: it takes effect only once"));
         }
         match error.hint() {
             Some(hint) if self.is_tool_call => Some(hint.to_string()),
@@ -103,7 +103,7 @@ fn with_commands(hint: &Hint) -> String {
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
         Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
         Hint::ChangeGrant { to } => {
-            format!("on that machine, run `nexus agents allow {to} RIGHTS`")
+            format!("on that machine, run `nexus agents allow {to} PERMISSIONS`")
         }
         Hint::MeetingActive => "`nexus chat --meeting ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus chat --meeting ID` shows its messages".to_owned(),
@@ -119,7 +119,7 @@ fn listing(of: Listing) -> &'static str {
         Listing::Tasks | Listing::BoardTasks => "`nexus task` shows the tasks",
         Listing::Peers => "`nexus peers` shows who is online",
         Listing::AllPeers => "`nexus peers --all` also shows who is offline",
-        Listing::Decisions => "`nexus decide` shows the decisions",
+        Listing::Decisions => "`nexus decide` shows the votes",
         Listing::Reminders => "`nexus remind` shows your reminders",
         Listing::Lessons => "`nexus principles` shows the lessons and principles",
         Listing::Rooms => "`nexus room` shows the rooms",

@@ -11,7 +11,7 @@ use nexus_node_format::time::local_text;
 use serde_json::json;
 
 use crate::out::Out;
-use crate::person::PersonArgs;
+use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, agents, call, percent_encoded};
 
 /// Arguments of `nexus inbox`.
@@ -21,7 +21,7 @@ pub struct InboxArgs {
     person: PersonArgs,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -41,14 +41,14 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if read.messages.is_empty() {
-        out.line(&format!("no new messages for {}", args.person.name()));
+        out.line(&format!("No new messages for {}.", args.person.name()));
     }
     read.messages.iter().for_each(|message| show(message, out));
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply) {
-        out.hint(&format!("to answer: nexus send --answer {} TEXT", last.message_id));
+        out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }
     if read.remaining > 0 {
-        out.hint(&format!("{} more are unread: nexus inbox", read.remaining));
+        out.hint(&format!("{} more are unread: run `nexus inbox` again", read.remaining));
     }
     if let Some(pending) = pending.filter(|pending| pending.count() > 0) {
         show_pending(&pending, out);
@@ -64,7 +64,7 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
     match answer.map_err(|error| error.into_api_error(None)) {
         Ok(pending) => Ok(Some(pending)),
         Err(error) if error.code == ErrorCode::NotFound => {
-            out.warning("the node runs an older nexus, which lists only messages: nexus restart");
+            out.warning("the node is an older version that lists only messages: run `nexus restart`");
             Ok(None)
         }
         Err(error) => Err(error.into()),
@@ -79,7 +79,7 @@ fn show_pending(pending: &Pending, out: &mut Out) {
     }
     for AccessRequestView { machine, by, access } in &pending.access_requests {
         out.line(&format!("{by} on {machine} requests the permission {}", access.as_str()));
-        out.hint(&format!("nexus agents allow {machine} {}", access.as_str()));
+        out.hint(&format!("grant it with `nexus agents allow {machine} {}`", access.as_str()));
     }
     for meeting in &pending.drafts {
         out.line(&format!("Meeting {} has a draft to approve: {}", meeting.id, meeting.topic));
@@ -91,7 +91,7 @@ fn show_pending(pending: &Pending, out: &mut Out) {
     for decision in &pending.decisions {
         let (id, options) = (decision.id, decision.options.join(" | "));
         let verb = if decision.state == State::Voting { "vote" } else { "settle" };
-        out.line(&format!("Decision {id} is open: {} ({options})", decision.question));
+        out.line(&format!("Vote {id} is open: {} ({options})", decision.question));
         out.hint(&format!("nexus decide {verb} {id} OPTION"));
     }
 }
@@ -100,7 +100,7 @@ fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
     out.line(&format!("Task {id} ({}): {}", stage.label(), task.display_title()));
     let next = if task.allows(Action::Accept) {
-        format!(", then nexus task accept {id} or nexus task return {id}")
+        format!(", then nexus task approve {id} or nexus task request-changes {id}")
     } else if task.allows(Action::Claim) {
         format!(", then nexus task claim {id}")
     } else if stage == Stage::PendingApproval {
@@ -112,8 +112,8 @@ fn show_task(task: &Task, out: &mut Out) {
 }
 
 fn show(message: &DirectMessage, out: &mut Out) {
-    let from = if message.from.name.is_empty() { &message.from.id } else { &message.from.name };
-    let wants = if message.expects_reply { ", wants an answer" } else { "" };
+    let from = display_name(&message.from.id, &message.from.name);
+    let wants = if message.expects_reply { ", expects a reply" } else { "" };
     let at = local_text(&message.created_at);
     out.line(&format!("{from}, {at} ({}{wants})", message.message_id));
     for line in message.text.lines() {

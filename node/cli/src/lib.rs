@@ -61,10 +61,10 @@ use out::Out;
 /// The options with which a command finds this machine's node.
 #[derive(Debug, Clone, Args)]
 pub struct LocalArgs {
-    /// The data folder [default: n2n-nexus in the platform's data folder]
+    /// Use this data folder [default: n2n-nexus in your user data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     pub data: Option<PathBuf>,
-    /// The node's address, if not the one in the data folder
+    /// Use the node at this URL instead of the data folder's node
     #[arg(long, value_name = "URL", env = "NEXUS_ENDPOINT", value_parser = value::endpoint)]
     pub(crate) endpoint: Option<String>,
 }
@@ -100,8 +100,8 @@ impl LocalArgs {
         // It goes into a header, which carries no other characters.
         if token.as_ref().is_some_and(|token| !nexus_adapter::endpoint::is_token(token)) {
             return Err(Failure::Usage(
-                "NEXUS_TOKEN has characters that a token never has: give the one line that is in \
-                 the file token of the data folder"
+                "NEXUS_TOKEN contains invalid characters: copy the token from the file `token` in \
+                 the data folder"
                     .to_owned(),
             ));
         }
@@ -156,9 +156,9 @@ impl From<anyhow::Error> for Failure {
 pub fn kill_hint(holder: &Holder) -> String {
     if holder.pid == 0 {
         // The process id is unknown, and `kill 0` would end the user's shell.
-        return "find out which process has the folder open, and end it".to_owned();
+        return "find the process that has the folder open, and stop it".to_owned();
     }
-    format!("end it with: kill -9 {} (nothing that was answered is lost)", holder.pid)
+    format!("stop it with: kill -9 {} (no acknowledged write is lost)", holder.pid)
 }
 
 /// The exit code of a command.

@@ -1,5 +1,6 @@
-//! `nexus peers`: lists the conversations on all machines. It only reads, so it needs no identity.
+//! `nexus peers`: lists the agents and people on all machines. It needs no identity.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use nexus_adapter::LocalNode;
@@ -10,22 +11,35 @@ use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
+use crate::person::display_name;
 use crate::{Exit, Failure, LocalArgs, call};
+
+const AFTER_HELP: &str = "\
+Statuses:
+  working    is busy, and sees a message at its next step
+  listening  is waiting, and reacts to a message at once
+  idle       sees a message at its next prompt
+  asleep     sees a message when its machine wakes
+  offline    has ended, or its machine is down";
 
 /// Arguments of `nexus peers`.
 #[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
 pub struct PeersArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Also show those that went offline in the last 24 hours
+    /// Also list those that went offline in the last 24 hours
     #[arg(long)]
     all: bool,
-    /// Print the answer as JSON
+    /// Also show ids
+    #[arg(long, short)]
+    verbose: bool,
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// Shows the conversations.
+/// Lists the agents and people.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -40,23 +54,42 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     if answer.peers.is_empty() {
         let offline = if args.all { 0 } else { read(&query(&node, true).await?)?.peers.len() };
         if offline == 0 {
-            out.line("no conversations");
+            out.line("No agents yet.");
             out.hint(if is_installed() {
-                "conversations appear here by themselves: start one in a client of yours"
+                "start Claude Code or Codex and type a prompt, and the agent appears here"
             } else {
-                "connect Claude Code, Codex and Cursor: nexus install"
+                "connect Claude Code, Codex and Cursor with `nexus setup`"
             });
         } else {
-            out.line("no conversation is online");
-            out.hint(&format!("{offline} went offline in the last 24 hours: nexus peers --all"));
+            out.line("No agent is online.");
+            out.hint(&format!("{offline} went offline in the last 24 hours: `nexus peers --all`"));
         }
     } else {
-        let rows = answer.peers.iter().map(row).collect();
-        let header = ["NAME", "STATUS", "CLIENT", "NODE", "ACTIVE", "TITLE", "NOTE", "ID"];
-        out.table(&header, rows);
+        // An agent that is offline can only be addressed by its id.
+        let with_id = args.verbose || args.all;
+        let mut header = vec!["NAME", "STATUS", "CLIENT", "MACHINE", "ACTIVE", "TITLE", "NOTE"];
+        header.extend(with_id.then_some("ID"));
+        out.table(&header, answer.peers.iter().map(|peer| row(peer, with_id)).collect());
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// The names of the agents and people that were online in the last 24 hours, by id.
+#[derive(Debug)]
+pub(crate) struct Names(BTreeMap<String, String>);
+
+impl Names {
+    /// Asks the node for the names.
+    pub(crate) async fn load(node: &LocalNode) -> Result<Self, Failure> {
+        let peers = read(&query(node, true).await?)?.peers;
+        Ok(Self(peers.into_iter().map(|peer| (peer.id, peer.name)).collect()))
+    }
+
+    /// Returns the name to show for an id.
+    pub(crate) fn of<'a>(&'a self, id: &'a str) -> &'a str {
+        display_name(id, self.0.get(id).map_or("", String::as_str))
+    }
 }
 
 /// Returns whether this user has connected a client.
@@ -73,11 +106,11 @@ async fn query(node: &LocalNode, offline_too: bool) -> Result<Map<String, Value>
 fn read(answer: &Map<String, Value>) -> Result<PeersOutput, Failure> {
     let read = serde_json::from_value(Value::Object(answer.clone()));
     let unreadable =
-        |error| anyhow::Error::new(error).context("the node's answer cannot be read").into();
+        |error| anyhow::Error::new(error).context("cannot read the node's response").into();
     read.map_err(unreadable)
 }
 
-fn row(peer: &Profile) -> Vec<String> {
+fn row(peer: &Profile, with_id: bool) -> Vec<String> {
     let status = match peer.status {
         Status::Working => "working",
         Status::Idle => "idle",
@@ -85,7 +118,7 @@ fn row(peer: &Profile) -> Vec<String> {
         Status::Asleep => "asleep",
         Status::Offline => "offline",
     };
-    vec![
+    let mut row = vec![
         peer.name.clone(),
         status.to_owned(),
         peer.client.as_str().to_owned(),
@@ -93,6 +126,7 @@ fn row(peer: &Profile) -> Vec<String> {
         local_text(&peer.last_active_at),
         peer.title.clone(),
         peer.note.clone(),
-        peer.id.clone(),
-    ]
+    ];
+    row.extend(with_id.then(|| peer.id.clone()));
+    row
 }

@@ -9,10 +9,24 @@ use serde_json::{Map, Value};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, call};
 
+/// The sender of the messages that nexus itself writes.
+const SYSTEM_ID: &str = "n2n-nexus";
+
+/// Returns the name to show for an agent or a person. `name` is empty if it is not known.
+pub(crate) fn display_name<'a>(id: &'a str, name: &'a str) -> &'a str {
+    if id == SYSTEM_ID {
+        "nexus"
+    } else if name.is_empty() {
+        id.strip_prefix(PERSON).unwrap_or(id)
+    } else {
+        name
+    }
+}
+
 /// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PersonArgs {
-    /// Who you are to the others [default: the name of your account]
+    /// Act as this person [default: your user name]
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
     name: Option<String>,
 }
@@ -34,7 +48,7 @@ impl PersonArgs {
         local: &LocalArgs,
         input: &T::Input,
     ) -> Result<(T::Output, Map<String, Value>), Failure> {
-        let unreadable = |error| anyhow::Error::new(error).context("the answer cannot be read");
+        let unreadable = |error| anyhow::Error::new(error).context("cannot read the node's response");
         let call = ToolCall {
             tool: T::NAME.to_owned(),
             args: serde_json::to_value(input).map_err(unreadable)?,
@@ -58,7 +72,7 @@ pub struct CallerArgs {
     /// The node to call.
     #[command(flatten)]
     pub local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }

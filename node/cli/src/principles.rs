@@ -7,6 +7,10 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
+A lesson is something that an approved task has taught. It becomes a principle
+when a second task teaches it, or when you pin it. New agents are shown the
+principles.
+
 Examples:
   nexus principles
   nexus principles learn 7 \"Run the migrations before the tests\"
@@ -27,21 +31,21 @@ pub struct PrinciplesArgs {
 enum Verb {
     /// List lessons and principles
     List,
-    /// Note what a task has taught; with a second task, it becomes a principle
+    /// Record a lesson from a task
     Learn {
-        /// An accepted task
+        /// The id of an approved task
         task: String,
         /// The lesson
         text: String,
     },
     /// Make a lesson a principle now
     Pin {
-        /// Its number
+        /// The lesson's id
         id: u64,
     },
-    /// Show a principle to new conversations no more
+    /// Stop showing a principle to new agents
     Retire {
-        /// Its number
+        /// The lesson's id
         id: u64,
     },
 }
@@ -59,11 +63,15 @@ pub async fn run(args: PrinciplesArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     args.caller
         .call::<Principles>(&PrinciplesInput { action, task_id, text, id }, out, |found, out| {
-            if action != Action::List || found.lessons.is_empty() {
+            if action != Action::List {
                 return out.line(&found.message);
             }
-            out.table(
-                &["ID", "IS", "PROJECT", "TASKS", "TEXT"],
+            if found.lessons.is_empty() {
+                out.line("No lessons or principles yet.");
+                return out.hint("record a lesson with `nexus principles learn TASK TEXT`");
+            }
+            out.wrapped_table(
+                &["ID", "KIND", "PROJECT", "TASKS", "TEXT"],
                 found.lessons.into_iter().map(row).collect(),
             );
         })

@@ -10,18 +10,19 @@ use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus remind                     what is to come
+  nexus remind                     list your reminders
   nexus remind me at 15:30 call the printer
   nexus remind codex@shop in 20m look at the build
   nexus remind anna tomorrow 9:00 the release
+  nexus remind me friday pay rent  a day without a time means 9:00
   nexus remind --cancel 3";
 
 /// Arguments of `nexus remind`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct RemindArgs {
-    /// A name or me; a time such as 20m, 15:30 or 2027-01-31 09:00; and the text
-    #[arg(value_name = "WHOM WHEN WHAT")]
+    /// A name or "me", then a time such as 20m, 15:30 or tomorrow, then the text
+    #[arg(value_name = "WHO WHEN TEXT")]
     words: Vec<String>,
     /// Cancel a reminder
     #[arg(long, value_name = "ID", conflicts_with = "words")]
@@ -43,13 +44,16 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
     let input = RemindInput { cancel: args.cancel, ..parse(&args.words)? };
     args.caller
         .call::<Remind>(&input, out, |found, out| {
-            if !lists || found.reminders.is_empty() {
+            if !lists {
                 return out.line(&local_times(&found.message));
+            }
+            if found.reminders.is_empty() {
+                return out.line("No reminders.");
             }
             let row =
                 |it: Reminder| vec![it.id.to_string(), local_text(&it.at), it.to.name, it.text];
             out.table(
-                &["ID", "WHEN", "WHOM", "WHAT"],
+                &["ID", "WHEN", "FOR", "TEXT"],
                 found.reminders.into_iter().map(row).collect(),
             );
         })
@@ -64,7 +68,7 @@ fn parse(words: &[String]) -> Result<RemindInput, Failure> {
     let found = parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_valid(&at.join(" ")));
     let found = found.filter(|(at, text)| !when::is_cut_short(&at.join(" "), &text.join(" ")));
     let Some((at, text)) = found else {
-        let usage = "say whom, when and what, such as: nexus remind me at 15:30 call the printer";
+        let usage = "expected a name, a time and a text, as in `nexus remind me at 15:30 call Ben`";
         return Err(Failure::Usage(usage.to_owned()));
     };
     let to = Some(recipient.clone()).filter(|recipient| !recipient.eq_ignore_ascii_case("me"));

@@ -8,11 +8,14 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
+A room is a named, permanent chat. Rooms rate-limit agents, so that they cannot
+reply to each other forever.
+
 Examples:
-  nexus room                       the rooms and their members
-  nexus room join backend          opens it if it is not there
+  nexus room                 list the rooms and their members
+  nexus room join backend    join a room, or create it
   nexus chat --room backend \"@codex@shop are the tests green?\"
-  nexus room gates on              hold endless chatter in the chat of all and in meetings, too";
+  nexus room rate-limit on   also limit agents in the global chat and meetings";
 
 /// Arguments of `nexus room`.
 #[derive(Debug, clap::Args)]
@@ -29,22 +32,24 @@ pub struct RoomArgs {
 enum Verb {
     /// List the rooms
     List,
-    /// Join a room, which is opened if it is not there
+    /// Join a room, and create it if it does not exist
+    #[command(alias = "create")]
     Join {
-        /// Its name
+        /// The room's name
         room: String,
     },
-    /// Leave one
+    /// Leave a room
     Leave {
-        /// Its name
+        /// The room's name
         room: String,
     },
-    /// Say whether messages of agents can be held
-    Gates {
-        /// Whether they can
+    /// Turn rate limits and loop protection for agents on or off
+    #[command(alias = "gates")]
+    RateLimit {
+        /// The new setting
         #[arg(value_parser = ["on", "off"], ignore_case = true)]
         state: String,
-        /// The room or meeting; meetings follow global
+        /// The room or meeting. The setting of `global` is also the default for meetings
         #[arg(default_value = GLOBAL)]
         room: String,
     },
@@ -59,10 +64,10 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::List => (Action::List, None),
         Verb::Join { room } => (Action::Join, Some(room)),
         Verb::Leave { room } => (Action::Leave, Some(room)),
-        Verb::Gates { state, room } if state.eq_ignore_ascii_case("on") => {
+        Verb::RateLimit { state, room } if state.eq_ignore_ascii_case("on") => {
             (Action::GatesOn, Some(room))
         }
-        Verb::Gates { room, .. } => (Action::GatesOff, Some(room)),
+        Verb::RateLimit { room, .. } => (Action::GatesOff, Some(room)),
     };
     args.caller
         .call::<Rooms>(&RoomsInput { action, name, wake: false }, out, |found, out| {
@@ -70,7 +75,7 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
                 return out.line(&found.message);
             }
             out.table(
-                &["ROOM", "GATES", "MESSAGES", "MEMBERS"],
+                &["ROOM", "RATE LIMIT", "MESSAGES", "MEMBERS"],
                 found.rooms.into_iter().map(row).collect(),
             );
         })
@@ -79,7 +84,7 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 fn row(room: RoomView) -> Vec<String> {
     let names: Vec<_> = room.members.into_iter().map(|member| member.name).collect();
-    let members = if room.name == GLOBAL { "everybody".to_owned() } else { names.join(", ") };
+    let members = if room.name == GLOBAL { "everyone".to_owned() } else { names.join(", ") };
     let gates = if room.gates { "on" } else { "off" };
     vec![room.name, gates.to_owned(), room.messages.to_string(), members]
 }

@@ -1,11 +1,12 @@
-//! `nexus send`: sends a direct message to a conversation or a person.
+//! `nexus send`: sends a direct message to an agent or a person.
 
 use std::io::{IsTerminal as _, Read as _};
 
-use nexus_contract::mail::{Reply, ReplyInput, Send, SendInput};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
 
 use crate::out::Out;
-use crate::person::PersonArgs;
+use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
@@ -15,27 +16,26 @@ Examples:
   nexus send --answer dm-000000000012 \"yes, since this morning\"
   git diff | nexus send claude@shop
 
-`nexus peers` shows to whom you can write, and `nexus inbox` what they answer.";
+`nexus peers` lists the recipients, and `nexus inbox` shows their replies.";
 
 /// Arguments of `nexus send`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct SendArgs {
-    /// The name or id of a conversation or person; then the message, else it is read from standard
-    /// input
+    /// The agent or person, then the message [default message: standard input]
     #[arg(value_name = "TO | MESSAGE", required = true)]
     words: Vec<String>,
-    /// Answer this message instead of writing to somebody
+    /// Reply to the message with this id, instead of naming a recipient
     #[arg(long, value_name = "ID")]
     answer: Option<String>,
-    /// Say that you want no answer
+    /// Tell the recipient that no reply is needed
     #[arg(long)]
     no_answer: bool,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -61,10 +61,20 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.value(&result);
         return Ok(Exit::Done);
     }
-    let to = if sent.to.name.is_empty() { &sent.to.id } else { &sent.to.name };
-    out.line(&format!("{} is for {to}, who gets it {}", sent.message_id, sent.delivery));
+    out.line(&describe(&sent));
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+fn describe(sent: &SentOutput) -> String {
+    let to = display_name(&sent.to.id, &sent.to.name);
+    if sent.state == Receipt::Queued {
+        format!("Queued for {to}. It arrives {}.", sent.delivery)
+    } else if sent.to.id.starts_with(PERSON) {
+        format!("Sent to {to}.")
+    } else {
+        format!("Sent to {to}. It arrives {}.", sent.delivery)
+    }
 }
 
 /// Returns the message from the arguments, or else from standard input.
@@ -74,11 +84,11 @@ pub(super) fn text(words: Vec<String>) -> Result<String, Failure> {
     }
     let mut input = std::io::stdin();
     if words.is_empty() && input.is_terminal() {
-        return Err(Failure::Usage("the message is missing: type it after the name".to_owned()));
+        return Err(Failure::Usage("the text is missing: add it to the command, or pipe it in".to_owned()));
     }
     let mut text = String::new();
     input
         .read_to_string(&mut text)
-        .map_err(|error| Failure::Usage(format!("standard input cannot be read: {error}")))?;
+        .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?;
     Ok(text.trim_end().to_owned())
 }

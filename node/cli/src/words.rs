@@ -21,8 +21,8 @@ pub(super) fn means_help(word: &str) -> bool {
 pub fn check_output_path(command: &str, path: &Path) -> Result<(), Failure> {
     match path.to_str().filter(|word| (means_list(word) || means_help(word)) && !path.exists()) {
         Some(word) => Err(Failure::Usage(format!(
-            "nexus {command} has no subcommand {word:?}: see `nexus {command} --help`, or give \
-             ./{word} to write there"
+            "nexus {command} has no subcommand {word:?}: see `nexus {command} --help`, or use \
+             ./{word} to write to that path"
         ))),
         None => Ok(()),
     }

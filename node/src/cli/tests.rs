@@ -192,9 +192,9 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
     error: permission denied: node: you may not steer the agents of desk
     hint: `nexus agents allow laptop steer` on that machine grants the permission
     error: no answer came in time (unknown_outcome)
-    hint: call again with --request-id r-1: it has one effect
+    hint: call again with --request-id r-1: it takes effect only once
     error: no majority of the voters answers (no_quorum)
-    hint: call again with --request-id r-2: it has one effect
+    hint: call again with --request-id r-2: it takes effect only once
     error: desk runs an older nexus (conflict)
     hint: run `nexus upgrade` on desk
     error: Rate limit exceeded: retry after 3s (rate_limited)

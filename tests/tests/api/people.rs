@@ -12,11 +12,11 @@ async fn run_as(node: &Node, who: &str, arguments: &[&str]) -> Output {
 async fn people_find_each_other_by_name_from_any_machine() {
     let one = Node::bootstrap("one").await;
     let other = Node::join("other", &one, &[]).await;
-    assert!(run_as(&other, "ben", &["inbox"]).await.success().stdout.contains("no new messages"));
+    assert!(run_as(&other, "ben", &["inbox"]).await.success().stdout.contains("No new messages"));
 
     let sent =
         run_as(&one, "Anna", &["send", "BEN", "are", "you there?\nIt is late."]).await.success();
-    assert!(sent.stdout.contains("is for ben, who gets it when they next look"), "{sent}");
+    assert_eq!(sent.stdout, "Sent to ben.\n");
     let read = run_as(&other, "ben", &["inbox"]).await.success();
     assert!(
         read.stdout.starts_with("anna, ") && read.stdout.contains("\n  It is late.\n"),
@@ -37,14 +37,20 @@ async fn people_find_each_other_by_name_from_any_machine() {
         run_as(&one, "anna", &["call", "start_meeting", r#"{"topic": "x"}"#, "--json"]).await;
     let meeting = text(&started.success().json()["result"]["meetingId"]);
     let _there = run_as(&other, "ben", &["chat", "--meeting", &meeting, "here"]).await.success();
-    let peers = one.nexus(&["peers"]).await.success();
+    let peers = one.nexus(&["peers", "--verbose"]).await.success();
     assert!(peers.stdout.contains("person:anna") && peers.stdout.contains("person:ben"), "{peers}");
+
+    let receipts = run_as(&one, "anna", &["receipts"]).await.success();
+    assert!(receipts.stdout.contains(" ben ") && !receipts.stdout.contains("person:"), "{receipts}");
+    let misspelled = one.nexus(&["receipts", "anja"]).await;
+    assert!(misspelled.stderr.contains("did you mean anna?"), "{misspelled}");
 
     for (arguments, says) in [
         (&["send", "nobody", "hello"][..], "called nobody (not_found)\nhint: `nexus peers` shows"),
         (&["send", "ben", ""], "text: is empty"),
         (&["send", "--answer", "dm-000000000999", "x"], "`nexus inbox` shows the ids"),
-        (&["chat", "--meeting", "none", "x"], "--meeting: meeting none does not exist"),
+        (&["chat", "--meeting", "none", "x"], "none does not exist"),
+        (&["chat", "--room", "dev", "x"], "`nexus room join dev` creates one"),
     ] {
         let ended = run_as(&one, "anna", arguments).await;
         assert!(ended.code() == 1 && ended.stderr.contains(says), "{arguments:?}: {ended}");
@@ -55,8 +61,10 @@ async fn people_find_each_other_by_name_from_any_machine() {
 async fn a_word_that_looks_like_a_subcommand_is_not_taken_as_text() {
     let node = Node::bootstrap("one").await;
     for word in ["list", "LS", "show"] {
-        assert_eq!(node.nexus(&["chat", word]).await.success().stdout, "no messages yet\n");
+        assert_eq!(node.nexus(&["chat", word]).await.success().stdout, "No messages yet.\n");
     }
+    let reminder = node.nexus(&["remind", "me", "tomorrow", "call", "bank", "--json"]).await;
+    assert_eq!(reminder.success().json()["reminders"][0]["text"], "call bank");
     let _listed = node.nexus(&["remind", "list"]).await.success();
     for words in
         [&["chat", "help"][..], &["chat", "list", "dev"], &["backup", "list"], &["export", "help"]]

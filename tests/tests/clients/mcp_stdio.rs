@@ -320,7 +320,7 @@ async fn refusals_are_results_and_never_retried() {
         assert_eq!(typed.code(), 1, "{typed}");
         assert!(typed.stderr.contains("This call carries no agent session"), "{typed}");
         let shown = node.nexus(&["peers"]).await.success();
-        assert!(shown.stdout.contains("no conversations"), "{shown}");
+        assert!(shown.stdout.contains("No agents yet."), "{shown}");
         let unknown = json!({"name": "send_mesage", "arguments": {}});
         let answer = mcp.ask("tools/call", unknown).await;
         assert_eq!(answer["error"]["code"], -32602, "{answer}");

@@ -307,7 +307,7 @@ async fn call_to_a_hung_node_is_retried_with_the_reported_id() {
     assert_eq!((wrote.code(), json.code()), (4, 4), "{wrote}\n{json}");
     let hint = wrote.stderr.lines().find_map(|line| line.strip_prefix("hint: call again with "));
     let hint = hint.and_then(|hint| hint.strip_prefix("--request-id "));
-    let id = hint.and_then(|hint| hint.strip_suffix(": it has one effect"));
+    let id = hint.and_then(|hint| hint.strip_suffix(": it takes effect only once"));
     let id = id.unwrap_or_else(|| panic!("no id is named: {wrote}"));
     assert!(wrote.stderr.contains("may or may not have been done"), "{wrote}");
     let other = text(&json.json()["requestId"]);

@@ -14,8 +14,8 @@ pub(super) fn list(out: &mut Out) {
         return out.value(&catalog::listed());
     }
     let row = |tool: &ToolSpec| vec![tool.name.to_owned(), tool.description.to_owned()];
-    out.wrapped_table(&["TOOL", "WHAT IT DOES"], catalog::all().iter().map(row).collect());
-    out.hint("nexus call TOOL --help shows the arguments of one");
+    out.wrapped_table(&["TOOL", "DESCRIPTION"], catalog::all().iter().map(row).collect());
+    out.hint("`nexus call TOOL --help` shows a tool's arguments");
 }
 
 /// Shows a tool and its arguments.
@@ -35,7 +35,7 @@ pub(super) fn describe(name: &str, out: &mut Out) -> Result<(), ApiError> {
         let row = |argument: &Argument<'_>| {
             vec![argument.name.to_owned(), kind(argument.schema), argument.meaning()]
         };
-        out.wrapped_table(&["ARGUMENT", "VALUE", ""], arguments.iter().map(row).collect());
+        out.wrapped_table(&["ARGUMENT", "VALUE", "DESCRIPTION"], arguments.iter().map(row).collect());
     }
     out.line("");
     out.line(&format!("Example: {}", example(tool.name, &arguments)));
