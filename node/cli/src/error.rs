@@ -7,13 +7,15 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use crate::out::Out;
 
 /// Fields whose flag has another name. A flag is shown only if the failed command has it.
-const FLAGS: [(&str, &str); 10] = [
-    ("criteria", "accept"),
+const FLAGS: [(&str, &str); 12] = [
+    ("criteria", "criterion"),
     ("depends_on", "after"),
     ("files", "file"),
     ("folders", "folder"),
+    ("lease", "idle-timeout"),
     ("meetingId", "meeting"),
     ("messageId", "answer"),
+    ("most", "max-agents"),
     ("risk", "high-risk"),
     ("seconds", "for"),
     ("source_meeting_id", "room"),

@@ -13,16 +13,18 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
+A task with acceptance criteria goes to a free agent, and is reviewed.
+A task without criteria is a plain to-do.
+
 Examples:
-  nexus task add \"Buy a domain\"    without criteria, a task needs no review
-  nexus task claim 1
-  nexus task done 1
-  nexus task offer --agent codex   in a repository: start agents for tasks there
-  nexus task add \"Add a cart\" --accept \"cargo test passes\" --project shop
   nexus task                       list the tasks
-  nexus task show 2                criteria, evidence and history
-  nexus task return 2 \"an empty cart panics\"
-  nexus task accept 2";
+  nexus task add \"Buy a domain\"    add a to-do
+  nexus task done 1
+  nexus task offer --agent codex   start agents for tasks in this repository
+  nexus task add \"Add a cart\" --criterion \"cargo test passes\" --project shop
+  nexus task show 2                show its criteria, result and history
+  nexus task request-changes 2 \"an empty cart panics\"
+  nexus task approve 2";
 
 /// Arguments of `nexus task`.
 #[derive(Debug, clap::Args)]
@@ -37,25 +39,26 @@ pub struct TaskArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// List the open tasks, and the latest that are done
+    /// List open and recently finished tasks
     List {
         /// List the newest tasks of all stages, including failed and cancelled ones
         #[arg(long)]
         all: bool,
     },
     /// Create a task
+    #[command(aliases = ["create", "new"])]
     Add(Box<AddArgs>),
     /// Show a task, with its result and history
     Show {
-        /// The task
+        /// The task's id
         id: String,
-        /// Print only its diff, for git apply
+        /// Print only the diff, for `git apply`
         #[arg(long)]
         diff: bool,
     },
-    /// Allow a high-risk task to begin, or an agent to be started for an agent's task
+    /// Let a high-risk task start, or let a worker take a task that an agent created
     Confirm(TaskRef),
-    /// Take a task
+    /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
     Claim(TaskRef),
     /// Give up a task that you claimed
@@ -65,46 +68,48 @@ enum Verb {
     Submit {
         #[command(flatten)]
         task: TaskRef,
-        /// A file that was made or changed
+        /// Name a file that you added or changed (repeatable)
         #[arg(long = "file", value_name = "PATH")]
         files: Vec<String>,
-        /// The test output, or the result; `-` reads standard input
+        /// Attach test output or a result; `-` reads standard input
         #[arg(long, value_name = "TEXT")]
         output: Option<String>,
-        /// The changes; `-` reads standard input
+        /// Attach a diff; `-` reads standard input
         #[arg(long, value_name = "TEXT")]
         diff: Option<String>,
     },
-    /// Accept a submitted task
-    #[command(visible_alias = "approve")]
-    Accept(TaskRef),
+    /// Approve a submitted task
+    #[command(alias = "accept")]
+    Approve(TaskRef),
     /// Request changes to a submitted task
-    Return(TaskRef),
+    #[command(alias = "return")]
+    RequestChanges(TaskRef),
     /// Reassign a task
-    Assign {
-        /// The task
+    #[command(alias = "assign")]
+    Reassign {
+        /// The task's id
         id: String,
-        /// The new owner [default: none, so that another can take it]
+        /// The new owner [default: none, so that anyone can claim it]
         owner: Option<String>,
-        /// The new token budget
+        /// Set a new token budget
         #[arg(long, value_name = "N")]
         max_tokens: Option<u64>,
     },
     /// Set the dependencies of a task
     Depend {
-        /// The task
+        /// The task's id
         id: String,
         /// All tasks that must be done first
         #[arg(value_delimiter = ',')]
         after: Vec<String>,
     },
-    /// Promise a due date, request one, or confirm a requested one
+    /// Commit to a due date, or ask for one
     Promise {
-        /// The task
+        /// The task's id
         id: String,
-        /// The date, such as 2h or "tomorrow 9:00"
+        /// The due date, such as 2h or "tomorrow 9:00" [default: the requested date]
         at: Option<String>,
-        /// Whom to ask
+        /// Ask this agent or person to commit to the date
         #[arg(long, value_name = "NAME")]
         ask: Option<String>,
     },
@@ -114,20 +119,21 @@ enum Verb {
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
-    /// Let this machine start agents for tasks that people have written, on any machine
+    /// Make this machine a worker, which starts agents for tasks
     Offer(offer::OfferArgs),
-    /// Set the daily token budget, after which this machine gets no more tasks
+    /// Set this machine's daily token budget for tasks
     Limit {
         /// The number of tokens; 0 for no limit
         tokens: u64,
     },
-    /// Show which machines start agents
+    /// List the workers: the machines that start agents for tasks
+    #[command(alias = "workers")]
     Machines,
 }
 
 #[derive(Debug, clap::Args)]
 struct TaskRef {
-    /// The task
+    /// The task's id
     id: String,
     /// A comment, such as the reason
     text: Vec<String>,
@@ -137,35 +143,35 @@ struct TaskRef {
 struct AddArgs {
     /// The title, on one line
     title: String,
-    /// An acceptance criterion; repeatable. With any, an agent gets the task and it is reviewed
-    #[arg(long, short, value_name = "CRITERION")]
-    accept: Vec<String>,
-    /// The description; `-` reads standard input
+    /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
+    #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
+    criterion: Vec<String>,
+    /// Add a description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
-    /// The owner [default: a free agent if there are criteria, otherwise none]
+    /// Assign it to this agent or person [default: a free agent if it has criteria]
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
-    /// The reviewer [default: you]
-    #[arg(long, value_name = "NAME", requires = "accept")]
+    /// Have this agent or person review it [default: you]
+    #[arg(long, value_name = "NAME", requires = "criterion")]
     approver: Option<String>,
-    /// Tasks that must be done first
-    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "accept")]
+    /// Wait until these tasks are done
+    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "criterion")]
     after: Vec<String>,
     /// Assign it only to agents that work in a folder of this name
-    #[arg(long, value_name = "NAME", requires = "accept")]
+    #[arg(long, value_name = "NAME", requires = "criterion")]
     project: Option<String>,
     /// Assign it only to agents in this room, or to a new agent
-    #[arg(long, requires = "accept")]
+    #[arg(long, requires = "criterion")]
     room: Option<String>,
     /// Wait for `nexus task confirm` before work begins
-    #[arg(long, requires = "accept")]
+    #[arg(long, requires = "criterion")]
     high_risk: bool,
     /// Reassign it after this time without progress [default: 30m]
-    #[arg(long, value_name = "TIME", requires = "accept")]
-    lease: Option<String>,
-    /// Ask a person after this many tokens
-    #[arg(long, value_name = "N", requires = "accept")]
+    #[arg(long, alias = "lease", value_name = "TIME", requires = "criterion")]
+    idle_timeout: Option<String>,
+    /// Stop and ask a person after this many tokens
+    #[arg(long, value_name = "N", requires = "criterion")]
     max_tokens: Option<u64>,
 }
 
@@ -199,8 +205,8 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Confirm(task) => with_comment(Action::Confirm, task),
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
-        Verb::Accept(task) => with_comment(Action::Accept, task),
-        Verb::Return(task) => with_comment(Action::Return, task),
+        Verb::Approve(task) => with_comment(Action::Accept, task),
+        Verb::RequestChanges(task) => with_comment(Action::Return, task),
         Verb::Decline(task) => with_comment(Action::Decline, task),
         Verb::Cancel(task) => with_comment(Action::Cancel, task),
         Verb::Reopen(task) => with_comment(Action::Reopen, task),
@@ -211,7 +217,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             diff: text_or_stdin(diff)?,
             ..with_comment(Action::HandIn, task)
         },
-        Verb::Assign { id, owner, max_tokens } => {
+        Verb::Reassign { id, owner, max_tokens } => {
             BoardInput { owner, max_tokens, ..of(Action::Assign, id) }
         }
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },
@@ -224,13 +230,13 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
     let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
         text: text_or_stdin(new.text)?,
-        criteria: Some(new.accept).filter(|criteria| !criteria.is_empty()),
+        criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
         project: new.project,
         source_meeting_id: new.room,
         risk: new.high_risk.then_some(Risk::High),
-        lease: new.lease,
+        lease: new.idle_timeout,
         max_tokens: new.max_tokens,
         ..CreateTaskInput::default()
     };
@@ -248,6 +254,6 @@ fn text_or_stdin(given: Option<String>) -> Result<Option<String>, Failure> {
     }
     let read = std::io::read_to_string(std::io::stdin());
     let text =
-        read.map_err(|error| Failure::Usage(format!("standard input cannot be read: {error}")))?;
+        read.map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?;
     Ok(Some(text.trim_start_matches('\u{feff}').to_owned()))
 }

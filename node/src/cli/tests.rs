@@ -92,6 +92,24 @@ fn documented_command_lines_parse() {
 }
 
 #[test]
+fn old_spellings_of_task_room_and_chat_commands_still_work() {
+    for (old, new) in [
+        ("task add x --accept a -a b", "task add x --criterion a -c b"),
+        ("task add x -a a --lease 5m", "task add x -c a --idle-timeout 5m"),
+        ("task accept 1", "task approve 1"),
+        ("task return 1 why", "task request-changes 1 why"),
+        ("task hand-in 1", "task submit 1"),
+        ("task assign 1 anna", "task reassign 1 anna"),
+        ("task offer --most 2", "task offer --max-agents 2"),
+        ("room gates on dev", "room rate-limit on dev"),
+        ("chat --meeting dev", "chat --room dev"),
+    ] {
+        let parsed = |line: &str| format!("{:?}", parse(&format!("nexus {line}")).unwrap());
+        assert_eq!(parsed(old), parsed(new));
+    }
+}
+
+#[test]
 fn invalid_command_lines_are_rejected() {
     for line in [
         "nexus",
@@ -162,12 +180,12 @@ fn rendered_errors(line: &str) -> String {
 
 #[test]
 fn errors_are_rendered_with_commands_and_flags() {
-    insta::assert_snapshot!(rendered_errors("nexus task add title --accept done"), @r"
+    insta::assert_snapshot!(rendered_errors("nexus task add title --criterion done"), @r"
     error: task 7 does not exist (not_found)
     hint: `nexus task` shows the tasks
     error: --after: board task 9 does not exist (not_found)
     hint: `nexus task` shows the tasks
-    error: --accept: is empty; title: is missing (invalid_arguments)
+    error: --criterion: is empty; title: is missing (invalid_arguments)
     error: permission denied: you may not steer the agents of desk
     hint: on that machine, run `nexus agents allow laptop steer`
     error: no answer came in time (unknown_outcome)

@@ -9,18 +9,28 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
+/// The consequence of making a machine a worker.
+const WARNING: &str = "any person in the cluster can add a task to make an agent run commands on \
+                       this machine";
+
+const AFTER_HELP: &str = "\
+A worker starts agents for tasks that people add on any machine, so every person
+in the cluster can make an agent run commands on it. A task that an agent
+created waits for `nexus task confirm`.";
+
 #[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
 pub(super) struct OfferArgs {
-    /// A git repository; each task gets a worktree and a branch of it
+    /// The git repository. Each task gets its own worktree and branch
     #[arg(default_value = ".")]
     folder: PathBuf,
-    /// Which agent: claude, codex, or one of `nexus agents add`
+    /// Start this agent: claude, codex, or a name from `nexus agents add`
     #[arg(long, default_value = nexus_vendors::default_agent().id())]
     agent: String,
-    /// How many may work on this machine at a time, up to 4; 0 ends the offer
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    most: u32,
-    /// Let them run any command without asking
+    /// Run at most this many agents at a time, up to 4; 0 stops starting agents here
+    #[arg(long, alias = "most", value_name = "N", default_value_t = 1)]
+    max_agents: u32,
+    /// Let the agents run any command without asking
     #[arg(long)]
     full: bool,
 }
@@ -32,8 +42,9 @@ pub(super) async fn change(
     tokens_a_day: Option<u64>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let offer = wanted.map(|OfferArgs { folder, agent, most, full }| {
-        let folder = std::path::absolute(folder).context("the folder cannot be found")?;
+    let is_enabling = wanted.as_ref().is_some_and(|wanted| wanted.max_agents > 0);
+    let offer = wanted.map(|OfferArgs { folder, agent, max_agents: most, full }| {
+        let folder = std::path::absolute(folder).context("cannot find the folder")?;
         anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
     });
     let request = WorkerRequest { by: caller.person.id(), offer: offer.transpose()?, tokens_a_day };
@@ -43,18 +54,22 @@ pub(super) async fn change(
         return Ok(Exit::Done);
     }
     if list.machines.is_empty() {
-        out.line("no machine starts agents for tasks: nexus task offer, in a repository");
+        out.line("No machine starts agents for tasks.");
+out.hint("run `nexus task offer` in a git repository to make this machine a worker");
     }
     for worker in list.machines {
         let machine = worker.machine;
         for Offer { folder, agent, most, free } in worker.offers {
-            let asks = if free { ", which asks for nothing" } else { "" };
-            out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}"));
+            let asks = if free { ", without asking for approval" } else { "" };
+            out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}."));
         }
         if let Some(most) = worker.tokens_a_day {
-            let today = if worker.is_over_budget { "; today's are used up" } else { "" };
-            out.line(&format!("{machine} gets tasks until it has used {most} tokens a day{today}"));
+            let today = if worker.is_over_budget { " Today's budget is used up." } else { "" };
+            out.line(&format!("{machine} has a budget of {most} tokens a day.{today}"));
         }
+    }
+    if is_enabling {
+        out.warning(WARNING);
     }
     Ok(Exit::Done)
 }

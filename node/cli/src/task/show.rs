@@ -5,31 +5,33 @@ use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
+use crate::person::display_name;
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
     table(&found.tasks, out);
     if found.more {
-        out.hint("there are more: nexus task list --all");
+        out.hint("`nexus task list --all` shows more tasks");
     }
 }
 
 pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
     table(&found.tasks, out);
     if let Some(Task { id, .. }) = found.tasks.last().filter(|_| found.more) {
-        out.hint(&format!("there are older ones: nexus call list_tasks '{{\"before\": {id}}}'"));
+        out.hint(&format!("to see older tasks: nexus call list_tasks '{{\"before\": {id}}}'"));
     }
 }
 
 pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
     out.line(&done.message);
     if done.task.board.is_none() {
-        out.hint("without --accept CRITERION, no agent gets this task automatically");
+        out.hint("no agent gets this task automatically, because it has no --criterion");
     }
 }
 
 fn table(tasks: &[Task], out: &mut Out) {
     if tasks.is_empty() {
-        return out.line("no tasks: nexus task add TITLE");
+        out.line("No tasks.");
+return out.hint("add one with `nexus task add TITLE`");
     }
     out.table(&["ID", "STAGE", "TASK", "OWNER", "TOKENS", "NOTE"], tasks.iter().map(row).collect());
 }
@@ -38,7 +40,7 @@ fn row(task: &Task) -> Vec<String> {
     let (stage, work) = (task.stage(), task.board.clone().unwrap_or_default());
     let after = (stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
     let reviewer = work.approver.filter(|_| stage == Stage::Review);
-    let note = work.trouble.or(after).or(reviewer.map(|who| format!("for {}", who.name)));
+    let note = work.trouble.or(after).or(reviewer.map(|who| format!("reviewer: {}", who.name)));
     let started = work.started_on.map(|machine| format!("an agent on {machine}"));
     let owner = started.or(task.owner_name().map(str::to_owned));
     let tokens = work.tokens.map(|tokens| tokens.to_string());
@@ -55,9 +57,9 @@ fn subcommand(action: Action) -> Option<&'static str> {
         Action::Claim => "claim",
         Action::Release => "release",
         Action::HandIn => "submit",
-        Action::Accept => "accept",
-        Action::Return => "return",
-        Action::Assign => "assign",
+        Action::Accept => "approve",
+        Action::Return => "request-changes",
+        Action::Assign => "reassign",
         Action::Depend => "depend",
         Action::Confirm => "confirm",
         Action::Cancel => "cancel",
@@ -75,18 +77,19 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     out.line(&local_times(&found.message));
     let steps = found.steps.iter().map(|step| {
         let colon = if step.text.is_empty() { "" } else { ": " };
-        format!("{}  {} {}{colon}{}\n", local_text(&step.at), step.by.name, step.did, step.text)
+        let by = display_name(&step.by.id, &step.by.name);
+        format!("{}  {by} {}{colon}{}\n", local_text(&step.at), step.did, step.text)
     });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
     let actions: Vec<_> = task.actions.iter().copied().filter_map(subcommand).collect();
     let parts = [
-        ("Details", task.text.clone().unwrap_or_default()),
-        ("Accepted when", work.criteria.join("\n")),
+        ("Description", task.text.clone().unwrap_or_default()),
+        ("Acceptance criteria", work.criteria.join("\n")),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         ("Output", evidence.output),
         ("Files", evidence.files.join("\n")),
         ("Diff", evidence.diff),
-        ("Steps", steps.collect()),
+        ("History", steps.collect()),
         ("Cost", cost.unwrap_or_default()),
         ("Reason", task.reason().unwrap_or_default().to_owned()),
         ("Actions", actions.join(", ")),
@@ -101,7 +104,7 @@ pub(super) fn diff(found: BoardOutput, out: &mut Out) {
     match found.evidence.filter(|evidence| !evidence.diff.is_empty()) {
         Some(evidence) => out.contents(&evidence.diff),
         None => {
-            out.warning("it has no diff, or one too long to keep; leave --diff out to see more");
+            out.warning("the task has no diff, or it was too large to store: omit --diff for details");
         }
     }
 }

@@ -17,7 +17,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
     assert_has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
     assert_has(
         &node.nexus(&["task", "add", "x", "-a", " "]).await.stderr,
-        "--accept: is only white space",
+        "--criterion: is only white space",
     );
     assert!(one.messages().await.is_empty());
     anna(&node, &["task", "confirm", "1"]).await;

@@ -104,7 +104,7 @@ async fn commands_and_pages_treat_both_kinds_of_task_alike() {
     let node = desk().await;
     anna(&node, &["task", "add", "Buy a domain"]).await;
     anna(&node, &["task", "add", "Add a cart", "--accept", "it works"]).await;
-    assert_has(&node.nexus(&["task", "add", "Later", "--after", "2"]).await.stderr, "--accept");
+    assert_has(&node.nexus(&["task", "add", "Later", "--after", "2"]).await.stderr, "--criterion");
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
     for (id, title) in [("1", "Buy a domain"), ("2", "Add a cart")] {

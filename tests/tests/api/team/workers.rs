@@ -33,7 +33,8 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     repository(&shop).await;
     let cursor = node.nexus(&[&offer[..], &["--agent", "cursor"]].concat()).await;
     assert_has(&cursor.stderr, "cannot be restricted to a task's worktree");
-    anna(&node, &offer).await;
+    let offered = node.nexus(&[&offer[..], &["--as", "anna"]].concat()).await.success();
+    assert_has(&offered.stderr, "run commands on this machine");
     let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
     Agent(&node, "one").call("create_task", unasked).await;
     for title in ["Stopped", "Cancelled", "Finished"] {
