@@ -16,8 +16,8 @@ use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
-    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doctor, down, hook,
-    inbox, install, invite, lan, mcp, move_session, node, open, peers, principles, quota, receipts,
+    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down, hook,
+    inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles, quota, receipts,
     remind, report, restart, room, runs, send, service, sessions, status, task, upgrade, usage,
     version,
 };
@@ -90,6 +90,12 @@ enum Verb {
     Task(task::TaskArgs),
     /// List and join rooms, and turn their gates on or off
     Room(room::RoomArgs),
+    /// Start a meeting, take part in it, and endorse its decision
+    #[command(alias = "meetings")]
+    Meeting(meeting::MeetingArgs),
+    /// List, show and write shared documents
+    #[command(alias = "docs")]
+    Doc(doc::DocArgs),
     /// Put a question to a vote, or settle one
     Decide(decide::DecideArgs),
     /// Have yourself or somebody else reminded
@@ -268,6 +274,8 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Chat(args) => chat::run(args, out).await,
         Verb::Task(args) => task::run(args, out).await,
         Verb::Room(args) => room::run(args, out).await,
+        Verb::Meeting(args) => meeting::run(args, out).await,
+        Verb::Doc(args) => doc::run(args, out).await,
         Verb::Decide(args) => decide::run(args, out).await,
         Verb::Remind(args) => remind::run(args, out).await,
         Verb::Principles(args) => principles::run(args, out).await,
@@ -323,6 +331,8 @@ impl Verb {
             Self::Chat(args) => args.json,
             Self::Task(args) => args.caller.json,
             Self::Room(args) => args.caller.json,
+            Self::Meeting(args) => args.caller.json,
+            Self::Doc(args) => args.caller.json,
             Self::Decide(args) => args.caller.json,
             Self::Remind(args) => args.caller.json,
             Self::Principles(args) => args.caller.json,

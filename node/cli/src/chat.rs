@@ -8,6 +8,7 @@ use nexus_contract::chat::{
 use nexus_contract::{ErrorCode, Hint};
 use nexus_node_format::time::local_text;
 
+use crate::meeting::lookup;
 use crate::out::Out;
 use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, call, send, words};
@@ -49,7 +50,14 @@ pub struct ChatArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     let words = message_words(take(&mut args.words), take(&mut args.literal))?;
-    let room = args.room.take().unwrap_or_else(|| GLOBAL.to_owned());
+    let room = match args.room.take() {
+        None => GLOBAL.to_owned(),
+        // The name of a room starts with a letter, so this is a meeting.
+        Some(id) if id.starts_with(|first: char| first.is_ascii_digit()) => {
+            lookup::full_id(&args.person, &args.local, &id).await?
+        }
+        Some(room) => room,
+    };
     let done = if words.is_empty() {
         read(&args, &room, out).await
     } else {

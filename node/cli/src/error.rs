@@ -7,9 +7,10 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use crate::out::Out;
 
 /// Fields whose flag has another name. A flag is shown only if the failed command has it.
-const FLAGS: [(&str, &str); 12] = [
+const FLAGS: [(&str, &str); 13] = [
     ("criteria", "criterion"),
     ("depends_on", "after"),
+    ("expectedUpdatedAt", "revision"),
     ("files", "file"),
     ("folders", "folder"),
     ("lease", "idle-timeout"),
@@ -107,11 +108,11 @@ fn with_commands(hint: &Hint) -> String {
         Hint::ChangeGrant { to } => {
             format!("on that machine, run `nexus agents allow {to} PERMISSIONS`")
         }
-        Hint::MeetingActive => "`nexus chat --meeting ID TEXT` posts to it".to_owned(),
-        Hint::MeetingArchived => "`nexus chat --meeting ID` shows its messages".to_owned(),
-        Hint::ReopenMeeting => "`nexus call reopen_meeting` reopens it".to_owned(),
-        Hint::EndMeeting => "end it first with `nexus call end_meeting`".to_owned(),
-        Hint::JoinMeeting => "join it first with `nexus call join_meeting`".to_owned(),
+        Hint::MeetingActive => "`nexus meeting say ID TEXT` posts to it".to_owned(),
+        Hint::MeetingArchived => "`nexus meeting show ID` shows its messages".to_owned(),
+        Hint::ReopenMeeting => "`nexus meeting reopen ID` reopens it".to_owned(),
+        Hint::EndMeeting => "end it first with `nexus meeting end ID`".to_owned(),
+        Hint::JoinMeeting => "join it first with `nexus meeting join ID`".to_owned(),
         Hint::Text { text } => text.clone(),
     }
 }
@@ -125,9 +126,9 @@ fn listing(of: Listing) -> &'static str {
         Listing::Reminders => "`nexus remind` shows your reminders",
         Listing::Lessons => "`nexus principles` shows the lessons and principles",
         Listing::Rooms => "`nexus room` shows the rooms",
-        Listing::Meetings => "`nexus call list_meetings` shows the meetings",
-        Listing::Proposals => "`nexus chat --meeting ID` shows the meeting's proposals",
-        Listing::Documents => "`nexus call list_global_docs` shows the documents",
+        Listing::Meetings => "`nexus meeting list --all` shows the meetings",
+        Listing::Proposals => "`nexus meeting show ID` shows the current draft",
+        Listing::Documents => "`nexus doc` shows the documents",
         Listing::Projects => "`nexus call search_projects` finds projects",
         Listing::Assets => "`nexus call get_project` shows a project's files",
         Listing::ReceivedMessages => "`nexus inbox` shows the ids of new messages",

@@ -10,6 +10,7 @@ use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::time::local_text;
 use serde_json::json;
 
+use crate::meeting::lookup::short_id;
 use crate::out::Out;
 use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, agents, call, percent_encoded};
@@ -82,8 +83,9 @@ fn show_pending(pending: &Pending, out: &mut Out) {
         out.hint(&format!("grant it with `nexus agents allow {machine} {}`", access.as_str()));
     }
     for meeting in &pending.drafts {
-        out.line(&format!("Meeting {} has a draft to approve: {}", meeting.id, meeting.topic));
-        out.hint("endorse it or object in the web UI: nexus open");
+        let id = short_id(&meeting.id);
+        out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));
+        out.hint(&format!("nexus meeting show {id}"));
     }
     for task in &pending.tasks {
         show_task(task, out);

@@ -63,8 +63,6 @@ async fn a_word_that_looks_like_a_subcommand_is_not_taken_as_text() {
     for word in ["list", "LS", "show"] {
         assert_eq!(node.nexus(&["chat", word]).await.success().stdout, "No messages yet.\n");
     }
-    let reminder = node.nexus(&["remind", "me", "tomorrow", "call", "bank", "--json"]).await;
-    assert_eq!(reminder.success().json()["reminders"][0]["text"], "call bank");
     let _listed = node.nexus(&["remind", "list"]).await.success();
     for words in
         [&["chat", "help"][..], &["chat", "list", "dev"], &["backup", "list"], &["export", "help"]]

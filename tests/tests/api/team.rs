@@ -2,8 +2,10 @@
 //! tested by the scripts of `raft/domain`.
 
 mod board;
+mod documents;
 mod life_cycle;
 mod measure;
+mod meetings;
 mod rooms;
 mod timers;
 mod workers;

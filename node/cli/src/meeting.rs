@@ -1,0 +1,213 @@
+//! `nexus meeting`: starts, shows, takes part in and ends meetings.
+
+pub(crate) mod lookup;
+mod show;
+
+use nexus_contract::chat::{SendMessage, SendMessageInput};
+use nexus_contract::limits;
+use nexus_contract::meetings::{
+    Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, JoinMeeting, JoinMeetingInput,
+    LeaveMeeting, ListMeetings, ListMeetingsInput, MeetingInput, MeetingStatus, Mode, Opinion,
+    ReopenMeeting, Stance, StanceInput, StartMeeting, StartMeetingInput,
+};
+use nexus_contract::tool::Tool;
+
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, send};
+
+const AFTER_HELP: &str = "\
+A meeting is a chat about one topic. It ends with a decision when all required
+members endorse a draft. Name a meeting by its id or its topic.
+
+Examples:
+  nexus meeting start \"Release plan\"
+  nexus meeting                        list the active meetings
+  nexus meeting say 000k \"can we ship on Friday?\"
+  nexus meeting say 000k --draft \"We ship on Friday.\"
+  nexus meeting show \"release plan\"    show its members, draft and messages
+  nexus meeting endorse 000k 12        endorse draft 12
+  nexus meeting end 000k \"postponed\"   end it without a decision";
+
+/// Arguments of `nexus meeting`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct MeetingArgs {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub caller: CallerArgs,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// List the active meetings
+    List {
+        /// Also list ended and archived meetings
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show a meeting with its members, draft and latest messages
+    Show {
+        #[command(flatten)]
+        meeting: MeetingRef,
+        /// Show this many messages
+        #[arg(long, short = 'n', default_value_t = 20)]
+        count: u32,
+    },
+    /// Start a meeting and join it
+    Start {
+        /// The topic, on one line
+        #[arg(required = true)]
+        topic: Vec<String>,
+    },
+    /// Join a meeting
+    Join {
+        #[command(flatten)]
+        meeting: MeetingRef,
+        /// Let drafts be decided without your endorsement
+        #[arg(long)]
+        optional: bool,
+    },
+    /// Leave a meeting
+    Leave(MeetingRef),
+    /// Post a message or a draft
+    Say {
+        #[command(flatten)]
+        meeting: MeetingRef,
+        /// The message [default: standard input]
+        text: Vec<String>,
+        /// Post it as the draft of the decision, for the members to endorse
+        #[arg(long)]
+        draft: bool,
+    },
+    /// Endorse a draft
+    #[command(alias = "approve")]
+    Endorse {
+        #[command(flatten)]
+        draft: DraftRef,
+        /// A reservation that does not block the decision
+        note: Vec<String>,
+    },
+    /// Object to a draft
+    Object {
+        #[command(flatten)]
+        draft: DraftRef,
+        /// The reason
+        #[arg(required = true)]
+        reason: Vec<String>,
+    },
+    /// End a meeting without a decision
+    End {
+        #[command(flatten)]
+        meeting: MeetingRef,
+        /// A summary for the members
+        summary: Vec<String>,
+    },
+    /// Reopen an ended or archived meeting, without its draft
+    Reopen(MeetingRef),
+    /// Archive an ended meeting; it stays readable
+    Archive(MeetingRef),
+}
+
+#[derive(Debug, clap::Args)]
+struct MeetingRef {
+    /// The meeting's id or topic
+    meeting: String,
+}
+
+impl MeetingRef {
+    async fn id(&self, caller: &CallerArgs) -> Result<String, Failure> {
+        lookup::full_id(&caller.person, &caller.local, &self.meeting).await
+    }
+}
+
+#[derive(Debug, clap::Args)]
+struct DraftRef {
+    #[command(flatten)]
+    meeting: MeetingRef,
+    /// The draft's number, as `nexus meeting show` prints it
+    // Required, so that nobody endorses a draft that replaced the one they read.
+    #[arg(value_name = "DRAFT")]
+    number: u64,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// If the meeting does not exist, or the node is unreachable or refuses the request.
+pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let caller = &args.caller;
+    match args.verb.unwrap_or(Verb::List { all: false }) {
+        Verb::List { all } => {
+            let status = (!all).then_some(MeetingStatus::Active);
+            let input = ListMeetingsInput { status, limit: limits::MEETINGS_MAX, before: None };
+            caller.call::<ListMeetings>(&input, out, |found, out| show::list(&found, all, out)).await
+        }
+        Verb::Show { meeting, count } => show::meeting(caller, &meeting.meeting, count, out).await,
+        Verb::Start { topic } => {
+            let input = StartMeetingInput { topic: topic.join(" ") };
+            caller.call::<StartMeeting>(&input, out, show::started).await
+        }
+        Verb::Join { meeting, optional } => {
+            let input = JoinMeetingInput {
+                meeting_id: meeting.id(caller).await?,
+                mode: Mode::Active,
+                approver: Some(if optional { Approver::Optional } else { Approver::Required }),
+                since: None,
+            };
+            caller.call::<JoinMeeting>(&input, out, show::joined).await
+        }
+        Verb::Say { meeting, text, draft } => {
+            let input = SendMessageInput {
+                meeting_id: Some(meeting.id(caller).await?),
+                message: send::text(text)?,
+                category: None,
+                draft: draft.then_some(true),
+            };
+            caller.call::<SendMessage>(&input, out, show::posted).await
+        }
+        Verb::Endorse { draft, note } => stance(caller, draft, Opinion::Endorse, &note, out).await,
+        Verb::Object { draft, reason } => {
+            stance(caller, draft, Opinion::Object, &reason, out).await
+        }
+        Verb::End { meeting, summary } => {
+            let id = meeting.id(caller).await?;
+            let done = format!("Ended meeting {}.", lookup::short_id(&id));
+            let input = EndMeetingInput { meeting_id: Some(id), summary: joined(&summary) };
+            caller.call::<EndMeeting>(&input, out, |_, out| out.line(&done)).await
+        }
+        Verb::Leave(meeting) => change::<LeaveMeeting>(caller, meeting, "Left", out).await,
+        Verb::Reopen(meeting) => change::<ReopenMeeting>(caller, meeting, "Reopened", out).await,
+        Verb::Archive(meeting) => change::<ArchiveMeeting>(caller, meeting, "Archived", out).await,
+    }
+}
+
+/// Calls a tool that needs only a meeting. `did` is the verb of the confirmation.
+async fn change<T: Tool<Input = MeetingInput>>(
+    caller: &CallerArgs,
+    meeting: MeetingRef,
+    did: &str,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let input = MeetingInput { meeting_id: meeting.id(caller).await? };
+    let done = format!("{did} meeting {}.", lookup::short_id(&input.meeting_id));
+    caller.call::<T>(&input, out, |_, out| out.line(&done)).await
+}
+
+async fn stance(
+    caller: &CallerArgs,
+    draft: DraftRef,
+    stance: Opinion,
+    note: &[String],
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let meeting_id = draft.meeting.id(caller).await?;
+    let input = StanceInput { meeting_id, message_id: draft.number, stance, note: joined(note) };
+    caller.call::<Stance>(&input, out, show::stance).await
+}
+
+fn joined(words: &[String]) -> Option<String> {
+    (!words.is_empty()).then(|| words.join(" "))
+}

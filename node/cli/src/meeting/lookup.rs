@@ -1,0 +1,102 @@
+//! Finds a meeting by its id, its short id or its topic.
+//!
+//! An id such as `20260102030405-release-plan-000k` is too long to type. Its last part is unique in
+//! the cluster, and serves as the short id.
+
+use nexus_contract::meetings::{ListMeetings, ListMeetingsInput, Meeting};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
+use serde_json::Value;
+
+use crate::person::PersonArgs;
+use crate::{Failure, LocalArgs};
+
+/// The number of digits of the start time with which a meeting's id begins.
+const TIME_DIGITS: usize = 14;
+
+/// Returns whether a text has the form of a meeting's id. A room's name has not.
+pub(crate) fn is_full_id(text: &str) -> bool {
+    let is_time =
+        |time: &str| time.len() == TIME_DIGITS && time.bytes().all(|byte| byte.is_ascii_digit());
+    text.split_once('-').is_some_and(|(time, _)| is_time(time))
+}
+
+/// Returns the short id of a meeting, or the name of a room unchanged.
+pub(crate) fn short_id(id: &str) -> &str {
+    id.rsplit_once('-').filter(|_| is_full_id(id)).map_or(id, |(_, last)| last)
+}
+
+/// Returns the id that the tools take for a meeting.
+pub(crate) async fn full_id(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    given: &str,
+) -> Result<String, Failure> {
+    if is_full_id(given) {
+        return Ok(given.to_owned());
+    }
+    Ok(find(person, local, given).await?.id)
+}
+
+/// Returns the meeting with this id or short id, or else the only one with this topic.
+pub(super) async fn find(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    given: &str,
+) -> Result<Meeting, Failure> {
+    let mut input = ListMeetingsInput { status: None, limit: limits::MEETINGS_MAX, before: None };
+    let mut others = Vec::new();
+    loop {
+        let (page, result) = person.call::<ListMeetings>(local, &input).await?;
+        input.before = page.meetings.last().filter(|_| page.more).map(|last| last.id.clone());
+        for meeting in page.meetings {
+            if meeting.id == given || short_id(&meeting.id) == given {
+                return Ok(meeting);
+            }
+            others.push(meeting);
+        }
+        if input.before.is_none() {
+            let is_stale = result.get("stale").and_then(Value::as_bool) == Some(true);
+            return Ok(by_topic(&others, given, is_stale)?.clone());
+        }
+    }
+}
+
+fn by_topic<'a>(all: &'a [Meeting], given: &str, is_stale: bool) -> Result<&'a Meeting, ApiError> {
+    let topic = given.to_lowercase();
+    let matching: Vec<_> = all.iter().filter(|it| it.topic.to_lowercase() == topic).collect();
+    match matching.as_slice() {
+        [only] => Ok(*only),
+        [] if is_stale => {
+            let text = format!(
+                "meeting {given:?} is not known on this machine, and no majority of the machines \
+                 is reachable"
+            );
+            Err(ApiError::new(ErrorCode::NoQuorum, text))
+        }
+        [] => {
+            let hint = match spelling::nearest(given, all.iter().map(|it| it.topic.as_str())) {
+                Some(nearest) => Hint::text(format!("did you mean {nearest:?}?")),
+                None => Listing::Meetings.into(),
+            };
+            let text = format!("meeting {given:?} does not exist");
+            Err(ApiError::new(ErrorCode::NotFound, text).with_hint(hint))
+        }
+        [newest, ..] => {
+            let text = format!("{} meetings have the topic {given:?}", matching.len());
+            let hint = format!("use an id: the newest is {}", short_id(&newest.id));
+            Err(ApiError::new(ErrorCode::Conflict, text).with_hint(Hint::text(hint)))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_meeting_ids_are_shortened() {
+        assert_eq!(short_id("20260102030405-release-plan-000k"), "000k");
+        assert_eq!(short_id("back-end"), "back-end");
+        assert_eq!(short_id("2026-plan"), "2026-plan");
+    }
+}

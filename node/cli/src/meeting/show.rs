@@ -1,0 +1,172 @@
+//! Prints meetings, and the results of changing them.
+
+use nexus_contract::chat::{ReadMessages, SendMessageOutput};
+use nexus_contract::meetings::{
+    Approver, JoinMeetingOutput, ListMeetingsOutput, Meeting, MeetingMember, MeetingStatus,
+    Opinion, Proposal, StanceOutput, StartMeetingOutput,
+};
+use nexus_node_format::join_names;
+use nexus_node_format::time::local_text;
+use serde_json::json;
+
+use super::lookup::{self, is_full_id, short_id};
+use crate::out::Out;
+use crate::person::{CallerArgs, display_name};
+use crate::{Exit, Failure, call, chat};
+
+pub(super) fn list(found: &ListMeetingsOutput, all: bool, out: &mut Out) {
+    // The tool lists rooms too, which `nexus room` shows.
+    let meetings = found.meetings.iter().filter(|meeting| is_full_id(&meeting.id));
+    let rows: Vec<_> = meetings.map(row).collect();
+    if rows.is_empty() {
+        out.line(if all { "No meetings yet." } else { "No active meetings." });
+        out.hint("start one with `nexus meeting start TOPIC`");
+    } else {
+        out.table(&["ID", "STATUS", "TOPIC", "MESSAGES", "MEMBERS"], rows);
+    }
+    if found.more {
+        out.hint("older meetings are not listed, but `nexus meeting show TOPIC` finds them");
+    }
+}
+
+fn row(meeting: &Meeting) -> Vec<String> {
+    let members: Vec<_> = meeting.members.iter().map(member_name).collect();
+    vec![
+        short_id(&meeting.id).to_owned(),
+        status(meeting.status).to_owned(),
+        meeting.topic.clone(),
+        meeting.message_count.to_string(),
+        members.join(", "),
+    ]
+}
+
+/// Shows a meeting and its latest messages.
+pub(super) async fn meeting(
+    caller: &CallerArgs,
+    given: &str,
+    count: u32,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let meeting = lookup::find(&caller.person, &caller.local, given).await?;
+    let input = chat::latest(&meeting.id, count);
+    let (read, mut result) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
+    if out.is_json() {
+        result.insert("meeting".to_owned(), json!(meeting));
+        out.value(&result);
+        return Ok(Exit::Done);
+    }
+    out.line(&format!("{} ({})", meeting.topic, status(meeting.status)));
+    out.line(&format!("Id: {}", meeting.id));
+    let initiator = name_in(&meeting, &meeting.initiator);
+    out.line(&format!("Started: {} by {initiator}", local_text(&meeting.start_time)));
+    if !meeting.members.is_empty() {
+        let members: Vec<_> = meeting.members.iter().map(member_with_role).collect();
+        out.line(&format!("Members: {}", members.join(", ")));
+    }
+    if let Some(summary) = &meeting.summary {
+        out.line(&format!("Summary: {summary}"));
+    }
+    out.line("");
+    chat::show_messages(&read.messages, out);
+    if let Some(draft) = meeting.proposal.as_ref()
+        && meeting.status == MeetingStatus::Active
+    {
+        show_draft(caller, &meeting, draft, out).await?;
+    }
+    call::show_marks(&result, out);
+    Ok(Exit::Done)
+}
+
+/// Shows a draft's text, which may be older than the latest messages, and the stances on it.
+async fn show_draft(
+    caller: &CallerArgs,
+    meeting: &Meeting,
+    draft: &Proposal,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let (id, number) = (short_id(&meeting.id), draft.message_id);
+    let mut input = chat::latest(&meeting.id, 1);
+    (input.latest, input.after_id) = (None, Some(number.saturating_sub(1)));
+    let (read, _) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
+    out.line(&format!("\nDraft {number}, by {}:", name_in(meeting, &draft.author)));
+    for message in read.messages.iter().filter(|message| message.id == number) {
+        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+    let approvals = &draft.approvals;
+    for (label, ids) in [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)] {
+        let names: Vec<_> = ids.iter().map(|id| name_in(meeting, id)).collect();
+        out.line(&format!("{label} {}.", join_names(&names, "and")));
+    }
+    for (label, remarks) in
+        [("Objection", &approvals.objections), ("Reservation", &approvals.reservations)]
+    {
+        for remark in remarks {
+            out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));
+        }
+    }
+    out.hint(&format!(
+        "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
+    ));
+    Ok(())
+}
+
+pub(super) fn started(done: StartMeetingOutput, out: &mut Out) {
+    out.line(&format!("Started meeting {}: {}", short_id(&done.meeting_id), done.topic));
+    out.hint(&format!("to bring in an agent, ask it to join meeting {}", done.meeting_id));
+}
+
+pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
+    let role = match done.approver {
+        Approver::Required => "New drafts need your endorsement.",
+        Approver::Optional => "Drafts do not need your endorsement.",
+    };
+    out.line(&format!("Joined meeting {}. {role}", short_id(&done.meeting_id)));
+    if done.decision_id.is_some() {
+        out.line("The draft is decided, and the meeting has ended.");
+    }
+}
+
+pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
+    match done.current_proposal_id {
+        Some(number) => out.line(&format!("Posted draft {number}. Its author must endorse it too.")),
+        None => out.line(&done.message),
+    }
+    if let Some(reason) = done.undecided {
+        out.warning(&reason);
+    }
+}
+
+pub(super) fn stance(done: StanceOutput, out: &mut Out) {
+    let did = if done.stance == Opinion::Object { "Objected to" } else { "Endorsed" };
+    out.line(&format!("{did} draft {}.", done.message_id));
+    if done.decided {
+        out.line("The draft is decided, and the meeting has ended.");
+    } else if let Some(current) = done.current_proposal_id.filter(|it| *it != done.message_id) {
+        out.warning(&format!("the current draft is {current}: see `nexus meeting show`"));
+    } else if let Some(reason) = done.uncounted {
+        out.warning(&reason);
+    }
+}
+
+fn status(status: MeetingStatus) -> &'static str {
+    match status {
+        MeetingStatus::Active => "active",
+        MeetingStatus::Closed => "ended",
+        MeetingStatus::Archived => "archived",
+    }
+}
+
+fn member_name(member: &MeetingMember) -> &str {
+    display_name(&member.id, member.name.as_deref().unwrap_or_default())
+}
+
+fn member_with_role(member: &MeetingMember) -> String {
+    let role = if member.approver == Approver::Optional { " (optional)" } else { "" };
+    format!("{}{role}", member_name(member))
+}
+
+/// Returns the name for an id, which the meeting knows only for its members.
+fn name_in<'a>(meeting: &'a Meeting, id: &'a str) -> &'a str {
+    let member = meeting.members.iter().find(|member| member.id == id);
+    member.map_or_else(|| display_name(id, ""), member_name)
+}

@@ -1,0 +1,49 @@
+//! `nexus doc`.
+
+use nexus_tests::command::{Output, Running};
+use nexus_tests::process::{Node, TIMEOUT};
+use serde_json::Value;
+
+use crate::team::{anna, assert_has, desk};
+
+/// Writes the document `style` from standard input.
+async fn write(node: &Node, text: &str, flags: &[&str]) -> Output {
+    let command = node.command(&[&["doc", "write", "style"][..], flags].concat());
+    Running::with_stdin(command, text.as_bytes()).wait(TIMEOUT).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn document_is_written_from_a_file_and_shown_unchanged() {
+    let node = desk().await;
+    assert_eq!(anna(&node, &["doc"]).await, "No documents yet.\n");
+    let folder = tempfile::tempdir().unwrap();
+    let (file, text) = (folder.path().join("style.md"), "# House rules\n\nTabs.\n\n");
+    std::fs::write(&file, text).unwrap();
+    let created = anna(&node, &["doc", "write", "style", file.to_str().unwrap()]).await;
+    assert_eq!(created, "Created document style.\n");
+    assert_eq!(anna(&node, &["doc", "show", "style"]).await, text);
+    let list = anna(&node, &["doc", "list"]).await;
+    assert!(list.contains("House rules") && list.ends_with(" anna\n"), "{list}");
+    let list: Value = anna(&node, &["doc", "--json"]).await.parse().unwrap();
+    assert_eq!(list["docs"][0]["docId"], "style");
+    assert_has(&node.nexus(&["doc", "show", "styel"]).await.stderr, "did you mean style?");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_does_not_replace_unread_changes_unless_forced() {
+    let node = desk().await;
+    let _created = write(&node, "one", &["--as", "anna"]).await.success();
+    let shown = node.nexus(&["doc", "show", "style"]).await.success();
+    let revision = shown.stderr.split_whitespace().next_back().unwrap();
+    let _updated = write(&node, "two", &["--revision", revision, "--as", "ben"]).await.success();
+    for (flags, says) in
+        [(&[][..], "already exists"), (&["--revision", revision][..], "after you read it")]
+    {
+        let refused = write(&node, "three", flags).await;
+        assert!(refused.code() == 1 && refused.stderr.contains(says), "{refused}");
+    }
+    assert_eq!(anna(&node, &["doc", "show", "style"]).await, "two");
+    let forced = write(&node, "three", &["--force", "--as", "anna"]).await.success();
+    assert_has(&forced.stderr, "replaced the text that ben wrote");
+    assert_eq!(anna(&node, &["doc", "show", "style"]).await, "three");
+}

@@ -1,0 +1,56 @@
+//! `nexus meeting`.
+
+use nexus_tests::process::text;
+use serde_json::{Value, json};
+
+use crate::team::{Agent, anna, assert_has, desk};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn person_and_agent_decide_on_a_draft() {
+    let node = desk().await;
+    let started = anna(&node, &["meeting", "start", "Release", "plan", "--json"]).await;
+    let id = text(&started.parse::<Value>().unwrap()["meetingId"]);
+    let short = id.rsplit('-').next().unwrap();
+    let one = Agent::start(&node, "one").await;
+    one.call("join_meeting", json!({"meetingId": id})).await;
+    assert_has(&anna(&node, &["meeting"]).await, &format!(" {short}  active  Release plan"));
+
+    anna(&node, &["chat", "--meeting", short, "when do we ship?"]).await;
+    let draft = anna(&node, &["meeting", "say", short, "--draft", "On Friday.", "--json"]).await;
+    let draft = draft.parse::<Value>().unwrap()["messageId"].take();
+    let number = draft.to_string();
+    anna(&node, &["meeting", "object", short, &number, "too", "soon"]).await;
+    let shown = anna(&node, &["meeting", "show", "release plan"]).await;
+    let draft_text = format!("Draft {number}, by anna:\n  On Friday.\n");
+    for part in ["when do we ship?", draft_text.as_str(), "Objection from anna: too soon"] {
+        assert_has(&shown, part);
+    }
+
+    one.call("stance", json!({"meetingId": id, "messageId": draft, "stance": "endorse"})).await;
+    assert_has(&anna(&node, &["meeting", "endorse", short, &number]).await, "is decided");
+    let shown: Value = anna(&node, &["meeting", "show", &id, "--json"]).await.parse().unwrap();
+    assert_eq!(shown["meeting"]["endReason"], "consensus");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn meeting_is_ended_archived_and_reopened_by_its_topic() {
+    let node = desk().await;
+    anna(&node, &["room", "join", "dev"]).await;
+    anna(&node, &["meeting", "start", "Standup"]).await;
+    for (verb, says) in [("leave", "Left meeting"), ("join", "Joined meeting")] {
+        assert_has(&anna(&node, &["meeting", verb, "standup"]).await, says);
+    }
+    anna(&node, &["meeting", "end", "standup", "no", "news"]).await;
+    assert_eq!(anna(&node, &["meeting"]).await, "No active meetings.\n");
+    assert_has(&anna(&node, &["meeting", "show", "standup"]).await, "Summary: no news");
+    for (verb, status) in [("archive", "archived"), ("reopen", "active")] {
+        anna(&node, &["meeting", verb, "standup"]).await;
+        assert_has(&anna(&node, &["meeting", "list", "--all"]).await, status);
+    }
+
+    anna(&node, &["meeting", "start", "Standup"]).await;
+    for (given, says) in [("standup", "2 meetings have"), ("stnadup", "did you mean \"Standup\"?")] {
+        let refused = node.nexus(&["meeting", "end", given]).await;
+        assert!(refused.code() == 1 && refused.stderr.contains(says), "{refused}");
+    }
+}
