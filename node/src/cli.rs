@@ -4,13 +4,13 @@
 
 mod bench;
 mod export;
+mod help;
 mod recovery;
 mod up;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
@@ -28,33 +28,9 @@ use crate::telemetry::{self, LogFormat};
 /// The time that remaining work may delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-const AFTER_HELP: &str = "\
-Examples:
-  nexus up                               start this machine's node
-  nexus invite --voter                   print a code that lets another machine join
-  nexus up --join CODE                   join, on that machine
-  nexus status                           see how the cluster is doing
-  nexus open                             see everything in a browser, and take part
-  nexus call send_message '{\"message\":\"hello\"}'
-  nexus install                          connect Claude Code, Codex and Cursor
-  nexus service install                  start the node at each login from now on
-
-Exit codes:
-  0  done
-  1  refused or failed; the message says why
-  2  the command line is wrong
-  3  no node answers on this machine
-  4  no majority of the voters answers, or the outcome is unknown
-
-Files and environment:
-  The data folder is --data, else NEXUS_ROOT, else n2n-nexus in the platform's data folder. It
-  holds settings.json, token and, while a node runs, endpoint.json. Set NEXUS_ENDPOINT and
-  NEXUS_TOKEN to use another node, and NEXUS_LOG to choose what is logged, such as info or
-  nexus_raft=debug.";
-
-/// Lets AI agents on different machines work together
+/// Let AI agents and people work together across machines
 #[derive(Debug, Parser)]
-#[command(name = "nexus", version, after_help = AFTER_HELP, max_term_width = 100)]
+#[command(name = "nexus", version, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
@@ -62,33 +38,35 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Start this machine's node, in the foreground
+    /// Start nexus on this machine, or join a cluster
     Up(up::UpArgs),
-    /// Stop this machine's node
+    /// Stop nexus on this machine
     Down(down::DownArgs),
-    /// Have the node start again, as the program that is on the disk
+    /// Restart the node with the installed binary
     Restart(restart::RestartArgs),
-    /// Take the newer program of another machine
+    /// Upgrade to the newer binary of another machine
     Upgrade(upgrade::UpgradeArgs),
-    /// Let another machine join; list and revoke codes
+    /// Create an invite code that lets another machine join
     Invite(invite::InviteArgs),
-    /// Show the cluster: its members, its leader, and how many may fail
+    /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
-    /// Manage the cluster's members
+    /// Remove a machine from the cluster
     Node(node::NodeArgs),
-    /// Show everything in a browser, and take part there
+    /// Open the web UI
     Open(open::OpenArgs),
-    /// List the conversations on all machines
+    /// List the agents and people on all machines
     Peers(peers::PeersArgs),
-    /// Write to a conversation or a person
+    /// Send a direct message to an agent or a person
     Send(send::SendArgs),
-    /// Show your new messages, and the approvals, reviews and decisions that wait for you
+    /// Show your new messages and everything that waits for you
     Inbox(inbox::InboxArgs),
-    /// Show what was said to everybody, or say something there
+    /// Read or post in the global chat or a room
     Chat(chat::ChatArgs),
-    /// Create, list and review tasks
+    /// Create, assign and review tasks
+    #[command(alias = "tasks")]
     Task(task::TaskArgs),
-    /// List and join rooms, and turn their gates on or off
+    /// List, join and leave chat rooms
+    #[command(alias = "rooms")]
     Room(room::RoomArgs),
     /// Start a meeting, take part in it, and endorse its decision
     #[command(alias = "meetings")]
@@ -96,51 +74,51 @@ enum Verb {
     /// List, show and write shared documents
     #[command(alias = "docs")]
     Doc(doc::DocArgs),
-    /// Put a question to a vote, or settle one
+    /// Open a vote, cast your vote, or settle the result
     Decide(decide::DecideArgs),
-    /// Have yourself or somebody else reminded
+    /// Set a reminder for yourself, an agent or another person
     Remind(remind::RemindArgs),
-    /// Show what finished tasks have taught
+    /// Manage the lessons that agents learn from tasks
     Principles(principles::PrinciplesArgs),
-    /// Show the coding agents of all machines, and say who may steer those of this one
+    /// List coding agents, approve requests, and grant access
     Agents(agents::AgentsArgs),
-    /// List the sessions of coding agents, or show one
+    /// List, search and show the sessions of coding agents
     Sessions(sessions::SessionsArgs),
-    /// Show the tokens and the time that coding agents have used
+    /// Show the tokens and time that coding agents have used
     Usage(usage::UsageArgs),
-    /// Give coding agents something to do, and see how it goes
+    /// Give a coding agent a prompt, and follow or stop its run
     Runs(runs::RunsArgs),
-    /// Follow a session of a coding agent, and write into it
+    /// Follow a session live, and send it prompts
     Attach(attach::AttachArgs),
-    /// Have a session of a coding agent go on on another machine
+    /// Move a session to another machine
     Move(move_session::MoveArgs),
-    /// Show what has become of a conversation's direct messages
+    /// Show whether direct messages were delivered and read
     Receipts(receipts::ReceiptsArgs),
-    /// Check what is between your clients and the cluster, and name the cure of what is wrong
+    /// Check the setup, and show how to fix problems
     Doctor(doctor::DoctorArgs),
-    /// Call a tool
+    /// Call any tool with JSON arguments
     Call(call::CallArgs),
-    /// Serve MCP over standard input and output, for one client
+    /// Run the MCP server for one agent, on stdin and stdout
     Mcp(mcp::McpArgs),
-    /// Report what a conversation does, for the hooks of Claude Code and Codex
+    /// Handle a hook event from Claude Code or Codex
     Hook(hook::HookArgs),
-    /// Have the system start this machine's node
+    /// Run the node as a background service
     Service(service::ServiceArgs),
-    /// Show what the service's node logs
+    /// Show the node's log
     Logs(service::LogsArgs),
-    /// Connect Claude Code, Codex and Cursor with this machine's node
+    /// Connect Claude Code, Codex and Cursor to nexus
     Install(install::InstallArgs),
-    /// Take away what install gave them
+    /// Disconnect Claude Code, Codex and Cursor from nexus
     Uninstall(install::UninstallArgs),
-    /// Stop listening on the LAN
+    /// Stop listening on the local network
     Lan(lan::LanArgs),
-    /// Write everything that people put in to one file, while the node serves
+    /// Back up the cluster's data to a file
     Backup(backup::BackupArgs),
-    /// Make a new cluster of a backup
+    /// Create a new cluster from a backup
     Restore(recovery::RestoreArgs),
-    /// Go on with what this machine has, when too many others are lost for good
+    /// Rebuild the cluster after losing most machines for good
     Recover(recovery::RecoverArgs),
-    /// Write everything as plain files, for reading without nexus
+    /// Export the cluster's data as plain files
     Export(export::ExportArgs),
     /// Show or set the total size limit for project files
     Quota(quota::QuotaArgs),
@@ -152,7 +130,7 @@ enum Verb {
     BenchNode(bench::BenchNodeArgs),
     /// Print the version
     Version(version::VersionArgs),
-    /// Print completions for your shell
+    /// Print a completion script for your shell
     Completions(completions::CompletionsArgs),
 }
 
@@ -166,14 +144,21 @@ pub fn main() -> ExitCode {
     {
         return start.run();
     }
-    let parsed = without_blank_variables(Cli::command()).try_get_matches();
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    if help::asks_for_all(&arguments) {
+        // A failure to print cannot be reported.
+        help::grouped(Cli::command(), true).print_help().ok();
+        return Exit::Done.into();
+    }
+    let parsed = parser().try_get_matches();
     let (cli, matches) = match parsed.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
         Ok(parsed) => parsed,
-        Err(error) => {
+        Err(mut error) => {
+            let advice = help::advise(&mut error, &arguments);
             // Help and version are also errors here. A failure to print cannot be reported.
             error.print().ok();
-            if let Some(hint) = predecessor_hint(&error) {
-                Out::new(false).note(hint);
+            if let Some(advice) = advice {
+                Out::new(false).hint(advice);
             }
             return if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() };
         }
@@ -203,6 +188,11 @@ pub fn main() -> ExitCode {
     ExitCode::from(if is_node { service::node_exit(exit) } else { exit })
 }
 
+/// Returns the parser of the command line.
+fn parser() -> Command {
+    help::grouped(without_blank_variables(Cli::command()), false)
+}
+
 /// Prints the help of a command that handles `--help` itself.
 fn print_help(verb: &str) -> ExitCode {
     let mut command = Cli::command();
@@ -212,18 +202,6 @@ fn print_help(verb: &str) -> ExitCode {
         verb.print_help().ok();
     }
     Exit::Done.into()
-}
-
-/// Returns the replacement for a command of n2n-nexus that does not exist here.
-fn predecessor_hint(error: &clap::Error) -> Option<&'static str> {
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
-        return None;
-    };
-    match word.to_lowercase().as_str() {
-        "serve" => Some("\nHere it is `nexus up`: every machine runs a node of its own."),
-        "autostart" => Some("\nHere it is `nexus service install`."),
-        _ => None,
-    }
 }
 
 /// Lets flags ignore environment variables that are blank. An empty flag is still a mistake.
@@ -248,7 +226,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let runtime = builder
         .enable_all()
         .build()
-        .map_err(|error| anyhow::Error::new(error).context("the runtime cannot be started"))?;
+        .map_err(|error| anyhow::Error::new(error).context("cannot start the runtime"))?;
     let ended = runtime.block_on(async {
         nexus_rt::init_aligned_ticks();
         dispatch(verb, out).await

@@ -17,11 +17,14 @@ async fn commands_print_errors_to_stderr() {
         (&["invite", "--ttl", "1y"], 2, &["--ttl", "1h"]),
         (&["invite", "--voter", "--learner"], 2, &["--voter", "--learner"]),
         (&["statsu"], 2, &["statsu", "status"]),
+        (&["start"], 2, &["did you mean `nexus up`?"]),
     ] {
         let ended = intact.node.nexus(arguments).await;
         refused(&ended, code, words);
         intact.check(&arguments.join(" ")).await;
     }
+    let help = intact.node.nexus(&["help", "--all"]).await.success();
+    assert!(help.stdout.contains("Exit codes:"), "{help}");
     let broken = intact.node.command(&["status"]).env("NEXUS_TOKEN", "a\nb").output().unwrap();
     assert_eq!(broken.status.code(), Some(2), "{broken:?}");
     assert!(String::from_utf8_lossy(&broken.stderr).contains("NEXUS_TOKEN"), "{broken:?}");

@@ -1,0 +1,204 @@
+//! The top-level help, and hints for commands that do not exist.
+//!
+//! `nexus --help` lists the everyday commands on one screen. `nexus help --all` adds the rest.
+
+use std::ffi::OsString;
+
+use clap::Command;
+use clap::error::{ContextKind, ContextValue};
+
+/// Commands that are listed under one heading.
+struct Group {
+    heading: &'static str,
+    everyday: &'static [&'static str],
+    /// Listed only by `nexus help --all`.
+    rare: &'static [&'static str],
+}
+
+const GROUPS: [Group; 6] = [
+    Group {
+        heading: "Get started",
+        everyday: &["setup", "open", "status", "doctor"],
+        rare: &["install", "uninstall"],
+    },
+    Group {
+        heading: "Work with agents and people",
+        everyday: &["inbox", "peers", "send", "chat", "room", "meeting", "task", "doc"],
+        rare: &["decide", "remind", "principles", "receipts"],
+    },
+    Group {
+        heading: "Control coding agents",
+        everyday: &["agents", "runs", "sessions", "attach", "move"],
+        rare: &["usage"],
+    },
+    Group {
+        heading: "Manage machines",
+        everyday: &["up", "down", "invite", "upgrade", "logs"],
+        rare: &["restart", "service", "node", "lan"],
+    },
+    Group {
+        heading: "Manage data",
+        everyday: &[],
+        rare: &["backup", "restore", "recover", "export", "quota"],
+    },
+    Group {
+        heading: "Scripts and integrations",
+        everyday: &[],
+        rare: &["call", "mcp", "hook", "completions", "version"],
+    },
+];
+
+const SHORT_FOOTER: &str =
+    "Use `nexus help COMMAND` for details, and `nexus help --all` for all commands.";
+
+/// The headings and texts that follow the commands in `nexus help --all`.
+const REFERENCE: [(&str, &str); 3] = [
+    (
+        "Options",
+        "  -h, --help     Print help
+  -V, --version  Print the version",
+    ),
+    (
+        "Exit codes",
+        "  0  Success
+  1  The command failed or was refused
+  2  The command line is invalid
+  3  The node on this machine is not reachable
+  4  No majority of the machines is reachable, or the outcome is unknown",
+    ),
+    (
+        "Environment",
+        "  NEXUS_ROOT      The data folder, unless --data is given. The default is
+                  n2n-nexus in your user data folder. It holds settings.json,
+                  token and, while the node runs, endpoint.json
+  NEXUS_ENDPOINT  The URL of another node to use
+  NEXUS_TOKEN     The token of that node
+  NEXUS_LOG       The log filter, such as info or nexus_raft=debug",
+    ),
+];
+
+/// Commands that people guess or know from n2n-nexus, and the advice for them.
+const GUESSES: [(&[&str], &str); 12] = [
+    (&["start", "serve"], "did you mean `nexus up`?"),
+    (&["stop"], "did you mean `nexus down`?"),
+    (&["autostart"], "did you mean `nexus service install`?"),
+    (&["init", "login"], "did you mean `nexus setup`?"),
+    (&["join"], "did you mean `nexus up --join CODE`?"),
+    (&["update"], "did you mean `nexus upgrade`?"),
+    (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
+    (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
+    (&["machines", "nodes"], "did you mean `nexus status`?"),
+    (&["vote"], "did you mean `nexus decide`?"),
+    (
+        &["task edit", "task update", "task rename"],
+        "a task's title, description and criteria cannot be changed: cancel it with `nexus task \
+         cancel ID`, and add a new one",
+    ),
+    (
+        &["doc edit"],
+        "save the text with `nexus doc show ID > FILE`, edit it, and run `nexus doc write`",
+    ),
+];
+
+/// Replaces the top-level help with the grouped one. With `all`, it lists every command.
+pub(super) fn grouped(command: Command, all: bool) -> Command {
+    let styles = command.get_styles();
+    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let about = |command: &Command| command.get_about().map(ToString::to_string);
+    let mut text = format!(
+        "{}\n\n{header}Usage:{header:#} {literal}nexus{literal:#} <COMMAND>\n",
+        about(&command).unwrap_or_default()
+    );
+    for group in &GROUPS {
+        let names = [group.everyday, if all { group.rare } else { &[] }].concat();
+        if !names.is_empty() {
+            text.push_str(&format!("\n{header}{}:{header:#}\n", group.heading));
+        }
+        for name in names {
+            let summary = command.find_subcommand(name).and_then(about).unwrap_or_default();
+            text.push_str(&format!("  {literal}{name:<11}{literal:#}  {summary}\n"));
+        }
+    }
+    if all {
+        for (heading, body) in REFERENCE {
+            text.push_str(&format!("\n{header}{heading}:{header:#}\n{body}\n"));
+        }
+    } else {
+        text.push_str(&format!("\n{SHORT_FOOTER}\n"));
+    }
+    command.override_help(text)
+}
+
+/// Returns whether the arguments ask for the help with all commands.
+pub(super) fn asks_for_all(arguments: &[OsString]) -> bool {
+    let [help, all] = arguments else { return false };
+    matches!((help.to_str(), all.to_str()), (Some("help" | "--help" | "-h"), Some("--all" | "-a")))
+}
+
+/// Returns advice for an unknown command, and removes the error's own suggestions, which go by
+/// spelling alone.
+pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<&'static str> {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return None;
+    };
+    let first = arguments.first()?.to_str()?;
+    let is_top_level = first == word.as_str() || first == "help";
+    let typed = if is_top_level { word.to_lowercase() } else { format!("{first} {word}") };
+    let (_, advice) = GUESSES.into_iter().find(|(guesses, _)| guesses.contains(&typed.as_str()))?;
+    error.remove(ContextKind::SuggestedSubcommand);
+    Some(advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    fn help(all: bool) -> String {
+        grouped(Cli::command(), all).render_help().to_string()
+    }
+
+    #[test]
+    fn every_visible_command_is_in_exactly_one_group() {
+        let command = Cli::command();
+        let visible = command.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut visible: Vec<_> = visible.map(Command::get_name).collect();
+        let mut listed: Vec<_> =
+            GROUPS.iter().flat_map(|group| [group.everyday, group.rare].concat()).collect();
+        visible.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, visible);
+    }
+
+    #[test]
+    fn help_fits_one_screen() {
+        assert!(help(false).lines().count() <= 35, "{}", help(false));
+        for line in help(false).lines().chain(help(true).lines()) {
+            assert!(line.chars().count() <= 80, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_the_full_help_has_rare_commands_and_exit_codes() {
+        for part in ["\n  hook ", "Exit codes:", "NEXUS_ROOT"] {
+            assert!(help(true).contains(part) && !help(false).contains(part), "{part}");
+        }
+        assert!(asks_for_all(&["help".into(), "--all".into()]));
+        assert!(!asks_for_all(&["peers".into(), "--all".into()]));
+    }
+
+    #[test]
+    fn guessed_commands_get_advice_instead_of_similar_names() {
+        for (guesses, advice) in GUESSES {
+            for guess in guesses {
+                let arguments: Vec<OsString> = guess.split(' ').map(OsString::from).collect();
+                let line = std::iter::once("nexus").chain(guess.split(' '));
+                let mut error = Cli::command().try_get_matches_from(line).expect_err(guess);
+                assert_eq!(advise(&mut error, &arguments), Some(advice), "{guess}");
+                assert!(!error.to_string().contains("similar"), "{error}");
+            }
+        }
+    }
+}
