@@ -16,10 +16,10 @@ use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
-    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down, hook,
-    inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles, quota, receipts,
-    remind, report, restart, room, runs, send, service, sessions, status, task, upgrade, usage,
-    version,
+    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
+    hook, inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles,
+    quota, receipts, remind, report, restart, room, runs, send, service, sessions, status, task,
+    upgrade, usage, version,
 };
 use nexus_rt::console;
 

@@ -112,7 +112,7 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
                 out.line(&local_times(&found.message));
             } else if found.decisions.is_empty() {
                 out.line("No votes yet.");
-out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
+                out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
             } else {
                 out.wrapped_table(
                     &["ID", "QUESTION", "VOTES", "STATE"],

@@ -65,7 +65,9 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
     match answer.map_err(|error| error.into_api_error(None)) {
         Ok(pending) => Ok(Some(pending)),
         Err(error) if error.code == ErrorCode::NotFound => {
-            out.warning("the node is an older version that lists only messages: run `nexus restart`");
+            out.warning(
+                "the node is an older version that lists only messages: run `nexus restart`",
+            );
             Ok(None)
         }
         Err(error) => Err(error.into()),

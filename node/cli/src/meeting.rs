@@ -143,7 +143,9 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::List { all } => {
             let status = (!all).then_some(MeetingStatus::Active);
             let input = ListMeetingsInput { status, limit: limits::MEETINGS_MAX, before: None };
-            caller.call::<ListMeetings>(&input, out, |found, out| show::list(&found, all, out)).await
+            caller
+                .call::<ListMeetings>(&input, out, |found, out| show::list(&found, all, out))
+                .await
         }
         Verb::Show { meeting, count } => show::meeting(caller, &meeting.meeting, count, out).await,
         Verb::Start { topic } => {

@@ -48,7 +48,8 @@ impl PersonArgs {
         local: &LocalArgs,
         input: &T::Input,
     ) -> Result<(T::Output, Map<String, Value>), Failure> {
-        let unreadable = |error| anyhow::Error::new(error).context("cannot read the node's response");
+        let unreadable =
+            |error| anyhow::Error::new(error).context("cannot read the node's response");
         let call = ToolCall {
             tool: T::NAME.to_owned(),
             args: serde_json::to_value(input).map_err(unreadable)?,

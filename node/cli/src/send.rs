@@ -84,7 +84,9 @@ pub(super) fn text(words: Vec<String>) -> Result<String, Failure> {
     }
     let mut input = std::io::stdin();
     if words.is_empty() && input.is_terminal() {
-        return Err(Failure::Usage("the text is missing: add it to the command, or pipe it in".to_owned()));
+        return Err(Failure::Usage(
+            "the text is missing: add it to the command, or pipe it in".to_owned(),
+        ));
     }
     let mut text = String::new();
     input

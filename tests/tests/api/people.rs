@@ -41,7 +41,10 @@ async fn people_find_each_other_by_name_from_any_machine() {
     assert!(peers.stdout.contains("person:anna") && peers.stdout.contains("person:ben"), "{peers}");
 
     let receipts = run_as(&one, "anna", &["receipts"]).await.success();
-    assert!(receipts.stdout.contains(" ben ") && !receipts.stdout.contains("person:"), "{receipts}");
+    assert!(
+        receipts.stdout.contains(" ben ") && !receipts.stdout.contains("person:"),
+        "{receipts}"
+    );
     let misspelled = one.nexus(&["receipts", "anja"]).await;
     assert!(misspelled.stderr.contains("did you mean anna?"), "{misspelled}");
 

@@ -35,7 +35,10 @@ pub(super) fn describe(name: &str, out: &mut Out) -> Result<(), ApiError> {
         let row = |argument: &Argument<'_>| {
             vec![argument.name.to_owned(), kind(argument.schema), argument.meaning()]
         };
-        out.wrapped_table(&["ARGUMENT", "VALUE", "DESCRIPTION"], arguments.iter().map(row).collect());
+        out.wrapped_table(
+            &["ARGUMENT", "VALUE", "DESCRIPTION"],
+            arguments.iter().map(row).collect(),
+        );
     }
     out.line("");
     out.line(&format!("Example: {}", example(tool.name, &arguments)));

@@ -93,7 +93,8 @@ async fn show_draft(
         message.text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
     let approvals = &draft.approvals;
-    for (label, ids) in [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)] {
+    for (label, ids) in [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)]
+    {
         let names: Vec<_> = ids.iter().map(|id| name_in(meeting, id)).collect();
         out.line(&format!("{label} {}.", join_names(&names, "and")));
     }
@@ -128,7 +129,9 @@ pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
 
 pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
     match done.current_proposal_id {
-        Some(number) => out.line(&format!("Posted draft {number}. Its author must endorse it too.")),
+        Some(number) => {
+            out.line(&format!("Posted draft {number}. Its author must endorse it too."))
+        }
         None => out.line(&done.message),
     }
     if let Some(reason) = done.undecided {

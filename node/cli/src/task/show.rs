@@ -31,7 +31,7 @@ pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
 fn table(tasks: &[Task], out: &mut Out) {
     if tasks.is_empty() {
         out.line("No tasks.");
-return out.hint("add one with `nexus task add TITLE`");
+        return out.hint("add one with `nexus task add TITLE`");
     }
     out.table(&["ID", "STAGE", "TASK", "OWNER", "TOKENS", "NOTE"], tasks.iter().map(row).collect());
 }
@@ -104,7 +104,9 @@ pub(super) fn diff(found: BoardOutput, out: &mut Out) {
     match found.evidence.filter(|evidence| !evidence.diff.is_empty()) {
         Some(evidence) => out.contents(&evidence.diff),
         None => {
-            out.warning("the task has no diff, or it was too large to store: omit --diff for details");
+            out.warning(
+                "the task has no diff, or it was too large to store: omit --diff for details",
+            );
         }
     }
 }

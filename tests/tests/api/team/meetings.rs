@@ -49,7 +49,8 @@ async fn meeting_is_ended_archived_and_reopened_by_its_topic() {
     }
 
     anna(&node, &["meeting", "start", "Standup"]).await;
-    for (given, says) in [("standup", "2 meetings have"), ("stnadup", "did you mean \"Standup\"?")] {
+    for (given, says) in [("standup", "2 meetings have"), ("stnadup", "did you mean \"Standup\"?")]
+    {
         let refused = node.nexus(&["meeting", "end", given]).await;
         assert!(refused.code() == 1 && refused.stderr.contains(says), "{refused}");
     }
