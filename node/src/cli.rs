@@ -82,7 +82,7 @@ enum Verb {
     Principles(principles::PrinciplesArgs),
     /// List coding agents, approve requests, and grant access
     Agents(agents::AgentsArgs),
-    /// List, search and show the sessions of coding agents
+    /// List the sessions of coding agents, or show one
     Sessions(sessions::SessionsArgs),
     /// Show the tokens and time that coding agents have used
     Usage(usage::UsageArgs),

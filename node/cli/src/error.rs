@@ -14,7 +14,7 @@ const FLAGS: [(&str, &str); 13] = [
     ("files", "file"),
     ("folders", "folder"),
     ("lease", "idle-timeout"),
-    ("meetingId", "meeting"),
+    ("meetingId", "room"),
     ("messageId", "answer"),
     ("most", "max-agents"),
     ("risk", "high-risk"),
