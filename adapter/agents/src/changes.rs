@@ -22,13 +22,13 @@ const BIG_FILE_THRESHOLD: &str = "2m";
 #[derive(Debug, thiserror::Error)]
 pub enum ChangesError {
     /// The folder is not in a git repository.
-    #[error("the folder is no repository of git, so nothing tells what has changed in it")]
+    #[error("cannot show changes: the folder is not in a git repository")]
     NoRepository,
     /// git failed.
     #[error(transparent)]
     Git(#[from] GitError),
     /// The repository is not within the allowed folders.
-    #[error("the repository reaches beyond the allowed folders")]
+    #[error("the repository extends outside the allowed folders")]
     NotAllowed,
 }
 

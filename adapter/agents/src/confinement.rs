@@ -39,7 +39,9 @@ pub(crate) async fn prepare(
         && folder.starts_with(data)
         && !folder.parent().is_some_and(|parent| parent.starts_with(worktrees))
     {
-        return Err(io::Error::other("its folder is in the node's data folder: choose another"));
+        return Err(io::Error::other(
+            "the run's folder is inside the data folder of nexus: choose another",
+        ));
     }
     let confinement = Confinement {
         folder,

@@ -119,7 +119,7 @@ impl Endpoint {
 
     /// Describes an error during a run.
     fn failure(&self, error: &CallError) -> String {
-        format!("the endpoint of {} {}", self.view.name, self.cause(error))
+        format!("the API of {} {}", self.view.name, self.cause(error))
     }
 
     /// Describes an error in one line, without the API key: endpoints echo a key that they refuse.
@@ -140,32 +140,40 @@ impl Endpoint {
         let is_plain = name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
         if !is_plain || name.len() > NAME_BYTES_MAX {
-            return Err("the name is none: give up to 32 letters and digits, with - or _ between");
+            return Err(
+                "invalid name: use up to 32 letters, digits, - and _, starting with a letter or \
+                 digit",
+            );
         }
         if name.parse::<AgentKind>().is_ok() {
-            return Err("the name is that of a program: give another one");
+            return Err("the name belongs to a built-in agent: choose another");
         }
         let url = url.trim_end_matches('/');
         let url = url.trim_end_matches(Api::Chat.path()).trim_end_matches(Api::Responses.path());
         let is_web = url.starts_with("http://") || url.starts_with("https://");
         if !is_web || !is_word(url, WORD_BYTES_MAX) {
-            return Err("the URL is none: give one like http://localhost:11434/v1");
+            return Err("invalid base URL: use one such as http://localhost:11434/v1");
         }
         if url.contains(['@', '?', '#']) {
-            return Err("the URL is shown to others: leave out its login or query, and give a key");
+            return Err(
+                "the base URL is visible to others: remove its credentials, query and fragment, \
+                 and pass an API key instead",
+            );
         }
         if !is_word(&model, WORD_BYTES_MAX) {
-            return Err("the model is none: give its name at the endpoint, without spaces");
+            return Err("invalid model name: use the model's name in the API, without spaces");
         }
         if key.as_ref().is_some_and(|key| !is_word(&key.0, KEY_BYTES_MAX)) {
-            return Err("the key is empty, or more than one word: give the key alone");
+            return Err("invalid API key: it must be one word, with nothing before or after it");
         }
         let patience_seconds = request.patience_seconds.unwrap_or(IDLE_TIMEOUT_SECONDS);
         if !(1..=IDLE_TIMEOUT_SECONDS_MAX).contains(&patience_seconds) {
-            return Err("the patience is out of range: give 1 to 3000 seconds");
+            return Err("invalid idle timeout: use 1 to 3000 seconds");
         }
         if context_tokens == Some(0) {
-            return Err("the context is 0: give how many tokens the model takes in");
+            return Err(
+                "invalid context window 0: use the number of tokens that the model accepts",
+            );
         }
         let api = request.api.unwrap_or(Api::Chat);
         let view = EndpointView { name: name.to_lowercase(), url: url.to_owned(), model, api };

@@ -139,7 +139,7 @@ pub enum GitError {
         source: io::Error,
     },
     /// The command timed out.
-    #[error("`git {command}` took longer than {} s and was ended", limit.as_secs())]
+    #[error("`git {command}` timed out after {} s", limit.as_secs())]
     TimedOut {
         /// The git subcommand.
         command: String,
@@ -155,7 +155,7 @@ pub enum GitError {
         stderr: String,
     },
     /// git could not be started, or its output could not be read.
-    #[error("git could not be run")]
+    #[error("cannot run git")]
     Run(#[source] io::Error),
 }
 

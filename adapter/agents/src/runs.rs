@@ -378,10 +378,13 @@ impl Runs {
             lock(&shared.table).add_earlier(run, None);
             return;
         }
-        let moment =
-            if run.status == RunStatus::Queued { "before this began" } else { "meanwhile" };
+        let moment = if run.status == RunStatus::Queued {
+            "before this run started"
+        } else {
+            "during this run"
+        };
         run.status = RunStatus::Stopped;
-        run.error = format!("the node of this machine ended {moment}");
+        run.error = format!("the node stopped {moment}");
         // The real end time is unknown.
         run.ended_at.get_or_insert(run.started_at);
         let id = run.id.clone();

@@ -118,11 +118,11 @@ pub struct Placed {
 #[derive(Debug, thiserror::Error)]
 pub enum MoveError {
     /// The vendor does not support transfers.
-    #[error("sessions of {0} cannot be handed over: only those of {able} can",
+    #[error("sessions of {0} cannot be moved: only those of {able} can",
         able = nexus_vendors::names_with(|vendor| vendor.transfer().is_some(), " and "))]
     Agent(AgentKind),
     /// The session does not exist.
-    #[error("{agent} has no session {id:?} here: take an id that `nexus sessions` shows")]
+    #[error("{agent} has no session {id:?} on this machine: run `nexus sessions` to list them")]
     Session {
         /// The agent.
         agent: AgentKind,
@@ -131,7 +131,7 @@ pub enum MoveError {
     },
     /// A symbolic link leads the session's file out of the agent's folder.
     #[error(
-        "{} leads out of {}: put the files themselves there instead of the link",
+        "the symbolic link {} points outside {}: replace it with the actual files",
         link.display(),
         home.display()
     )]
@@ -145,10 +145,13 @@ pub enum MoveError {
     #[error(transparent)]
     Transfer(#[from] TransferError),
     /// The archive has a newer format.
-    #[error("the session archive has format {0}, but this nexus reads {FORMAT}: upgrade it")]
+    #[error(
+        "the session archive has format {0}, but this version of nexus reads format {FORMAT}: \
+         upgrade nexus"
+    )]
     Newer(u32),
     /// The folder on this machine cannot take the files.
-    #[error("{} {why}; or name another folder", folder.display())]
+    #[error("{} {why}, or choose another folder", folder.display())]
     Folder {
         /// The folder.
         folder: PathBuf,
@@ -157,7 +160,7 @@ pub enum MoveError {
     },
     /// git cannot pack the session's folder.
     #[error(
-        "the session's files cannot be packed, so it is not moved (in a partial clone, fetch the \
+        "cannot pack the session's files, so it was not moved (in a partial clone, fetch the \
          missing objects first)"
     )]
     Unpackable(#[source] GitError),
@@ -165,7 +168,7 @@ pub enum MoveError {
     #[error(transparent)]
     Git(#[from] GitError),
     /// A file could not be read or written.
-    #[error("{} cannot be read or written", path.display())]
+    #[error("cannot read or write {}", path.display())]
     File {
         /// The file.
         path: PathBuf,

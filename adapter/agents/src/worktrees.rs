@@ -72,8 +72,12 @@ impl Worktree {
         repository: &Path,
         earlier: &[DependencyResult],
     ) -> Result<Vec<String>, GitError> {
-        let main = Checkout::find(repository)?
-            .ok_or_else(|| refused(repository, "it is no repository any more: offer another"))?;
+        let main = Checkout::find(repository)?.ok_or_else(|| {
+            refused(
+                repository,
+                "it is no longer a repository: run `nexus task offer` in another one",
+            )
+        })?;
         let has_base = has(&main.git, &self.base())?;
         if self.exists() && has_base && self.open()?.index_file().exists() {
             return Ok(Vec::new());
@@ -183,15 +187,22 @@ impl Worktree {
         }
         let checkout = self.open()?;
         if checkout.own == checkout.common || checkout.own.join("locked").exists() {
-            return Err(refused(&self.folder, "it is locked or not linked: remove it by hand"));
+            return Err(refused(
+                &self.folder,
+                "the worktree is locked or not linked: remove it manually",
+            ));
         }
         let mut notes = Vec::new();
         // Without an index, the files are incomplete: a checkout or a removal was interrupted.
         if checkout.index_file().exists() {
-            notes.extend(self.commit(&checkout, "What was left when the task ended")?);
+            notes
+                .extend(self.commit(&checkout, "Save uncommitted changes at the end of the task")?);
         }
         if !self.nested(&checkout.git)?.is_empty() || checkout.own.join("modules").exists() {
-            return Err(refused(&self.folder, "it holds another repository: remove it by hand"));
+            return Err(refused(
+                &self.folder,
+                "the worktree contains another repository: remove it manually",
+            ));
         }
         notes.extend(self.clear(&checkout)?);
         fs::remove_file(&link).and_then(|()| fs::remove_dir(&self.folder)).map_err(at(&link))?;
@@ -228,7 +239,7 @@ impl Worktree {
             fs::remove_file(&index).map_err(at(&index))?;
         }
         preserve::clear(checkout, &self.folder, Some("HEAD"), &mut aside)?;
-        Ok(aside.used().map(|to| format!("Files that no commit has are in {}.", to.display())))
+        Ok(aside.used().map(|to| format!("Uncommitted files were saved in {}.", to.display())))
     }
 
     /// Checks the branch out. Files that were in the folder before are set aside.

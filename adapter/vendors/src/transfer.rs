@@ -119,7 +119,7 @@ pub enum TransferError {
     #[error("{0}")]
     Conflict(String),
     /// A process has the session open on this machine.
-    #[error("a program has session {session} open here: {fix}, then try again")]
+    #[error("session {session} is open in an agent on this machine: {fix}, then try again")]
     Open {
         /// The session's id.
         session: String,
@@ -127,7 +127,7 @@ pub enum TransferError {
         fix: &'static str,
     },
     /// A file cannot be read.
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,

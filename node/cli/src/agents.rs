@@ -22,18 +22,18 @@ use crate::session_labels::short_id;
 use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
-Steering an agent is running commands on its machine. So the machines of your cluster see nothing
-of each other's agents until somebody on the machine itself allows it.
+Controlling an agent amounts to running commands on its machine. So a machine cannot see or control
+the agents of another one until someone on that machine grants a permission.
 
 Examples:
-  nexus agents                          which agents there are, and who may do what here
-  nexus agents allow laptop steer       let the machine laptop steer the agents of this one
-  nexus agents allow person:anna read   let anna see them, wherever she is
+  nexus agents                          List agents, permissions and pending approvals
+  nexus agents allow laptop steer       Let the machine laptop control this machine's agents
+  nexus agents allow person:anna read   Let anna see them from any machine
   nexus agents allow ci read,send --folder /srv/shop --for 7d
-  nexus agents deny laptop              take it back
-  nexus agents audit                    who has asked what, here and from here
-  nexus agents answer 3f2a yes          allow what an agent asks; `nexus agents` shows that
-  nexus agents search \"rounding mode\"   look in what was said, on all machines
+  nexus agents deny laptop              Revoke the permissions of laptop
+  nexus agents audit                    Show the audit log
+  nexus agents answer 3f2a yes          Approve a request that `nexus agents` lists
+  nexus agents search \"rounding mode\"   Search the sessions of all machines
   nexus agents add qwen --url http://localhost:11434/v1 --model qwen3
 
 See also: nexus sessions, nexus runs, nexus attach";
@@ -46,41 +46,43 @@ pub struct AgentsArgs {
     verb: Option<AgentsVerb>,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
-    /// Let somebody see or steer the agents of this machine
+    /// Grant permission to see or control this machine's agents
+    #[command(alias = "grant")]
     Allow(permissions::AllowArgs),
-    /// Take that back
+    /// Revoke the permissions of a machine or person
+    #[command(alias = "revoke")]
     Deny(permissions::DenyArgs),
-    /// Show who has used the agents of this machine, and those of others from here
+    /// Show the audit log: use of this machine's agents, and of other agents from here
     Audit(audit::AuditArgs),
-    /// Answer what an agent asks, on whichever machine
+    /// Answer an agent's approval request or question, on any machine
     Answer(AnswerArgs),
-    /// Look for words in the sessions of all machines
+    /// Search the sessions of all machines
     Search(SearchArgs),
-    /// Say that you leave this keyboard: Codex without its server asks on the pages then, too
+    /// Mark yourself as away, so that Codex asks in the web UI even without its app server
     Away(LocalArgs),
-    /// Say that you are back
+    /// Mark yourself as back at this machine
     Back(LocalArgs),
-    /// Make an agent of a model behind an OpenAI-compatible URL: it works in Codex
+    /// Add a model with an OpenAI-compatible API as an agent (it runs in Codex)
     Add(endpoints::AddArgs),
-    /// Forget such an agent, and its key
+    /// Remove an added model and its API key
     Remove(endpoints::RemoveArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct AnswerArgs {
-    /// What is answered; the beginning of its id is enough
+    /// The id of the request, or a prefix of it
     id: String,
-    /// yes or no
-    #[arg(value_parser = parse_yes_no, action = clap::ArgAction::Set)]
+    /// Approve (yes) or deny (no)
+    #[arg(value_name = "yes|no", value_parser = parse_yes_no, action = clap::ArgAction::Set)]
     allow: bool,
-    /// For questions: what you choose or say, one for each
+    /// Your answers, one for each question that the agent asks
     choices: Vec<String>,
     #[command(flatten)]
     machine: MachineArgs,
@@ -88,7 +90,7 @@ struct AnswerArgs {
 
 #[derive(Debug, clap::Args)]
 struct SearchArgs {
-    /// The words, in any order
+    /// The words to search for, in any order
     #[arg(required = true)]
     words: Vec<String>,
     /// Show at most this many sessions
@@ -103,7 +105,7 @@ fn parse_yes_no(word: &str) -> Result<bool, String> {
     match word.to_lowercase().as_str() {
         "yes" | "y" | "allow" => Ok(true),
         "no" | "n" | "deny" => Ok(false),
-        _ => Err("give yes or no".to_owned()),
+        _ => Err("use yes or no".to_owned()),
     }
 }
 
@@ -172,7 +174,7 @@ pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
     let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
-    out.line(&format!("{agent} on {device} asks for {tool}{folder}:"));
+    out.line(&format!("{agent} on {device} asks to use {tool}{folder}:"));
     let is_question = tool == QUESTION_TOOL && !approval.input.is_null();
     let text = if is_question { questions(&approval.input) } else { details(&approval.input) };
     text.lines().for_each(|line| out.line(&format!("  {line}")));
@@ -211,7 +213,9 @@ fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
 
 async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
     if given.id.is_empty() {
-        return Err(Failure::Usage("the id is missing: `nexus agents` shows it".to_owned()));
+        return Err(Failure::Usage(
+            "the id is empty: run `nexus agents` to list the pending requests".to_owned(),
+        ));
     }
     let node = given.machine.local.node()?;
     let asked: ApprovalList = node.get(&given.machine.path(PATH_APPROVALS, &[])).await?;
@@ -246,7 +250,7 @@ pub(super) fn warn_unanswered(machines: &[nexus_contract::coding::AgentMachine],
     for machine in machines {
         if let Some(trouble) = &machine.trouble {
             out.hint(&match &machine.as_of {
-                Some(as_of) => format!("{trouble}; what is shown is from {}", local_text(as_of)),
+                Some(as_of) => format!("{trouble} (showing data from {})", local_text(as_of)),
                 None => trouble.clone(),
             });
         }
@@ -264,7 +268,11 @@ async fn search_sessions(search: &SearchArgs, out: &mut Out) -> Result<Exit, Fai
     if found.hits.is_empty() {
         let is_complete =
             found.left_out.is_empty() && found.machines.iter().all(|it| it.trouble.is_none());
-        out.line(if is_complete { "no matches" } else { "no matches in what could be searched" });
+        out.line(if is_complete {
+            "No matches."
+        } else {
+            "No matches, but some sessions could not be searched."
+        });
     }
     let ids: Vec<&str> = found.hits.iter().map(|hit| hit.session.id.as_str()).collect();
     for hit in &found.hits {
@@ -288,6 +296,6 @@ pub(super) fn warn_omitted(more: bool, left_out: &[String], count: usize, out: &
     left_out.iter().for_each(|why| out.warning(why));
     if more {
         let higher = count.saturating_mul(10);
-        out.hint(&format!("these are the newest {count} sessions: use -n {higher} for more"));
+        out.hint(&format!("showing the newest {count} sessions: use -n {higher} for more"));
     }
 }

@@ -17,9 +17,10 @@ use crate::sessions::{read, show};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-Shows what is said in the session, wherever it runs, and sends each line that you type as your next
-message: the agent gets it at once if its program can take one while it works, else when it has
-finished. The line /stop ends its turn. Ctrl-D or Ctrl-C leaves; the agent goes on.
+Shows the messages of a session on any machine, and sends each line that you type as a prompt. An
+agent that accepts messages while it works gets the prompt at once, any other after its turn.
+
+Type /stop to stop the current turn. Press Ctrl-D or Ctrl-C to detach: the agent keeps working.
 
 Example:
   nexus attach 5f0c1d2e";
@@ -33,7 +34,7 @@ const INITIAL_MESSAGES: usize = 10;
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct AttachArgs {
-    /// The session, as `nexus sessions` lists it; the beginning of its id is enough
+    /// An agent's name, a session id from `nexus sessions`, or a prefix of the id
     session: String,
     #[command(flatten)]
     machine: MachineArgs,
@@ -64,7 +65,7 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
                     Ok(Some(line)) if line.trim().is_empty() => {}
                     Ok(Some(line)) if line.trim() == STOP => {
                         let stopped = interrupt(&args.machine, &session, false).await?.stopped;
-                        out.note(if stopped { "stopped" } else { "nothing goes on there" });
+                        out.note(if stopped { "stopped" } else { "nothing is running" });
                     }
                     Ok(Some(line)) => {
                         sent.push(line.trim().to_owned());
@@ -132,7 +133,7 @@ async fn send(
     };
     let begun: Run = machine.local.node()?.post(PATH_SEND, &request).await?;
     if begun.status == RunStatus::Queued {
-        out.note("It gets that when it has finished.");
+        out.note("Queued. The agent gets this prompt after its current turn.");
     }
     Ok(())
 }

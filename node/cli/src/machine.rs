@@ -15,7 +15,7 @@ const RUN_ID_BYTES: usize = 12;
 /// The options that select the target machine, the acting person and the local node.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct MachineArgs {
-    /// Another machine than this one
+    /// The machine to use instead of this one
     #[arg(long, value_name = "MACHINE")]
     pub(super) on: Option<String>,
     #[command(flatten)]
@@ -61,13 +61,15 @@ impl MachineArgs {
         });
         match (found.next(), found.next()) {
             (Some(run), None) if !name.is_empty() => Ok(run),
-            (Some(_), _) => Err(Failure::Usage(format!("{name:?} may be several runs: give more"))),
+            (Some(_), _) => {
+                Err(Failure::Usage(format!("{name:?} matches several runs: use more of the id")))
+            }
             // The permission to stop runs does not include listing them.
             (None, _) if self.on.is_some() && name.len() == RUN_ID_BYTES => {
                 Ok((name.to_owned(), self.on.clone().unwrap_or_default()))
             }
             (None, _) => {
-                let text = format!("no run is called {name:?}: `nexus runs` lists them");
+                let text = format!("run {name:?} not found: run `nexus runs` to list them");
                 Err(ApiError::new(ErrorCode::NotFound, text).into())
             }
         }
@@ -100,7 +102,9 @@ impl MachineArgs {
             (None, None) => (name, self.on.as_deref()),
         };
         if id.is_empty() || id.ends_with(':') {
-            return Err(Failure::Usage("the session's id is missing".to_owned()));
+            return Err(Failure::Usage(
+                "the session id is empty: run `nexus sessions` to list them".to_owned(),
+            ));
         }
         let (agent, own) = id.split_once(':').unwrap_or(("", id));
         let mut found = self.named(if peer.is_some() { id } else { own }, machine).await?;
@@ -119,11 +123,11 @@ impl MachineArgs {
             }
             (Some(one), Some(other)) => {
                 let remedy = match one.id == other.id {
-                    true => "two machines have it; choose one with --on",
-                    false => "give more of the id",
+                    true => "choose a machine with --on",
+                    false => "use more of the id",
                 };
                 let (one, other) = (qualified_name(&one), qualified_name(&other));
-                Err(Failure::Usage(format!("{name:?} may be {one} or {other}: {remedy}")))
+                Err(Failure::Usage(format!("{name:?} matches both {one} and {other}: {remedy}")))
             }
         }
     }

@@ -15,15 +15,15 @@ use crate::session_labels::short_id;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-The session goes with its history, the branch of its folder and the changes that are not committed.
-On the machine that it leaves, nobody can write to it any more.
+A move takes along the session's history, its git branch and its uncommitted changes. The session
+becomes read-only on the machine that it leaves.
 
 Examples:
-  nexus move 5f0c1d2e --to desk                what you do here goes on on desk
-  nexus move 5f0c1d2e --to laptop              it comes back
-  nexus move 5f0c1d2e --keep-copy desk         desk always has the last turn: if this lid closes,
-                                               `nexus move` there takes over
-  nexus move                                   which copies there are";
+  nexus move 5f0c1d2e --to desk           Continue the session on desk
+  nexus move 5f0c1d2e --to laptop         Move it back
+  nexus move 5f0c1d2e --keep-copy desk    Copy it to desk after each turn. If this machine goes
+                                          offline, `nexus move` on desk resumes from the copy
+  nexus move                              List the copies";
 
 /// The interval between progress notes.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -32,24 +32,24 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct MoveArgs {
-    /// The conversation's name, or the beginning of the id that `nexus sessions` lists
+    /// An agent's name, a session id from `nexus sessions`, or a prefix of the id
     #[arg(requires = "what")]
     session: Option<String>,
-    /// The machine on which it goes on
+    /// The machine to move the session to
     #[arg(long, value_name = "MACHINE", group = "what")]
     to: Option<String>,
-    /// The folder there, whole or from the home there [default: the same as here]
+    /// The target folder, absolute or relative to the home folder [default: the same folder]
     #[arg(long, value_name = "DIR", requires = "to")]
     folder: Option<String>,
-    /// Have this machine keep a copy, renewed at the end of each turn
+    /// Keep a copy of the session on MACHINE, updated after each turn
     #[arg(long, value_name = "MACHINE", group = "what", num_args = 1..=2)]
     keep_copy: Vec<String>,
-    /// Keep no copy any more
+    /// Stop keeping a copy
     #[arg(long, group = "what")]
     no_copy: bool,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -75,31 +75,34 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
         let copies: CopyList = with_progress(node.post(PATH_COPIES, &request), out).await?;
         return Ok(show(&copies, out));
     };
-    out.note(&format!("moving {:?} to {to}; that goes on after Ctrl-C …", session.title));
+    out.note(&format!("Moving {:?} to {to}. Ctrl-C does not cancel the move.", session.title));
     let request = MoveRequest { agent, session_id, device, to, folder: args.folder, by };
     let moved: Moved = with_progress(node.post(PATH_MOVE, &request), out).await?;
     if out.is_json() {
         out.value(&moved);
         return Ok(Exit::Done);
     }
-    out.line(&format!("{} has it now, in {}", moved.device, moved.workspace));
+    out.line(&format!("Moved the session to {}, in {}", moved.device, moved.workspace));
     if let Some(as_of) = &moved.as_of {
-        out.line(&format!("as it was at {}: nothing later had been copied", local_text(as_of)));
+        out.line(&format!(
+            "Restored from the copy of {}. Later work was not copied.",
+            local_text(as_of)
+        ));
     }
-    moved.left_out.iter().for_each(|what| out.warning(&format!("left behind: {what}")));
+    moved.left_out.iter().for_each(|what| out.warning(&format!("not moved: {what}")));
     moved.notes.iter().for_each(|note| out.warning(&format!("on {}: {note}", moved.device)));
     if let Some(folder) = &moved.set_aside {
-        out.note(&format!("what {} had of it before is kept in {folder}", moved.device));
+        out.note(&format!("The files that this replaced on {} are kept in {folder}", moved.device));
     }
     if let Some(trouble) = &moved.trouble {
         out.warning(&format!("not all work was resumed: {trouble}"));
     }
     match &moved.run {
         Some(run) => out.line(&format!(
-            "the agent goes on there; to follow it: nexus attach {}",
+            "The agent is working again. To follow it: nexus attach {}",
             run.session_id
         )),
-        None => out.line(&format!("to go on: nexus attach {}", moved.session_id)),
+        None => out.line(&format!("To continue: nexus attach {}", moved.session_id)),
     }
     Ok(Exit::Done)
 }
@@ -112,7 +115,7 @@ async fn with_progress<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
             return done;
         }
         out.note(&format!(
-            "  waiting for the session and its files, {} s",
+            "  Transferring the session and its files ({} s)",
             since.elapsed().as_secs()
         ));
     }
@@ -122,7 +125,7 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
     if out.is_json() {
         out.value(copies);
     } else if copies.copies.is_empty() {
-        out.line("no copies");
+        out.line("No session copies.");
     } else {
         let ids: Vec<&str> = copies.copies.iter().map(|copy| copy.session_id.as_str()).collect();
         let row = |copy: &CopyView| {

@@ -17,16 +17,15 @@ use crate::out::Out;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
+A run is one prompt that nexus gave to an agent, and its result. It continues if you press Ctrl-C.
+
 Examples:
-  nexus runs                                                  what goes on, and what has ended
+  nexus runs                             List current and recent runs
   nexus runs start codex \"run the tests\" --folder /srv/shop
-  nexus runs start claude \"mend them\" --folder /srv/shop --on desk
+  nexus runs start claude \"fix the tests\" --folder shop --on desk
   nexus runs show run_0a1b2c3d
   nexus runs stop run_0a1b2c3d --on desk
-  nexus runs stop 5f0c1d2e                                    the turn in a session, also one that
-                                                              is open in a terminal
-
-A run belongs to the node: it goes on when you press Ctrl-C.";
+  nexus runs stop 5f0c1d2e               Stop a session's current turn, even in a terminal";
 
 /// The prefix of run ids.
 const RUN_ID_PREFIX: &str = "run_";
@@ -39,18 +38,18 @@ pub struct RunsArgs {
     verb: Option<RunsVerb>,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum RunsVerb {
-    /// Begin a new session
+    /// Start an agent in a new session, and give it a prompt
     Start(StartArgs),
-    /// Show what an agent said, and go on as long as it works
+    /// Show the output of a run, and follow it until it ends
     Show(RunArgs),
-    /// End a run, or the turn that goes on in a session
+    /// Stop a run, or the current turn of a session
     Stop(StopArgs),
 }
 
@@ -58,18 +57,19 @@ enum RunsVerb {
 struct StartArgs {
     /// claude, codex, cursor, or a name from `nexus agents add`
     agent: String,
-    /// What is to be done; else it is read from standard input
+    /// The prompt [default: read from standard input]
     text: Vec<String>,
-    /// The folder, on the machine that works [default: this one; with --on, the home there]
+    /// The folder to work in; with --on, absolute or relative to that machine's home folder
+    /// [default: the current folder; with --on, the home folder]
     #[arg(long, value_name = "DIR")]
     folder: Option<String>,
-    /// Let it read only
+    /// Let the agent read files, but not change them
     #[arg(long, conflicts_with = "full")]
     read_only: bool,
-    /// Let it do everything without asking
+    /// Give the agent full access, without approval prompts
     #[arg(long)]
     full: bool,
-    /// Do not wait for it
+    /// Print the run's id, and return without waiting
     #[arg(long, short)]
     detach: bool,
     #[command(flatten)]
@@ -78,10 +78,10 @@ struct StartArgs {
 
 #[derive(Debug, clap::Args)]
 struct StopArgs {
-    /// The run, as `nexus runs` lists it, or the session, as `nexus sessions` does
+    /// A run from `nexus runs`, or a session from `nexus sessions`
     #[arg(value_name = "RUN|SESSION")]
     what: String,
-    /// End the program, too, that has the session open, so that it can go on elsewhere
+    /// Also close the agent that has the session open, so that it can be resumed elsewhere
     #[arg(long)]
     close: bool,
     #[command(flatten)]
@@ -90,7 +90,7 @@ struct StopArgs {
 
 #[derive(Debug, clap::Args)]
 struct RunArgs {
-    /// The run, as `nexus runs` lists it
+    /// The run's id from `nexus runs`, or a prefix of it
     run: String,
     #[command(flatten)]
     machine: MachineArgs,
@@ -132,11 +132,11 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
         vec![run.id, agent, machine, status, at, text.replace('\n', " ")]
     };
     if runs.is_empty() {
-        out.line("no agent was given anything to do");
-        out.hint("give one something: nexus runs start codex \"run the tests\"");
+        out.line("No runs yet.");
+        out.hint("start one: nexus runs start codex \"run the tests\"");
     } else {
         out.table(
-            &["RUN", "AGENT", "MACHINE", "STATE", "BEGAN", "TEXT"],
+            &["RUN", "AGENT", "MACHINE", "STATE", "STARTED", "PROMPT"],
             runs.into_iter().map(row).collect(),
         );
     }
@@ -175,7 +175,7 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let agent = run.endpoint.as_deref().unwrap_or(run.agent.name());
-    out.note(&format!("{agent} works as {} in {}", run.id, run.workspace));
+    out.note(&format!("Started {agent} in {} ({}).", run.workspace, run.id));
     follow(&args.machine, &run.id, args.machine.on.as_deref().unwrap_or_default(), out).await
 }
 
@@ -197,7 +197,7 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         out.value(&answer);
     } else {
-        out.line(if answer.stopped { "stopped" } else { "nothing goes on there" });
+        out.line(if answer.stopped { "stopped" } else { "nothing is running" });
     }
     Ok(Exit::Done)
 }
@@ -224,7 +224,7 @@ pub(super) async fn interrupt(
 
 /// Returns the error for a run that can no longer be followed. The agent may still be working.
 fn follow_error(error: ClientError, id: &str) -> Failure {
-    let consequence = format!("`nexus runs show {id}` will say how far the agent got");
+    let consequence = format!("run `nexus runs show {id}` later to see how far the agent got");
     error.into_api_error_with(&consequence, None).into()
 }
 
@@ -245,7 +245,10 @@ async fn follow(
         let found: RunUpdate = tokio::select! {
             found = node.get(&path) => found.map_err(|error| follow_error(error, id))?,
             _pressed = tokio::signal::ctrl_c() => {
-                out.note(&format!("\nIt goes on: nexus runs show {id}, or stop {id}"));
+                out.note(&format!(
+                    "\nThe run continues. Follow it with `nexus runs show {id}`, or stop it with \
+                     `nexus runs stop {id}`."
+                ));
                 return Ok(Exit::Done);
             }
         };

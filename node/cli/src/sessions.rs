@@ -14,34 +14,35 @@ use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus sessions                     the newest, of all machines that let you see theirs
+  nexus sessions                     List the newest sessions of all machines that you may see
   nexus sessions --on desk --agent codex
-  nexus sessions 5f0c1d2e            what was said in one; the beginning of its id is enough
-  nexus sessions 5f0c1d2e --diff     what has changed in its folder since the last commit";
+  nexus sessions codex@shop          Show a session by its agent's name
+  nexus sessions 5f0c1d2e            Show a session by its id, or a prefix of it
+  nexus sessions 5f0c1d2e --diff     Show the uncommitted changes in its folder";
 
 /// Arguments of `nexus sessions`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct SessionsArgs {
-    /// Show what was said in this session
-    #[arg(value_name = "ID")]
+    /// Show this session: an agent's name, a session id, or a prefix of the id
+    #[arg(value_name = "SESSION")]
     id: Option<String>,
-    /// Show what has changed in its folder since the last commit
+    /// Show the uncommitted changes in the session's folder
     #[arg(long, requires = "id")]
     diff: bool,
-    /// Only those of claude, codex or cursor
+    /// List only the sessions of claude, codex or cursor
     #[arg(long, value_name = "AGENT")]
     agent: Option<AgentKind>,
-    /// Only those about this folder
+    /// List only the sessions in this folder
     #[arg(long, value_name = "DIR")]
     folder: Option<String>,
-    /// How many at most
+    /// Show at most this many sessions, or messages of one session
     #[arg(long, short = 'n', value_name = "COUNT", default_value = "20")]
     #[arg(value_parser = value::count)]
     count: usize,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -74,12 +75,14 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
             found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
             if first > 0 || found.first > 0 {
                 let all = found.session.messages;
-                out.hint(&format!("earlier messages are left out: use -n {all} for all"));
+                out.hint(&format!("earlier messages are not shown: use -n {all} to show all"));
             } else if found.session.truncated {
-                out.warning("a file of this session is missing, or has a line over 16 MiB");
+                out.warning(
+                    "the session is incomplete: a file is missing, or has a line over 16 MiB",
+                );
             }
             if let Some(usage) = found.last_turn {
-                out.note(&format!("the last turn, {usage}"));
+                out.note(&format!("Last turn, {usage}"));
             }
         }
         return Ok(Exit::Done);
@@ -98,7 +101,7 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if list.sessions.is_empty() {
-        out.line("no sessions");
+        out.line("No sessions found.");
     } else {
         show_list(&list, &AgentNames::fetch(&args.machine.local).await, out);
     }
@@ -114,11 +117,14 @@ async fn diff(machine: &MachineArgs, session: &Session, out: &mut Out) -> Result
     if out.is_json() {
         out.value(&changes);
     } else if changes.files.is_empty() {
-        out.line("nothing has changed since the last commit");
+        out.line("No changes since the last commit.");
     } else {
         changes.diff.lines().for_each(|line| out.line(line));
         if changes.truncated {
-            out.warning("there is more: look at the folder itself");
+            out.warning(
+                "the diff is truncated: run `git diff HEAD` in the session's folder to see all of \
+                 it",
+            );
         }
     }
     Ok(Exit::Done)

@@ -11,12 +11,12 @@ use crate::session_labels::{AgentNames, short_id};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-The numbers are those that Claude Code and Codex write into their sessions, on all machines that
-let you see theirs. IN is without the tokens that a model has read from its cache.
+The numbers come from the session files of Claude Code and Codex, on all machines whose agents you
+may see. IN excludes cached input tokens.
 
 Examples:
-  nexus usage                        the conversations of the last seven days
-  nexus usage --by machine --days 1  today
+  nexus usage                        Show the last seven days, by agent
+  nexus usage --by machine --days 1  Show today, by machine
   nexus usage --by day --on desk";
 
 /// The request timeout. The first request reads all sessions of the period.
@@ -29,13 +29,13 @@ pub struct UsageArgs {
     /// Group by agent, task, machine or day
     #[arg(long, value_name = "GROUP", default_value = "agent", value_parser = parse_grouping)]
     by: Grouping,
-    /// How many days, today included
+    /// The number of days to cover, including today
     #[arg(long, value_name = "COUNT", default_value_t = DAYS.into())]
     #[arg(value_parser = value::whole_number)]
     days: u64,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -59,7 +59,7 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
         [name.to_owned()].into_iter().chain(cells).chain(title).collect()
     };
     if report.rows.is_empty() {
-        out.line("no work of agents is written down for these days");
+        out.line("No usage was recorded in this period.");
     } else {
         let (heading, labels): (&str, Vec<String>) = if args.by == Grouping::Conversation {
             ("agent", agent_labels(&report.rows, &AgentNames::fetch(&args.machine.local).await))

@@ -136,23 +136,23 @@ impl Approver {
         waiting.retain(|approval| approval.id.starts_with(&request.id) && !request.id.is_empty());
         let [approval] = waiting.as_slice() else {
             let text = if waiting.is_empty() {
-                "nothing with this id waits for your answer: somebody was first, it has expired, \
-                 its machine is away, or you may not steer the agents there"
+                "no pending request has this id: it was already answered or has expired, its \
+                 machine is offline, or you lack the `steer` permission there"
             } else {
-                "the id is that of several: give more of it"
+                "the id matches several requests: use more of it"
             };
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
         let verdict = verdict(&approval.tool, request.allow);
         let is_chosen = |answer: &Value| answer.as_str().is_none_or(|text| !text.trim().is_empty());
         if verdict == Verdict::Answered && !request.answers.values().any(is_chosen) {
-            let text = "the agent asks a question; choose an option, or say it in words";
+            let text = "the agent asked a question: choose an option, or type an answer";
             return Err(ApiError::invalid(text).with_field("answers"));
         }
         if request.allow {
             let shown = self.with_details(by, vec![approval.clone()]).await;
             if shown.iter().any(|shown| shown.input.is_null()) {
-                let text = "cannot approve a request whose details are too large or unavailable; \
+                let text = "cannot approve a request whose details are too large or unavailable: \
                             try again, answer in the agent's own terminal, or deny it";
                 return Err(ApiError::new(ErrorCode::Conflict, text));
             }

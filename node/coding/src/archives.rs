@@ -96,7 +96,7 @@ impl SessionArchives {
     /// If the ticket is unknown, or its permission was revoked.
     pub async fn read_part(&self, ticket: &str, offset: u64) -> Result<Bytes, String> {
         let owner = nexus_rt::lock(&self.tickets).iter().find(|it| it.0 == ticket).cloned();
-        let (_, owner) = owner.ok_or("the session archive is gone: pack the session again")?;
+        let (_, owner) = owner.ok_or("the session archive is gone: try the move again")?;
         self.control
             .check(owner.requester(), &[Access::Steer])
             .map_err(|error| error.to_string())?;
@@ -111,5 +111,5 @@ impl SessionArchives {
 
 /// Returns the error for a transfer from this machine to itself.
 pub(crate) fn same_machine_error() -> ApiError {
-    ApiError::invalid("the session is on this machine already")
+    ApiError::invalid("the session is already on this machine")
 }

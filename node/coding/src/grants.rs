@@ -117,7 +117,7 @@ impl Grants {
     ) -> Result<GrantList, ApiError> {
         let (who, terms) = (self.parse_grantee(&request.who)?, validated(request.terms())?);
         if terms.rights.is_empty() && request.seconds.is_some() {
-            let text = "only rights can be given for a while; name some";
+            let text = "a time limit needs at least one permission to grant";
             return Err(ApiError::invalid(text).with_field("seconds"));
         }
         if let Grantee::Member(node) = &who
@@ -164,7 +164,7 @@ impl Grants {
         match self.peers.find_remote(Some(word.trim())) {
             Ok(Some(member)) => Ok(Grantee::Member(member.id)),
             Ok(None) => {
-                let text = format!("{word} is this machine: its own people may do everything here");
+                let text = format!("{word} is this machine: local users already have full access");
                 Err(ApiError::new(ErrorCode::InvalidArguments, text))
             }
             Err(error) => {
@@ -181,7 +181,8 @@ fn validated(mut terms: Terms) -> Result<Terms, ApiError> {
     for folder in &mut terms.folders {
         let absolute = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
         let real = absolute.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
-        let text = || format!("there is no folder {folder:?}; give the whole path of one");
+        let text =
+            || format!("folder {folder:?} not found: use the absolute path of an existing folder");
         *folder = real.ok_or_else(|| ApiError::invalid(text()).with_field("folders"))?;
     }
     terms.folders.sort();

@@ -115,7 +115,7 @@ impl ClusterLists {
                 }
                 Ok((Err(error), _) | (_, Err(error))) => Err(error),
                 Err(_elapsed) => {
-                    let text = format!("{} does not answer in time", member.name);
+                    let text = format!("{} did not respond in time", member.name);
                     Err(ApiError::because(Reason::DeviceOffline, text))
                 }
             };
@@ -172,7 +172,7 @@ impl ClusterLists {
         let ask = |member: MemberStatus| async move {
             let found = self.pager.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
             let timed_out = |_elapsed| {
-                let text = format!("{} does not answer in time", member.name);
+                let text = format!("{} did not respond in time", member.name);
                 ApiError::because(Reason::DeviceOffline, text)
             };
             let found =

@@ -51,8 +51,8 @@ impl Models {
         if self.programs.cli(host.kind()).is_none() {
             let (name, install) = (host.name(), host.info().install_command);
             let text = format!(
-                "an added model works in {name}, which is not installed on this machine: run \
-                 `{install}`; it needs no login for this"
+                "added models run in {name}, which is not installed on this machine: run \
+                 `{install}` (no login is needed)"
             );
             return Err(ApiError::because(Reason::NotInstalled, text));
         }
@@ -64,7 +64,9 @@ impl Models {
         self.endpoints.try_update(|all| {
             all.insert(view.name.clone(), endpoint);
             if all.len() > ENDPOINTS_MAX {
-                let text = format!("{ENDPOINTS_MAX} models are added already: remove one");
+                let text = format!(
+                    "the limit of {ENDPOINTS_MAX} added models is reached: remove one first"
+                );
                 return Err(ApiError::busy(text));
             }
             Ok(())
@@ -130,7 +132,8 @@ impl Models {
         let own = session.map_or(&named, |session| &session.endpoint);
         if named.is_some() && named != *own {
             let own = own.as_deref().unwrap_or(nexus_vendors::endpoint_host().id());
-            let text = format!("this session is one of {own}: name that, or begin a new session");
+            let text =
+                format!("this session uses {own}: choose that agent, or start a new session");
             return Err(ApiError::invalid(text));
         }
         let Some(name) = own else { return Ok(None) };
@@ -144,8 +147,8 @@ impl Models {
 /// Returns the error for a machine that lacks a session's endpoint.
 pub(crate) fn missing_endpoint_error(name: &str, machine: &str) -> ApiError {
     let text = format!(
-        "this session is one of {name}, which {machine} does not have. Type there: nexus agents \
-         add {name} --url URL --model MODEL"
+        "this session uses the model {name}, which {machine} does not have: on {machine}, run \
+         `nexus agents add {name} --url URL --model MODEL`"
     );
     ApiError::because(Reason::NotInstalled, text)
 }

@@ -30,12 +30,12 @@ use crate::router::Router;
 use crate::sessions::owners::SessionOwners;
 
 /// The prompt that resumes an interrupted turn after a move.
-const MOVED_PROMPT: &str = "You were interrupted because this conversation has moved to another \
-                            machine, with the files of its folder. Look at what is done \
-                            already, and go on.";
+const MOVED_PROMPT: &str = "You were interrupted because this session has moved to another \
+                            machine, with the files of its folder. Check what is already done, \
+                            then continue.";
 /// The prompt that resumes an interrupted turn after a failed move.
-const MOVE_FAILED_PROMPT: &str = "You were interrupted for a move to another machine, which did \
-                                  not take place. Look at what is done already, and go on.";
+const MOVE_FAILED_PROMPT: &str = "You were interrupted for a move to another machine, but the move \
+                                  failed. Check what is already done, then continue.";
 
 /// The number of characters that identify a dropped prompt.
 const DROPPED_PROMPT_CHARS: usize = 40;
@@ -83,7 +83,7 @@ impl Mover {
                 answer.send(moved).ok();
             }
         });
-        let stopping_error = |_gone| ApiError::busy("this node stops: move the session again");
+        let stopping_error = |_gone| ApiError::busy("the node is stopping: try the move again");
         answered.await.map_err(stopping_error).flatten()
     }
 
@@ -115,7 +115,7 @@ impl Mover {
         }
         let members = self.context.cluster.local_status().members;
         let own = members.into_iter().find(|member| member.id == self.context.cluster.node());
-        let text = "this machine is no member of a cluster yet: try again in a moment";
+        let text = "this machine has not joined a cluster yet: try again in a moment";
         own.ok_or_else(|| ApiError::because(Reason::NoDevice, text))
     }
 }
@@ -126,7 +126,7 @@ impl Move<'_> {
         let (agent, id) = self.session();
         let (from, to) = (&self.from, &self.to);
         if from.id == to.id && owner == to.id {
-            let text = format!("the session is on {} already: name another machine", to.name);
+            let text = format!("the session is already on {}: choose another machine", to.name);
             return Err(ApiError::invalid(text));
         }
         let probe = AgentRequest::Session {
@@ -200,8 +200,8 @@ impl Move<'_> {
             return Ok(true);
         }
         let text = format!(
-            "this agent works on a task of {}, for which {} starts no agents: type `nexus task \
-             offer` in that repository there, then move it",
+            "this agent works on a task of the project {}, and {} is not a worker for it: run \
+             `nexus task offer` in that repository there, then try again",
             started.project, self.to.name
         );
         Err(ApiError::invalid(text))
@@ -216,9 +216,9 @@ impl Move<'_> {
         };
         list.copies.into_iter().find(matches).ok_or_else(|| {
             let text = format!(
-                "{offline}; {to} keeps no copy of the session. If {from} is gone for good, \
-                 remove it from the cluster: then the session goes on from what another machine \
-                 has of it"
+                "{offline}. {to} has no copy of the session. If {from} is permanently gone, remove \
+                 it from the cluster, and the session can continue from the history that another \
+                 machine has"
             );
             ApiError::because(Reason::DeviceOffline, text)
         })
@@ -266,11 +266,11 @@ impl Move<'_> {
     async fn undo(&self, error: &ApiError, work: InterruptedWork) -> ApiError {
         let (from, id) = (&self.from.name, &self.request.session_id);
         let now = if self.return_ownership(self.to.id).await.is_err() {
-            format!("Nobody can write to the session until: nexus move {id} --to {from}")
+            format!("The session is read-only until you run `nexus move {id} --to {from}`")
         } else if let (_, Some(dropped)) =
             self.resume_work(&self.from, MOVE_FAILED_PROMPT, work).await
         {
-            format!("The session stays on {from}, where its turn was ended: {dropped}")
+            format!("The session stays on {from}, where its turn was stopped: {dropped}")
         } else {
             format!("The session stays on {from}")
         };

@@ -63,8 +63,8 @@ impl Peers {
     ) -> Result<Value, ApiError> {
         let name = &member.name;
         if matches!(member.state, MemberState::Asleep | MemberState::Down) {
-            let word = if member.state == MemberState::Asleep { "asleep" } else { "away" };
-            let text = format!("{name} is {word}: wake it, or start its node, first");
+            let word = if member.state == MemberState::Asleep { "asleep" } else { "offline" };
+            let text = format!("{name} is {word}: wake it or start its node, then try again");
             return Err(ApiError::because(Reason::DeviceOffline, text));
         }
         let is_send = matches!(envelope.request, AgentRequest::Send { .. });
@@ -81,7 +81,7 @@ impl Peers {
         let answer = answer.map_err(|error| no_response_error(name, &error))?;
         let answer: Result<Value, PeerError> =
             serde_json::from_slice(&answer).map_err(|error| {
-                let text = format!("the answer of {name} cannot be read: {error}");
+                let text = format!("cannot read the response from {name}: {error}");
                 ApiError::because(Reason::NotSupported, text)
             })?;
         Ok(answer?)
@@ -92,7 +92,7 @@ impl Peers {
         if self.context.cluster.ready(CATCH_UP_TIMEOUT).await {
             return Ok(());
         }
-        let text = format!("{} reaches no majority", self.own_name());
+        let text = format!("no majority of the machines is reachable from {}", self.own_name());
         Err(ApiError::busy(text).with_hint(Listing::Machines))
     }
 
@@ -129,7 +129,7 @@ pub(crate) fn unknown_name(kind: &str, given: &str, known: &[&str]) -> String {
 /// Returns the error for a machine that did not answer.
 pub(crate) fn no_response_error(name: &str, error: &AskError) -> ApiError {
     tracing::debug!(name, "no answer about agents: {error}");
-    let text = format!("{name} does not answer now");
+    let text = format!("{name} is not responding");
     match error {
         AskError::Unsupported(why) => {
             ApiError::because(Reason::NotSupported, format!("{text}: {why}"))

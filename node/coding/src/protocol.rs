@@ -331,7 +331,7 @@ impl Requester<'_> {
 /// Parses the response to a request.
 pub(crate) fn decode<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
     serde_json::from_value(answer).map_err(|error| {
-        ApiError::because(Reason::NotSupported, format!("the answer cannot be read: {error}"))
+        ApiError::because(Reason::NotSupported, format!("cannot read the response: {error}"))
     })
 }
 

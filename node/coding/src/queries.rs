@@ -129,7 +129,7 @@ impl SessionQueries {
         let denied = self.control.denied_error(requester, &permissions, Access::Read);
         let folder = self.store.origin_of(agent, id).await?.folder;
         let read = move || {
-            let text = "nobody knows the folder of this session";
+            let text = "the folder of this session is unknown";
             let folder = folder.ok_or_else(|| ApiError::internal(text))?;
             let is_allowed =
                 |folder: &Path| permissions.covers(Access::Read, agent, &folder.to_string_lossy());

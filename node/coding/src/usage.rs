@@ -84,7 +84,7 @@ impl Usage {
         machine: Option<&str>,
     ) -> Result<UsageReport, ApiError> {
         if machine.is_some() {
-            let text = "a task may be worked on on several machines: name none";
+            let text = "usage by task covers all machines: do not select a machine";
             return Err(ApiError::invalid(text));
         }
         let from =

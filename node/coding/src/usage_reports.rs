@@ -42,7 +42,7 @@ impl UsageReports {
         days: u32,
     ) -> Result<UsageReport, ApiError> {
         if !(1..=DAYS_MAX).contains(&days) {
-            let text = format!("days is {days}: give 1 to {DAYS_MAX}");
+            let text = format!("invalid number of days {days}: use 1 to {DAYS_MAX}");
             return Err(ApiError::invalid(text));
         }
         if per == Grouping::Task {

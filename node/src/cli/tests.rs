@@ -110,6 +110,20 @@ fn old_spellings_of_task_room_and_chat_commands_still_work() {
 }
 
 #[test]
+fn coding_commands_accept_their_aliases() {
+    for line in [
+        "nexus agents add kiln --url http://localhost/v1 --model clay --idle-timeout 3",
+        "nexus agents add kiln --url http://localhost/v1 --model clay --patience 3",
+        "nexus agents grant desk read",
+        "nexus agents revoke desk",
+        "nexus usage --by agent",
+        "nexus usage --by conversation",
+    ] {
+        parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+}
+
+#[test]
 fn invalid_command_lines_are_rejected() {
     for line in [
         "nexus",

@@ -18,6 +18,6 @@ async fn coding_agents_rejects_bad_input() {
         .row("no agent", json!({"action": "send", "text": "x"}), InvalidArguments, &["agent"])
         .row("no run", json!({"action": "stop"}), InvalidArguments, &["run_id"])
         .row("no session", known, NotFound, &["has no session"])
-        .row("no machine", elsewhere, NotFound, &["there is no machine"])];
+        .row("no machine", elsewhere, NotFound, &["unknown machine"])];
     fixture.check(TOOLS, own).await;
 }

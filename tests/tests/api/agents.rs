@@ -91,7 +91,9 @@ async fn remote_access_follows_granted_permissions() {
     let sofa = sofa(&desk.node).await;
     let list = sofa.nexus(&["sessions", "--json"]).await.json();
     let machine = list["machines"].as_array().unwrap().iter().find(|it| it["name"] == "desk");
-    assert!(text(&machine.unwrap()["trouble"]).contains("has not let you see"), "{list}");
+    let refusal = "you need permission to see the agents of desk: on desk, run \
+                   `nexus agents allow sofa read`";
+    assert!(text(&machine.unwrap()["trouble"]).contains(refusal), "{list}");
     assert_eq!(list["sessions"], json!([]));
     // Listing all machines creates no access request. Naming one machine does.
     assert_eq!(
@@ -117,7 +119,7 @@ async fn remote_access_follows_granted_permissions() {
     let said = sofa.nexus(&["sessions", short]).await.success();
     assert!(said.stdout.contains("It reads the clock **twice**."), "{said:?}");
     let prompt = ["runs", "start", "claude", "mend it", "--on", "desk"];
-    assert!(sofa.nexus(&prompt).await.stderr.contains("has not let you steer"));
+    assert!(sofa.nexus(&prompt).await.stderr.contains("need permission to control"));
 
     let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.success();
     let said = wait::until("an answer", TIMEOUT, async || {

@@ -23,21 +23,21 @@ pub(super) enum CallError {
     Setup(String),
     #[error("cannot be reached: {0}")]
     Unreachable(String),
-    #[error("answers with status {0}{hint}: {1}", hint = hint(*.0))]
+    #[error("returned status {0}{hint}: {1}", hint = hint(*.0))]
     Status(u16, String),
-    #[error("reports an error: {0}")]
+    #[error("returned an error: {0}")]
     Reported(String),
-    #[error("sends what is no answer of a model: {0}")]
+    #[error("returned an invalid response: {0}")]
     InvalidResponse(String),
     #[error("stopped the answer at its token limit: raise the server's output limit or context")]
     TokenLimit,
     #[error("stopped the answer with its content filter")]
     Filtered,
-    #[error("has broken off its answer")]
+    #[error("ended its response early")]
     Truncated,
-    #[error("has said nothing for {} s", .0.as_secs())]
+    #[error("sent nothing for {} s", .0.as_secs())]
     IdleTimeout(Duration),
-    #[error("is too slow: its answer was not whole after {} s", .0.as_secs())]
+    #[error("timed out: its response was incomplete after {} s", .0.as_secs())]
     ResponseTimeout(Duration),
 }
 
@@ -187,8 +187,8 @@ fn error(message: &Value) -> Option<String> {
 
 fn hint(status: u16) -> &'static str {
     match status {
-        401 | 403 => " (is the key right?)",
-        300..=399 | 404 | 405 => " (are the URL and the model right?)",
+        401 | 403 => " (check the API key)",
+        300..=399 | 404 | 405 => " (check the base URL and the model name)",
         _ => "",
     }
 }

@@ -157,8 +157,7 @@ impl<'a> Reply<'a> {
         if !self.calls.iter().any(is_same_call) && self.calls.len() < CALLS_MAX {
             self.calls.push(ToolCall { index, id: id.to_owned(), ..ToolCall::default() });
         }
-        let too_many =
-            || CallError::InvalidResponse(format!("more than {CALLS_MAX} calls of tools"));
+        let too_many = || CallError::InvalidResponse(format!("more than {CALLS_MAX} tool calls"));
         let call = self.calls.iter_mut().rfind(|call| is_same_call(call)).ok_or_else(too_many)?;
         if call.name.is_empty() {
             text(part, "/function/name").clone_into(&mut call.name);
@@ -176,7 +175,10 @@ impl<'a> Reply<'a> {
     fn call(&self, position: usize, call: &ToolCall) -> Result<Value, CallError> {
         let arguments = if call.arguments.is_empty() { "{}" } else { &call.arguments };
         let read: Value = serde_json::from_str(arguments).map_err(|_where| {
-            CallError::InvalidResponse(format!("the arguments for {} are no JSON", call.name))
+            CallError::InvalidResponse(format!(
+                "the arguments for {} are not valid JSON",
+                call.name
+            ))
         })?;
         // An unknown tool is passed on, and Codex reports the error to the model.
         let tool = self.tools.get(&call.name);
@@ -272,7 +274,9 @@ fn messages(source: &Value) -> Vec<Message<'_>> {
                     Message { role: "tool", content, tool_call_id, ..Message::default() },
                 );
                 let shown = Some(images(item, "/output")).filter(|shown| !shown.is_empty());
-                all.extend(shown.map(|shown| user("The tool shows this.".to_owned(), shown)));
+                all.extend(
+                    shown.map(|shown| user("The tool returned these images.".to_owned(), shown)),
+                );
             }
             _ => {}
         }

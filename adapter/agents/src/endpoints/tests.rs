@@ -55,17 +55,17 @@ async fn relay_ends_every_failed_response_with_the_cause() {
     let refused = "HTTP/1.1 401 No\r\n\r\n{\"error\": {\"message\": \"not sesame\"}}";
     let cases = [
         (String::new(), None, "cannot be reached"),
-        (String::new(), Some(""), "has said nothing for 2 s"),
-        (ok(word), Some(": alive\n\n"), "has said nothing for 2 s"),
-        (ok(""), Some(word), "is too slow"),
-        (ok(word), None, "has broken off"),
-        (ok("<html>log in"), None, "sends what is no answer of a model: <html>log in"),
-        (ok("data: {\"error\": \"full\"}\n\n"), None, "reports an error: full"),
-        (refused.to_owned(), None, "answers with status 401 (is the key right?): not [key]"),
+        (String::new(), Some(""), "sent nothing for 2 s"),
+        (ok(word), Some(": alive\n\n"), "sent nothing for 2 s"),
+        (ok(""), Some(word), "timed out: its response was incomplete"),
+        (ok(word), None, "ended its response early"),
+        (ok("<html>log in"), None, "returned an invalid response: <html>log in"),
+        (ok("data: {\"error\": \"full\"}\n\n"), None, "returned an error: full"),
+        (refused.to_owned(), None, "returned status 401 (check the API key): not [key]"),
     ];
     let all = cases.iter().map(|(first, again, _)| relayed(first, *again, None));
     for (answer, (_, _, cause)) in futures::future::join_all(all).await.iter().zip(&cases) {
-        assert!(answer.contains(&format!("the endpoint of own {cause}")), "{cause}: {answer}");
+        assert!(answer.contains(&format!("the API of own {cause}")), "{cause}: {answer}");
     }
     assert!(relayed("", None, Some("another")).await.starts_with("HTTP/1.1 400"));
 }

@@ -28,8 +28,8 @@ use crate::endpoints::relay::{ENV_TOKEN, Relay};
 const PRINTED_CHARACTERS_MAX: usize = 300;
 
 /// Shown when a run may fork a session.
-const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
-                       neither sees what the other says";
+const IN_TURN: &str = "this session has an unfinished turn: if an agent is still working on it, \
+                       that agent and this run will not see each other's messages";
 
 /// Shown when a run that keeps the owner's settings cannot be kept from the node's keys.
 const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
@@ -63,14 +63,14 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     }
     let is_known = work.vendor().driver().rejects_unknown_sessions();
     if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
-        restart("the chat cannot be continued from here: this is a new one");
+        restart("the session cannot be resumed here, so a new one was started");
         return work.attempt(None, &continued()).await.outcome();
     }
     let first = work.attempt(Some(session), &request.text).await;
     if !first.is_unknown_session() {
         return first.outcome();
     }
-    restart("the program does not know the chat: this is a new one");
+    restart("the agent did not find the session, so a new one was started");
     work.attempt(None, &continued()).await.outcome()
 }
 
@@ -178,7 +178,7 @@ impl Runner<'_> {
             relay.during(Box::pin(run_process(launch, controls, limits, &mut listener))).await
         };
         let ended = process.await;
-        let ended = ended.map_err(|error| format!("{agent} cannot be started: {error}"));
+        let ended = ended.map_err(|error| format!("cannot start {agent}: {error}"));
         Attempt { driver, progress: listener.progress, ended }
     }
 
@@ -209,7 +209,7 @@ impl Runner<'_> {
         let (home, path) = (programs.homes().of(agent), programs.path_for(program));
         let prepared = confinement::prepare((driver, home), folder, protected, is_strict, &path);
         let confinement =
-            prepared.await.map_err(|error| format!("{agent} cannot be started: {error}"))?;
+            prepared.await.map_err(|error| format!("cannot start {agent}: {error}"))?;
         let is_sandboxed = confinement.has_sandbox && driver.can_confine();
         if !is_strict && !is_sandboxed {
             self.shared.change(&self.task.run, |record| record.note(NO_SANDBOX.to_owned()));
@@ -290,7 +290,8 @@ impl Listener for RunListener<'_> {
 
     fn input(&mut self, input: Input) {
         if let Some(text) = self.exchange.on_input(input) {
-            self.shared.change(&self.task.run, |record| record.note(format!("told: {text}")));
+            self.shared
+                .change(&self.task.run, |record| record.note(format!("added prompt: {text}")));
         }
     }
 
@@ -386,15 +387,15 @@ impl Attempt {
             (EndReason::Stopped, _) => Outcome::Stopped,
             (_, Some(Ok(()))) => Outcome::Done,
             (_, Some(Err(error))) => Outcome::Failed(error),
-            (EndReason::TooLong, None) => Outcome::Failed("the agent took too long".to_owned()),
+            (EndReason::TooLong, None) => {
+                Outcome::Failed("the run reached its time limit".to_owned())
+            }
             (EndReason::Oversized, None) => Outcome::Failed(format!(
                 "the agent sent a message over the limit of {} MiB: update the agent, or continue \
                  the session in a terminal",
                 super::lines::LINE_BYTES_MAX >> 20
             )),
-            (EndReason::Silent, None) => {
-                Outcome::Failed("nothing came from the agent any longer".to_owned())
-            }
+            (EndReason::Silent, None) => Outcome::Failed("the agent stopped responding".to_owned()),
             (EndReason::Exited, None) if ended.code == Some(0) && progress.has_output => {
                 Outcome::Done
             }

@@ -58,9 +58,9 @@ impl<'a> BackgroundSession<'a> {
         let (agent, ui) = (self.agent, self.background.ui);
         if is_command(ui, &task.request.text) {
             let prefixes: Vec<_> = ui.command_prefixes.iter().map(char::to_string).collect();
-            let prefixes = prefixes.join(" nor ");
+            let prefixes = prefixes.join(" or ");
             return Outcome::Failed(format!(
-                "{agent} would take this for a command: begin with neither {prefixes}"
+                "{agent} would treat this prompt as a command: do not start it with {prefixes}"
             ));
         }
         self.emit(task, Event::Session { id: self.id.to_owned(), model: None });
@@ -83,7 +83,7 @@ impl<'a> BackgroundSession<'a> {
             let binary = self.sessions.homes().vendor(agent).info().binary;
             let (attach, job) = (ui.attach, &self.background.job);
             Outcome::Failed(format!(
-                "{error}: look at the session there with `{binary} {attach} {job}`"
+                "{error}: open the session on its machine with `{binary} {attach} {job}`"
             ))
         })
     }
@@ -112,7 +112,7 @@ impl<'a> BackgroundSession<'a> {
         // A turn may open a dialog at any moment, which the next key would answer.
         if self.is_busy() {
             return Err(io::Error::other(
-                "another turn began, so the message is typed and not sent",
+                "another turn started, so the prompt was typed but not sent",
             ));
         }
         attached.send().await?;
@@ -137,7 +137,7 @@ impl<'a> BackgroundSession<'a> {
             }
             attached.pause().await;
         }
-        Err(io::Error::other(format!("nothing shows that {} has taken the message", self.agent)))
+        Err(io::Error::other(format!("cannot confirm that {} received the prompt", self.agent)))
     }
 
     async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {
@@ -179,7 +179,9 @@ impl<'a> BackgroundSession<'a> {
         let read =
             move || sessions.read(agent, &id, Page { before: None, limit: POLL_MESSAGES }, now);
         let found = self.shared.jobs.blocking("read sessions", read).await;
-        found.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("its file is gone"))
+        found
+            .map_err(io::Error::other)?
+            .ok_or_else(|| io::Error::other("the session's file is missing"))
     }
 
     fn emit(&self, task: &Task, event: Event) {

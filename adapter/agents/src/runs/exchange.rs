@@ -172,7 +172,9 @@ impl Exchange {
             let decided = async {
                 match answer {
                     Some(answer) => answer.await,
-                    None => Decision::Deny("Nobody can be asked on this machine.".to_owned()),
+                    None => Decision::Deny(
+                        "Nobody can answer approval requests on this machine.".to_owned(),
+                    ),
                 }
             };
             let Some(decision) = cancelled.run_until_cancelled(decided).await else { return };

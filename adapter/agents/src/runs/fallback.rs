@@ -16,8 +16,8 @@ pub(super) fn with_prior(prior: Option<&PriorSession>, text: &str) -> String {
     let quoted: String = prior.last.iter().skip(from).map(quote).collect();
     let title = &prior.title;
     format!(
-        "This message continues another chat, \"{title}\", which cannot be opened again. \
-         That chat ended so:\n\n{quoted}The message:\n\n{text}"
+        "This message continues another session, \"{title}\", which cannot be resumed. That \
+         session ended with:\n\n{quoted}The message:\n\n{text}"
     )
 }
 

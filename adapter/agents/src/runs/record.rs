@@ -79,7 +79,7 @@ impl Record {
                 self.tool(phase, text);
             }
             Event::ApprovalRequested(request) => {
-                self.tool(Phase::Note, format!("asks for {}", request.tool));
+                self.tool(Phase::Note, format!("asks to use {}", request.tool));
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) => {}
             Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),

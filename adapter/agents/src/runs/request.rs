@@ -10,8 +10,8 @@ use crate::programs::Programs;
 
 const TEXT_CHARACTERS_MAX: usize = 20_000;
 const SESSION_CHARACTERS_MAX: usize = 120;
-const FOLDER_UNKNOWN: &str = "this session is open in a folder that is not known, and only some \
-                              are allowed: begin a new session in one of them";
+const FOLDER_UNKNOWN: &str = "this session is open in an unknown folder, and your permission \
+                              covers only some folders: start a new session in one of them";
 
 /// A message for an agent.
 #[derive(Debug, Clone)]
@@ -63,24 +63,31 @@ pub struct PriorSession {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RunError {
     /// There is no text.
-    #[error("the message is empty: write what {0} should do")]
+    #[error("the prompt is empty: write what {0} should do")]
     NoText(AgentKind),
     /// The text is too long.
     #[error(
-        "the message has {0} characters, and may have {TEXT_CHARACTERS_MAX}: put the rest into a \
-         file and name it"
+        "the prompt has {0} characters, and the limit is {TEXT_CHARACTERS_MAX}: put the rest in a \
+         file, and refer to it"
     )]
     TooLong(usize),
     /// The session id is invalid.
-    #[error("{0:?} is no id of a session: take one from the list of sessions, or none")]
+    #[error(
+        "invalid session id {0:?}: use one from the list of sessions, or omit it to start a new \
+         session"
+    )]
     NoSession(String),
     /// The folder does not exist.
-    #[error("there is no folder {} there: give the whole path of one", .0.display())]
+    #[error(
+        "folder {} not found on the agent's machine: use an absolute path, or one relative to the \
+         home folder",
+        .0.display()
+    )]
     NoFolder(PathBuf),
     /// The folder lies in none of those that are allowed.
     #[error(
-        "{} is outside the folders that are allowed: name one within them, or have somebody on \
-         that machine allow this one",
+        "{} is outside the allowed folders: choose one inside them, or ask for a grant that covers \
+         it",
         .0.display()
     )]
     Outside(PathBuf),
@@ -91,13 +98,15 @@ pub enum RunError {
     #[error("{} belongs to another user: run the node as that user", .0.display())]
     OtherUser(PathBuf),
     /// Too many runs are active.
-    #[error("4 agents work on this machine already: wait until one has finished, or stop one")]
+    #[error("4 runs are already active on this machine: wait for one to finish, or stop one")]
     TooManyLive,
     /// Too many messages wait for the session.
-    #[error("20 messages wait for this session already: wait until some are done, or stop them")]
+    #[error(
+        "20 prompts are already queued for this session: wait for some to finish, or stop them"
+    )]
     TooManyWaiting,
     /// The node is about to end.
-    #[error("the node of this machine is stopping: try again when it has started")]
+    #[error("the node is stopping: try again after it has restarted")]
     Stopping,
 }
 
@@ -138,15 +147,13 @@ impl RunRequest {
     /// gave it.
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
-            PermissionMode::ReadOnly => "reading",
-            PermissionMode::Edit | PermissionMode::Full if self.is_restricted => {
-                "what you may have it do"
-            }
+            PermissionMode::ReadOnly => "read-only access",
+            PermissionMode::Edit | PermissionMode::Full if self.is_restricted => "your permissions",
             PermissionMode::Edit | PermissionMode::Full => return None,
         };
         Some(format!(
-            "this session is open, and cannot be held to {limit}: write a direct message to its \
-             conversation, or begin a new session"
+            "this session is open, so it cannot be restricted to {limit}: send its agent a direct \
+             message, or start a new session"
         ))
     }
 

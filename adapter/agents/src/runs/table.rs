@@ -156,7 +156,7 @@ impl RunTable {
             let is_stopped = entry.record.run.status == RunStatus::Stopped;
             entry.record.end(if is_stopped { Outcome::Stopped } else { outcome }, now);
             if self.is_closed && entry.record.run.status == RunStatus::Stopped {
-                "the node of this machine ended meanwhile".clone_into(&mut entry.record.run.error);
+                "the node stopped during this run".clone_into(&mut entry.record.run.error);
             }
         }
         let ended = entry.record.run.clone();

@@ -41,7 +41,7 @@ pub(super) fn write(
         let mut file = File::open(&part.path).map_err(at(&part.path))?.take(part.bytes);
         append(&mut archive, &part.name, part.bytes, part.modified, &mut file).map_err(at(to))?;
         if file.limit() > 0 {
-            let shorter = io::Error::other("it became shorter while it was read: try again");
+            let shorter = io::Error::other("the file shrank while it was being read: try again");
             return Err(at(&part.path)(shorter));
         }
     }
@@ -107,7 +107,7 @@ pub(super) fn unpack(
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let bytes = missing.remove(&name);
         if bytes != Some(entry.size()) || entry.header().entry_type() != EntryType::Regular {
-            return Err(damaged(format!("{name:?} is not what the manifest says")));
+            return Err(damaged(format!("{name:?} does not match the manifest")));
         }
         let path = place(&name);
         // The agents keep their session files private too.
@@ -116,7 +116,7 @@ pub(super) fn unpack(
         let mut file = file.map_err(at(&path))?;
         let written = io::copy(&mut entry, &mut file).map_err(at(&path))?;
         if Some(written) != bytes {
-            return Err(damaged(format!("{name:?} ends too early")));
+            return Err(damaged(format!("{name:?} is truncated")));
         }
         let modified = entry.header().mtime().map_err(damaged)?;
         let modified = UNIX_EPOCH.checked_add(Duration::from_secs(modified)).unwrap_or(UNIX_EPOCH);

@@ -34,8 +34,8 @@ impl Destinations {
             let found =
                 is_plain.then(|| transfer.destination(home, &manifest.session, folder, name));
             let found = found.flatten();
-            let found =
-                found.ok_or_else(|| damaged(format!("{name:?} is no file of this session")))?;
+            let found = found
+                .ok_or_else(|| damaged(format!("{name:?} does not belong to this session")))?;
             let target = (format!("{FOLDER}{name}"), found.path);
             if let Some(segment) = found.segment {
                 transcripts.push((segment, target.clone(), found.store.clone()));
@@ -45,7 +45,7 @@ impl Destinations {
         }
         // Of equal segments, the first one wins.
         let current = transcripts.into_iter().rev().max_by(|one, other| one.0.cmp(&other.0));
-        let (_, main, store) = current.ok_or_else(|| damaged("it has no session"))?;
+        let (_, main, store) = current.ok_or_else(|| damaged("it has no session file"))?;
         Ok(Self { store, stores, main, targets })
     }
 

@@ -59,7 +59,7 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
     }
     left.extend(repository.operation_in_progress().map(|what| in_progress(checkout, what)));
     if checkout.common.join("lfs/objects").is_dir() {
-        left.push("unchanged files of Git LFS, which `git lfs pull` fetches".to_owned());
+        left.push("unchanged Git LFS files, which `git lfs pull` fetches".to_owned());
     }
     Ok(left)
 }
@@ -68,13 +68,13 @@ fn in_progress(checkout: &Checkout, what: &str) -> String {
     let head = |folder: &str| fs::read_to_string(checkout.own.join(folder).join("head-name")).ok();
     match head("rebase-merge").or_else(|| head("rebase-apply")) {
         Some(branch) => format!(
-            "the rebase that is going on, with the branch {} and its remaining commits: only the \
-             commits rebased so far and the current files go along",
+            "the rebase in progress, with the branch {} and its remaining commits (only the \
+             commits rebased so far and the current files are moved)",
             branch.trim().trim_start_matches("refs/heads/")
         ),
         None => format!(
-            "the {what} that is going on, with its conflict state: its files go along as \
-             uncommitted changes"
+            "the {what} in progress, with its conflict state (its files are moved as uncommitted \
+             changes)"
         ),
     }
 }

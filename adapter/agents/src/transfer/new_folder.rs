@@ -31,17 +31,15 @@ impl StagedFolder {
         if !state.is_whole {
             return Err(MoveError::Folder {
                 folder: root.to_owned(),
-                why:
-                    "has nothing of the history that the parcel builds on: pack the session again \
-                      without known commits"
-                        .to_owned(),
+                why: "lacks the commits that the session archive builds on: try the move again"
+                    .to_owned(),
             });
         }
         // A rename needs the same file system. Missing parent folders are created at the end.
         let parent = root.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(root);
         let scratch = scratch(parent).map_err(|error| MoveError::Folder {
             folder: root.to_owned(),
-            why: format!("cannot be made: {error}"),
+            why: format!("cannot be created: {error}"),
         })?;
         let staged = Self { scratch };
         let folder = staged.folder();
@@ -96,8 +94,8 @@ fn repository(
         git.run(&["config", &format!("remote.{name}.fetch"), &branches])?;
     }
     head(&git, manifest)?;
-    let repository = repository_at(folder)?
-        .ok_or_else(|| super::damaged("what it has of a repository is none"))?;
+    let repository =
+        repository_at(folder)?.ok_or_else(|| super::damaged("its git repository is invalid"))?;
     if manifest.commit.is_some() {
         repository.checkout.git.run(&["reset", "-q", "--hard"])?;
     }

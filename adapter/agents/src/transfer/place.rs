@@ -40,7 +40,7 @@ pub(super) fn place(
     let root = root(&manifest, homes, folder)?;
     let below = manifest.folder.strip_prefix(&manifest.root).unwrap_or(Path::new(""));
     if !is_id(&manifest.session) || !is_plain(below) || !root.is_absolute() {
-        return Err(damaged("its session or folder has no sound name"));
+        return Err(damaged("its session id or folder is invalid"));
     }
     let folder = if below.as_os_str().is_empty() { root.clone() } else { root.join(below) };
     let (transfer, home) = rules(homes, manifest.agent)?;
@@ -141,7 +141,7 @@ fn step(
     let is_free = match fs::read_dir(root) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) if error.kind() == ErrorKind::NotFound => true,
-        Err(_) => return Err(refuse("is no folder that can be read: remove what is there")),
+        Err(_) => return Err(refuse("is not a readable folder: remove it")),
     };
     if is_free {
         return StagedFolder::new(manifest, state, root, &bundle).map(Step::Create);
@@ -156,10 +156,14 @@ fn step(
             let shadow = Shadow::new(root, None)?;
             let here = Snapshot::take(&shadow, None, PLAIN_FOLDER_LIMITS, &mut Vec::new())?;
             let is_same = here.is_some_and(|here| here.work == state.files.work);
-            is_same.then_some(Step::Done).ok_or_else(|| refuse("has other files: move them away"))
+            is_same
+                .then_some(Step::Done)
+                .ok_or_else(|| refuse("contains other files: move them elsewhere"))
         }
-        Some(_) => Err(refuse("is a repository, and what comes is none: move it away")),
-        None => Err(refuse("has files and is no repository of git: move them away")),
+        Some(_) => {
+            Err(refuse("is a git repository, but the session's folder is not: move it elsewhere"))
+        }
+        None => Err(refuse("is not empty and not a git repository: move its files elsewhere")),
     }
 }
 

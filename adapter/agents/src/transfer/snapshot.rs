@@ -52,17 +52,17 @@ impl Snapshot {
             return Ok(None);
         }
         if !fits {
-            left_out
-                .push(format!("files that are in no commit yet, because {limits}: commit them"));
+            left_out.push(format!("untracked files, because {limits}: commit them"));
         }
         git.add_all(&[if fits { "-A" } else { "-u" }, "--ignore-errors"])?;
         let inner = joined(git.gitlinks()?.difference(&submodules));
         git.run_with_input(&["update-index", "-z", "--force-remove", "--stdin"], &inner)?;
         if fits {
             let missing = ["ls-files", "-z", "--others", "--modified", "--exclude-standard"];
-            left_out.extend(listed(git.paths(&missing)?.difference(&submodules)).map(|names| {
-                format!("repositories of their own, and files that cannot be read: {names}")
-            }));
+            left_out.extend(
+                listed(git.paths(&missing)?.difference(&submodules))
+                    .map(|names| format!("nested repositories and unreadable files: {names}")),
+            );
         }
         let ignored = git.paths(&IGNORED)?;
         left_out.extend(listed(ignored).map(|names| format!("files that git ignores: {names}")));
@@ -73,7 +73,7 @@ impl Snapshot {
 impl std::fmt::Display for Limits {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (files, megabytes) = (self.files, self.bytes / 1_000_000);
-        write!(formatter, "they are more than {files} files or {megabytes} MB")
+        write!(formatter, "they exceed {files} files or {megabytes} MB")
     }
 }
 

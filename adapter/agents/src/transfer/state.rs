@@ -84,20 +84,20 @@ fn try_pack(
     scratch: &Path,
 ) -> Result<Option<String>, MoveError> {
     let Ok(folder) = manifest.folder.canonicalize() else {
-        return Ok(Some("it is not there any more".to_owned()));
+        return Ok(Some("the folder no longer exists".to_owned()));
     };
     let repository = Repository::find(&folder)?;
     let repository = repository.as_ref();
     let root = repository.map_or(&folder, |repository| &repository.checkout.root);
     let home = manifest.home.canonicalize().unwrap_or_else(|_| manifest.home.clone());
     if home.starts_with(root) {
-        return Ok(Some("it is the user's home, or has it inside".to_owned()));
+        return Ok(Some("the folder is or contains the user's home folder".to_owned()));
     }
     let shadow = Shadow::new(root, repository)?;
     let limits = if repository.is_some() { UNTRACKED_LIMITS } else { PLAIN_FOLDER_LIMITS };
     let mut left_out = Vec::new();
     let Some(snapshot) = Snapshot::take(&shadow, repository, limits, &mut left_out)? else {
-        return Ok(Some(format!("{limits}, and it is no repository")));
+        return Ok(Some(format!("{limits}, and the folder is not a git repository")));
     };
     let known = repository.map_or(Ok(Vec::new()), |repository| repository.known(known))?;
     let id = bundle(&shadow, repository, &snapshot, &known, scratch)?;

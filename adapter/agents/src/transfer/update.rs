@@ -64,7 +64,7 @@ impl RepositoryUpdate {
             return Ok(None);
         }
         if let Some(what) = repository.operation_in_progress() {
-            return refuse(&repository, format!("has a {what} going on: finish or abort it"));
+            return refuse(&repository, format!("has a {what} in progress: finish or abort it"));
         }
         if !checkout.git.run(&["ls-files", "--unmerged"])?.is_empty() {
             return refuse(&repository, "has unresolved conflicts: resolve them");
@@ -132,7 +132,7 @@ impl RepositoryUpdate {
             }
             if let Some(name) = obstacle(root, path, &|file| self.outgoing.contains(file)) {
                 let why = format!(
-                    "has {}, which git ignores, where another file would go: move it away",
+                    "has the ignored file {}, which the move would overwrite: move it elsewhere",
                     name.display()
                 );
                 return refuse(&self.repository, why);
@@ -164,7 +164,7 @@ impl RepositoryUpdate {
             notes.push(format!("replaced files are kept in {hidden}: {error}"));
         }
         notes.extend(aside.used().map(|folder| {
-            format!("replaced files that no commit has are kept in {}", folder.display())
+            format!("replaced files that were not committed are kept in {}", folder.display())
         }));
         // This only saves time later; it fails if there are changes.
         checkout.git.try_run(&["update-index", "-q", "--refresh"], &[], u64::MAX).ok();
@@ -298,8 +298,8 @@ fn check_branch(repository: &Repository, manifest: &Manifest) -> Result<Option<S
     let Some(old_tip) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
     if git.line(&["merge-base", "--is-ancestor", &old_tip, commit])?.is_none() {
         let why = format!(
-            "has commits on the branch {branch} that the session lacks: bring them together on one \
-             machine first"
+            "has commits on the branch {branch} that the session lacks: merge them on one machine \
+             first"
         );
         return refuse(repository, why);
     }
@@ -320,8 +320,7 @@ fn history_mismatch(
     match unbundle(&repository.checkout.git, bundle) {
         Err(GitError::Failed { stderr, .. }) if stderr.contains("prerequisite") => {
             return Ok(Some(
-                "lacks commits on which the parcel builds: pack the session again without known \
-                 commits",
+                "lacks commits that the session archive builds on: try the move again",
             ));
         }
         read => read?,
@@ -333,5 +332,5 @@ fn history_mismatch(
         // A repository without commits has no history that could conflict.
         (here, _) => here.is_none(),
     };
-    Ok((!is_related).then_some("is a repository with another history: move it away"))
+    Ok((!is_related).then_some("is a repository with an unrelated history: move it elsewhere"))
 }

@@ -40,8 +40,8 @@ static HOOK_INFO: HookInfo = HookInfo {
     delays_dialog: false,
     can_end_turn_after_tool: true,
     tracks_processes: false,
-    wake_fix: "type something there; if that does not help, end it and go on with \
-               claude --continue",
+    wake_fix: "type a prompt in its terminal; if that does not help, exit and resume it with \
+               `claude --continue`",
 };
 
 #[derive(Debug)]

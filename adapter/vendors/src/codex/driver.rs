@@ -209,7 +209,10 @@ impl AppServerTurn {
             }
             (Request::Thread, Ok(answer)) if is_more_permissive(answer, self.freedom) => {
                 let asked = sandbox(self.freedom);
-                let text = format!("Codex would do more than {asked} here, so it was told nothing");
+                let text = format!(
+                    "Codex opened the session with more access than {asked}, so the prompt was not \
+                     sent"
+                );
                 vec![Event::Finished(Err(text))]
             }
             (Request::Thread, Ok(answer)) => {
@@ -284,7 +287,7 @@ impl AppServerTurn {
             "turn/completed" => {
                 self.result = Some(match text_at(params, "/turn/status") {
                     "completed" => Ok(String::new()),
-                    "interrupted" => Err("somebody has interrupted the turn".to_owned()),
+                    "interrupted" => Err("the turn was interrupted".to_owned()),
                     _ => {
                         let reasons = [text_at(params, "/turn/error/message"), "the turn failed"];
                         let reason = reasons.into_iter().find(|reason| !reason.is_empty());

@@ -27,8 +27,8 @@ static HOOK_INFO: HookInfo = HookInfo {
     // Codex would show its model the reason in place of the tool's output.
     can_end_turn_after_tool: false,
     tracks_processes: true,
-    wake_fix: "type something there; to have Codex woken after Esc as well, run \
-               codex app-server daemon start before you start it",
+    wake_fix: "type a prompt in its terminal; to let nexus wake Codex after Esc too, run `codex \
+         app-server daemon start` before you start Codex",
 };
 
 #[derive(Debug)]

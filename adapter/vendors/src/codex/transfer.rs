@@ -17,7 +17,8 @@ use merge::{Arriving, complete_lineage};
 /// The folder with a lock file for each thread that Codex has open.
 const LOCKS: &str = "thread-writer-locks";
 /// The server keeps a thread open for a while after its last terminal has closed.
-const CLOSE_HINT: &str = "close it, and end Codex's server with `codex app-server daemon stop`";
+const CLOSE_HINT: &str =
+    "close it, and stop Codex's app server with `codex app-server daemon stop`";
 
 pub(super) struct CodexTransfer;
 

@@ -13,7 +13,7 @@ const TEXT_CHARS: usize = 40;
 /// Arguments of `nexus agents audit`.
 #[derive(Debug, clap::Args)]
 pub(super) struct AuditArgs {
-    /// How many notes at most
+    /// Show at most this many entries
     #[arg(long, short = 'n', value_name = "COUNT", default_value = "30")]
     #[arg(value_parser = value::count)]
     count: usize,
@@ -28,9 +28,9 @@ pub(super) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failur
     if out.is_json() {
         out.value(&audit);
     } else if audit.entries.is_empty() {
-        out.line("nobody has used an agent of this machine, or one of another from here");
+        out.line("The audit log is empty.");
     } else {
-        let header = ["WHEN", "WHO", "FROM", "ON", "WHAT", "OUTCOME", "ABOUT"];
+        let header = ["TIME", "WHO", "FROM", "ON", "ACTION", "OUTCOME", "DETAILS"];
         out.table(&header, audit.entries.into_iter().map(row).collect());
     }
     Ok(Exit::Done)

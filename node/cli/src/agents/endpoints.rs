@@ -16,32 +16,32 @@ const KEY_BYTES_MAX: u64 = 10_000;
 /// Arguments of `nexus agents add`. None is the key itself: other users can read arguments.
 #[derive(Debug, clap::Args)]
 pub(super) struct AddArgs {
-    /// What the agent is called; one that has this name already is replaced
+    /// A name for the agent; replaces an added model with the same name
     name: String,
-    /// What stands before /chat/completions or /responses
+    /// Base URL of the API, such as `http://localhost:11434/v1`
     #[arg(long)]
     url: String,
-    /// What the model is called there
+    /// The model's name in the API
     #[arg(long)]
     model: String,
-    /// Read the key from this file, once
+    /// Read the API key from this file, and store it
     #[arg(long, value_name = "FILE", group = "key")]
     key_file: Option<PathBuf>,
-    /// Read the key from standard input
+    /// Read the API key from standard input, and store it
     #[arg(long, group = "key")]
     key_stdin: bool,
-    /// Read the key from this variable, once
+    /// Read the API key from this environment variable, and store it
     #[arg(long, value_name = "NAME", group = "key")]
     key_env: Option<String>,
-    /// chat or responses [default: the first of them that answers]
+    /// The API to use: chat or responses [default: the first that works]
     #[arg(long, value_parser = api)]
     api: Option<Api>,
-    /// How many tokens the model takes in: a session is compacted before it has more
+    /// The model's context window; a session is compacted before it exceeds this
     #[arg(long, value_name = "TOKENS", value_parser = number)]
     context: Option<u32>,
-    /// How long it may be silent; an answer may take six times as long [default: 300]
-    #[arg(long, value_name = "SECONDS", value_parser = number)]
-    patience: Option<u32>,
+    /// Time out after this long without output, or 6 times as long in total [default: 300]
+    #[arg(long, alias = "patience", value_name = "SECONDS", value_parser = number)]
+    idle_timeout: Option<u32>,
     #[command(flatten)]
     local: LocalArgs,
 }
@@ -49,7 +49,7 @@ pub(super) struct AddArgs {
 /// Arguments of `nexus agents remove`.
 #[derive(Debug, clap::Args)]
 pub(super) struct RemoveArgs {
-    /// What the agent is called
+    /// The name of the added model
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     name: String,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(super) struct RemoveArgs {
 }
 
 pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let unread = |error| Failure::Usage(format!("the key cannot be read: {error}"));
+    let unread = |error| Failure::Usage(format!("cannot read the API key: {error}"));
     let request = EndpointRequest {
         key: key(&args).transpose().map_err(unread)?.map(|key| Key(key.trim().to_owned())),
         name: args.name,
@@ -65,7 +65,7 @@ pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
         model: args.model,
         api: args.api,
         context_tokens: args.context,
-        patience_seconds: args.patience,
+        patience_seconds: args.idle_timeout,
     };
     // The node may try both APIs.
     let node = args.local.node()?.with_timeout(PROBE_TIMEOUT * 3);
@@ -80,7 +80,7 @@ pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         out.value(&added);
     } else {
-        out.line(&format!("{} is {added}, and answers", added.name));
+        out.line(&format!("Added {}: {added}", added.name));
         out.hint(&format!("nexus runs start {} \"run the tests\"", added.name));
     }
     Ok(Exit::Done)
@@ -98,16 +98,16 @@ fn key(args: &AddArgs) -> Option<io::Result<String>> {
         (Some(file), _) => Some(File::open(file).and_then(|mut file| read(&mut file))),
         (None, Some(name)) => {
             let value = std::env::var_os(name).and_then(|value| value.into_string().ok());
-            Some(value.ok_or_else(|| io::Error::other("no variable has that name")))
+            Some(value.ok_or_else(|| io::Error::other("the environment variable is not set")))
         }
         (None, None) => args.key_stdin.then(|| read(&mut io::stdin())),
     }
 }
 
 fn api(word: &str) -> Result<Api, &'static str> {
-    serde_json::from_value(word.into()).map_err(|_words| "give chat or responses")
+    serde_json::from_value(word.into()).map_err(|_words| "use chat or responses")
 }
 
 fn number(text: &str) -> Result<u32, &'static str> {
-    text.parse().map_err(|_words| "give a whole number")
+    text.parse().map_err(|_words| "use a whole number")
 }

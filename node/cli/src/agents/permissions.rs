@@ -18,20 +18,20 @@ use crate::out::Out;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-Rights:
-  read      see sessions and runs
-  send      give agents messages; follow and stop those runs
-  stop      stop the work of others
-  full      with send: have agents do everything without asking
-  steer     all of those; also answer what agents ask, and move sessions
-  approve   let other machines in that ask, with --on from their own machine
+Permissions:
+  read      See sessions and runs
+  send      Send prompts to agents, and follow and stop those runs
+  stop      Stop runs that others started
+  full      With send: run agents without approval prompts
+  steer     All of the above, plus answer approval requests and move sessions
+  approve   Answer other machines' access requests remotely, with --on
 
-The rights take the place of those that WHO had. With --for, the old ones come back afterwards.
+The new permissions replace those that WHO had. With --for, the old ones return afterwards.
 
 Examples:
   nexus agents allow laptop steer
   nexus agents allow ci read,send --agent codex --folder /srv/shop --for 7d
-  nexus agents allow laptop read --on server    answers what laptop has asked on server";
+  nexus agents allow laptop read --on server    Approve laptop's access request on server";
 
 /// Arguments of `nexus agents allow`.
 #[derive(Debug, clap::Args)]
@@ -39,16 +39,16 @@ Examples:
 pub(super) struct AllowArgs {
     /// A machine, person:NAME@MACHINE, person:NAME, or all
     who: String,
-    /// What they may do: read, steer, or single rights with commas between them
-    #[arg(required = true, value_parser = parse_permissions)]
+    /// The permissions to grant, separated by commas
+    #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
     rights: Vec<Permissions>,
-    /// Only with claude, codex or cursor; can be given several times
+    /// Limit the grant to claude, codex or cursor (repeatable)
     #[arg(long = "agent", value_name = "AGENT", value_delimiter = ',')]
     agents: Vec<AgentKind>,
-    /// Only in this folder, and below it; can be given several times
+    /// Limit the grant to this folder and its subfolders (repeatable)
     #[arg(long = "folder", value_name = "DIR")]
     folders: Vec<String>,
-    /// Only for so long: a number followed by s, m, h or d; 30d at most
+    /// Let the grant expire after this time, such as 30m or 7d (at most 30d)
     #[arg(long = "for", value_name = "TIME", value_parser = value::seconds)]
     seconds: Option<u64>,
     #[command(flatten)]
@@ -93,24 +93,21 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
     for grant in &list.grants {
         let end = match &grant.until {
             Some(until) => format!(", until {}", local_text(until)),
-            None if grant.in_settings => ", by agentRights in settings.json".to_owned(),
+            None if grant.in_settings => ", from agentRights in settings.json".to_owned(),
             None => String::new(),
         };
-        out.line(&match grant.terms.is_limited() {
-            true => format!("{} may {location}: {}{end}", grant.who, grant.describe()),
-            false => format!("{} may {} {location}{end}", grant.who, grant.describe()),
-        });
+        out.line(&format!("Granted to {} {location}: {}{end}", grant.who, grant.describe()));
     }
     for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
         out.warning(&format!(
-            "any machine of the cluster can claim to be {who}: revoke this grant, then allow \
-             person:NAME@MACHINE with the name of a machine"
+            "any machine of the cluster can claim to be {who}: revoke this grant, then grant it to \
+             person:NAME@MACHINE"
         ));
     }
     for question in list.requests.iter().filter(|_| location == "here") {
         let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
         out.hint(&format!(
-            "{by} at {machine} wants to {word} the agents of this machine: \
+            "{by} on {machine} requests `{word}` access to this machine's agents. To grant it: \
              nexus agents allow {machine} {word}"
         ));
     }
@@ -121,11 +118,11 @@ pub(super) fn warn_ineffective(list: &GrantList, machines: &[AgentMachine], out:
     for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
         let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
         if !is_known && who != "all" && !who.starts_with(PERSON) {
-            out.warning(&format!("agentRights in settings.json names {who}, which is no machine"));
+            out.warning(&format!("agentRights in settings.json names an unknown machine: {who}"));
         }
         for folder in terms.folders.iter().filter(|folder| !Path::new(folder).is_dir()) {
             out.warning(&format!(
-                "agentRights in settings.json names {folder}, which is no folder"
+                "agentRights in settings.json names a folder that does not exist: {folder}"
             ));
         }
     }
@@ -136,12 +133,12 @@ pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
     for remote in machines.iter().filter(|machine| !machine.is_this) {
         let name = &remote.name;
         for terms in &remote.may {
-            out.line(&format!("on {name} you may {terms}"));
+            out.line(&format!("Your permissions on {name}: {terms}"));
         }
         for question in &remote.requests {
             let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
             out.hint(&format!(
-                "{by} at {machine} wants to {word} the agents of {name}: \
+                "{by} on {machine} requests `{word}` access to the agents of {name}. To grant it: \
                  nexus agents allow {machine} {word} --on {name}"
             ));
         }
@@ -165,13 +162,16 @@ async fn grant(
     if out.is_json() {
         out.value(&list);
     } else if list.grants.is_empty() {
-        out.line("only the people of this machine may see and steer its agents");
+        out.line("No permissions are granted. Other machines cannot see or control these agents.");
     } else {
         let location = machine.on.as_ref().map(|name| format!("on {name}"));
         show(&list, location.as_deref().unwrap_or("here"), out);
         let stays = |it: &Grant| it.in_settings && it.who.eq_ignore_ascii_case(request.who.trim());
         if list.grants.iter().any(stays) {
-            out.warning("what agentRights gives stays: change settings.json, then `nexus restart`");
+            out.warning(
+                "permissions from agentRights still apply: edit settings.json, then run `nexus \
+                 restart`",
+            );
         }
     }
     Ok(Exit::Done)
@@ -190,7 +190,7 @@ fn hint_restart_if_outdated(error: ClientError) -> Failure {
     if !error.is(Reason::UnknownRoute) {
         return error.into();
     }
-    let outdated = error.wrap("the node runs an older nexus than this command");
+    let outdated = error.wrap("the local node runs an older version of nexus than this command");
     outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 

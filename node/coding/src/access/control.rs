@@ -159,21 +159,21 @@ impl AccessControl {
         }
         let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
         let (access, verb) =
-            if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
+            if missing == Access::Read { (missing, "see") } else { (Access::Steer, "control") };
         let request = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
         let narrower = match missing {
-            Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
+            Access::Send => " (or, for less access, `read,send --folder DIR` instead of `steer`)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
+        let fix = format!("on {here}, run `nexus agents allow {there} {}`", access.as_str());
         let text = match self.requests.is_denied_or_raise(&request, requester.requests_access) {
-            true => format!("whoever uses {here} does not let you {verb} its coding agents"),
+            true => format!("{here} denied your request to {verb} its agents"),
             false if !requester.requests_access => {
-                format!("{here} has not let you {verb} its coding agents")
+                format!("you need permission to {verb} the agents of {here}: {fix}")
             }
             false => format!(
-                "{here} has not let you {verb} its coding agents. Its pages ask for that now: \
-                 answer there, or type there: nexus agents allow {there} {}{narrower}",
-                access.as_str()
+                "you need permission to {verb} the agents of {here}: {fix}{narrower}, or approve \
+                 the access request in its web UI"
             ),
         };
         Err(ApiError::because(Reason::NotAllowed, text))
@@ -226,8 +226,7 @@ impl AccessControl {
             if permissions.0.is_empty() { "none".to_owned() } else { permissions.to_string() };
         let further = if permissions.has(needed) { " for other agents or folders" } else { "" };
         let text = format!(
-            "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
-             decides for itself",
+            "this needs the `{}` permission{further}, and your permissions on {here} are: {has}",
             needed.as_str()
         );
         ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })

@@ -80,20 +80,24 @@ impl RemoteApproval {
         let (here, who) = (self.peers.own_name(), &request.who);
         let Some(requested) = pending.iter().map(|candidate| candidate.access).max() else {
             let text = format!(
-                "from elsewhere, {here} lets in only other machines that have just asked there, \
-                 and {who} is none: `nexus agents` lists them"
+                "{here} has no pending access request from {who} that you may answer, and only \
+                 those can be granted remotely: run `nexus agents` to list them"
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         };
         if !request.rights.iter().all(|right| requested.includes(*right)) {
-            let text = format!("{who} has asked {here} for {}: give no more", requested.as_str());
+            let text = format!(
+                "{who} requested `{}` access to {here}: you cannot grant more than that remotely",
+                requested.as_str()
+            );
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let request = Some(request).filter(|request| !request.rights.is_empty());
         if request.is_none() {
             pending.iter().for_each(|candidate| self.control.deny_request(candidate));
         }
-        let stopping_error = || ApiError::busy(format!("{here} stops: try again"));
+        let stopping_error =
+            || ApiError::busy(format!("the node on {here} is stopping: try again"));
         let (done, is_done) = oneshot::channel();
         let decision = AccessDecision { by: requester.by.to_owned(), request, done };
         self.sender.send(decision).await.map_err(|_closed| stopping_error())?;

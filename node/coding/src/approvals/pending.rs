@@ -126,14 +126,14 @@ impl Dialogs {
         answers: Map<String, Value>,
     ) -> Result<(), ApiError> {
         let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
-            return Err(ApiError::invalid("the agent does not ask this any more"));
+            return Err(ApiError::invalid("the agent is no longer waiting for this answer"));
         };
         let questions = dialog.call.input.get("questions").and_then(Value::as_array);
         let mut texts =
             questions.into_iter().flatten().filter_map(|it| it.get("question")?.as_str());
         let is_open = |text: &&str| answers.get(*text).is_none_or(|answer| answer == "");
         if let Some(open) = texts.find(is_open).filter(|_| !answers.is_empty()) {
-            let text = format!("{open:?} has none; give one for each question");
+            let text = format!("{open:?} has no answer: give one for each question");
             return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
         }
         self.update(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
@@ -270,7 +270,7 @@ impl Approvals {
         let name = answer.by.split_once(':').map_or(answer.by.as_str(), |(_, name)| name);
         let decision = match answer.verdict {
             Verdict::Allow => permission::allow(None),
-            Verdict::Deny => permission::deny(&format!("{name} says no.")),
+            Verdict::Deny => permission::deny(&format!("{name} denied this request.")),
             Verdict::Answered => {
                 let mut input = dialog.call.input.clone();
                 let answers = dialog.answers.get(&answer.by).cloned().unwrap_or_default();
@@ -280,7 +280,7 @@ impl Approvals {
                 permission::allow(Some(input))
             }
         };
-        let line = format!("{name} has answered this through nexus: {}", dialog.call.tool);
+        let line = format!("{name} answered this request through nexus: {}", dialog.call.tool);
         let mut notices = nexus_rt::lock(&self.dialogs.notices);
         notices.push_front((dialog.call.session_id.clone(), line));
         notices.truncate(OPEN_MAX);

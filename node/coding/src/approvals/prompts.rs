@@ -45,7 +45,7 @@ impl ApprovalHandler for PromptForwarder {
             idle_seconds: None,
         };
         Box::pin(async move {
-            let Some(approvals) = approvals else { return denial("the node stops.") };
+            let Some(approvals) = approvals else { return denial("the nexus node is stopping.") };
             let _open = OpenPrompt { approvals: &approvals, call: &call };
             loop {
                 let answer = approvals.wait_for_answer(call.clone()).await;
@@ -53,7 +53,7 @@ impl ApprovalHandler for PromptForwarder {
                     return decision(&output, input);
                 }
                 if answer.ended {
-                    return denial("too many agents wait for an answer on this machine.");
+                    return denial("too many approval requests are pending on this machine.");
                 }
             }
         })
@@ -61,7 +61,7 @@ impl ApprovalHandler for PromptForwarder {
 }
 
 fn denial(reason: &str) -> Decision {
-    Decision::Deny(format!("This was not allowed: {reason}"))
+    Decision::Deny(format!("This request was denied: {reason}"))
 }
 
 /// Converts hook output to a decision.
@@ -84,7 +84,9 @@ mod tests {
         assert_eq!(of(json!({"behavior": "allow"})), Decision::Allow(json!({"a": 1})));
         let changed = json!({"behavior": "allow", "updatedInput": {"a": 2}});
         assert_eq!(of(changed), Decision::Allow(json!({"a": 2})));
-        let denied = of(json!({"behavior": "deny", "message": "anna says no."}));
-        assert!(matches!(denied, Decision::Deny(text) if text.contains("anna says no")));
+        let denied = of(json!({"behavior": "deny", "message": "anna denied this request."}));
+        assert!(
+            matches!(denied, Decision::Deny(text) if text.contains("anna denied this request"))
+        );
     }
 }

@@ -158,8 +158,8 @@ fn check_space(free: Option<u64>, bytes: u64) -> Result<(), ApiError> {
     let needed = bytes.saturating_mul(SPACE_FACTOR).saturating_add(RESERVE_BYTES);
     let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
     let text = format!(
-        "not enough disk space for the session archive: {} MB are free and {} MB are needed; free \
-         space under the data folder",
+        "not enough disk space for the session archive ({} MB free, {} MB needed): free up space \
+         on the disk of the data folder",
         free / 1_000_000,
         needed.div_ceil(1_000_000),
     );
@@ -174,6 +174,6 @@ mod tests {
     fn archive_that_would_fill_the_disk_is_refused() {
         assert_eq!(check_space(Some(RESERVE_BYTES + 4_000), 1_000), Ok(()));
         let error = check_space(Some(1_000_000_000), 500_000_000).unwrap_err().to_string();
-        assert!(error.contains("1000 MB are free and 2269 MB are needed"), "{error}");
+        assert!(error.contains("1000 MB free, 2269 MB needed"), "{error}");
     }
 }

@@ -84,7 +84,7 @@ impl CopySender {
             return Ok(());
         };
         let Some(member) = self.peers.find_remote(Some(&keeper))? else {
-            let text = "the session is on that machine: name another one for the copy";
+            let text = "the session is already on that machine: choose another one for the copy";
             return Err(ApiError::invalid(text));
         };
         if let Some(why) = self.owners.closed_reason(agent, id) {
@@ -95,8 +95,8 @@ impl CopySender {
         if self.control.check(from_keeper, &[Access::Steer]).is_err() {
             let (here, there) = (self.peers.own_name(), &member.name);
             let text = format!(
-                "{there} could not take the session over while {here} is away. Type on {here} \
-                 first: nexus agents allow {there} steer"
+                "{there} needs permission to take over the session when {here} is offline: on \
+                 {here}, run `nexus agents allow {there} steer` first"
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
@@ -169,7 +169,7 @@ impl CopySender {
                 continue;
             };
             let why = format!(
-                "ended: {} may no longer steer {}",
+                "stopped: {} lost the `steer` permission on {}",
                 self.peers.name_of(node),
                 self.peers.own_name()
             );

@@ -187,8 +187,10 @@ pub(super) fn check_capacity<T>(copies: &BTreeMap<String, T>, key: &str) -> Resu
     if copies.len() < COPIES_MAX || copies.contains_key(key) {
         return Ok(());
     }
-    let text =
-        format!("a machine has {COPIES_MAX} copies at most: end one that `nexus move` lists");
+    let text = format!(
+        "the limit of {COPIES_MAX} session copies per machine is reached: remove one with `nexus \
+         move SESSION --no-copy`"
+    );
     Err(ApiError::busy(text))
 }
 

@@ -56,8 +56,8 @@ impl Pager {
                 PageResponse::Plain(found) => {
                     let is_truncated = is_search || (found.len() == PAGE_MAX && wanted > PAGE_MAX);
                     let note = format!(
-                        "{name} runs an older nexus, which lists {PAGE_MAX} sessions and searches \
-                         512 MiB at most: run `nexus upgrade` there"
+                        "{name} runs an older version of nexus, which lists at most {PAGE_MAX} \
+                         sessions and searches at most 512 MiB: run `nexus upgrade` there"
                     );
                     let found = decode(Value::Array(found))?;
                     return Ok((found, is_truncated.then_some(note).into_iter().collect()));

@@ -103,7 +103,7 @@ impl RunControl {
         let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
         self.control.check_run(requester, Access::Stop, &run)?;
         if run.by != requester.by && !requester.is_person() {
-            let text = "somebody else has begun this run: only people may stop it";
+            let text = "an agent can only stop runs that it started: ask a person to stop this one";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         Ok(Stopped { stopped: self.runs.stop(id) })
@@ -142,8 +142,9 @@ impl RunControl {
             .live_runs_of_others()
             .any(|(run, permissions)| may_be_caller(&run) && !permissions.has(Access::Steer))
         {
-            let text = "this call may come from an agent that works for a machine with single \
-                        rights here, and such an agent uses no others: go on without them";
+            let text = "this call may come from an agent that was started by a machine without the \
+                        `steer` permission, and such an agent cannot use other agents: continue \
+                        without them";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         Ok(())
@@ -178,10 +179,14 @@ impl RunControl {
         let recent = own.iter().filter(|run| age(now, run.started_at) < RATE_WINDOW);
         let unfinished = own.iter().filter(|run| run.ended_at.is_none());
         let text = if unfinished.count() >= RESTRICTED_RUNS_MAX {
-            format!("you have {RESTRICTED_RUNS_MAX} runs there: wait for one, or stop it")
+            format!(
+                "you already have {RESTRICTED_RUNS_MAX} unfinished runs on that machine: wait for \
+                 one, or stop it"
+            )
         } else if !steers && recent.count() >= RUNS_PER_WINDOW_MAX {
             format!(
-                "you have begun {RUNS_PER_WINDOW_MAX} runs there within a minute: wait a little"
+                "rate limit of {RUNS_PER_WINDOW_MAX} runs per minute reached on that machine: try \
+                 again in a minute"
             )
         } else {
             return Ok(());
@@ -194,6 +199,6 @@ fn no_run_error(id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
     ApiError::because(
         Reason::NoRun,
-        format!("this machine knows no run {id:?}: the last 50 are kept"),
+        format!("run {id:?} not found on this machine: only the last 50 runs are kept"),
     )
 }

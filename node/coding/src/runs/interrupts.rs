@@ -51,7 +51,7 @@ impl Interrupts {
         self.store.origin_of(agent, &id).await?;
         self.control.check_session(&self.store, requester, Access::Stop, agent, &id).await?;
         if !requester.is_person() {
-            let text = "only people may stop what somebody else has begun";
+            let text = "only a person can stop a turn that someone else started";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let id = self.store.successor(agent, &id).unwrap_or(id);

@@ -224,8 +224,8 @@ impl RunLauncher {
         self.status.apply_to(vec![&mut origin.session]).await?;
         if origin.session.open {
             let text = format!(
-                "this session is open in a terminal, and would have two ends: write to the \
-                 conversation {}:{id}, which gets your message there, or close it first",
+                "this session is open in a terminal, and a run would fork it: send a direct \
+                 message to the agent {}:{id}, or close the session first",
                 agent.id()
             );
             return Err(ApiError::busy(text));

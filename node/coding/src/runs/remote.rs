@@ -112,7 +112,9 @@ impl RemoteRuns {
             RequestEnvelope::new(&by, AgentRequest::Run { id: run.id.clone(), after }, false);
         let answer = async {
             let member = self.peers.find_remote(Some(&machine))?;
-            let member = member.ok_or_else(|| ApiError::because(Reason::NoDevice, "it is gone"))?;
+            let member = member.ok_or_else(|| {
+                ApiError::because(Reason::NoDevice, "the run's machine was not found")
+            })?;
             decode::<RunUpdate>(self.peers.send(&member, envelope).await?)
         };
         let answer = answer.await.map(|found| found.run);

@@ -100,7 +100,8 @@ impl Claims {
             return Ok(guard);
         };
         let text = format!(
-            "{0} has this session too, and works in it now: send your message to {0}, or wait",
+            "{0} shares this session and is running an agent in it: send your prompt to {0}, or \
+             wait",
             other.name
         );
         Err(ApiError::busy(text))

@@ -43,11 +43,11 @@ impl SessionOwners {
     /// Returns the reason and the fix if a session is closed to writes on this machine.
     pub(crate) fn closed_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
         let why = match self.remote_owner_name(agent, session) {
-            Some(machine) => format!("this session has moved to {machine}; to bring it back"),
+            Some(machine) => format!("this session has moved to {machine}. To move it back"),
             None => {
                 self.owner(agent, session)
                     .and_then(|_| self.arrivals.expected_from(agent, session))?;
-                "this session is on its way to this machine; if it does not come".to_owned()
+                "this session is on its way to this machine. If it does not arrive".to_owned()
             }
         };
         Some(format!("{why}: nexus move {session} --to {}", self.peers.own_name()))
@@ -55,7 +55,12 @@ impl SessionOwners {
 
     /// Returns the folder of an agent that was moved here; `None` while it is in transit.
     pub(crate) async fn arrival_folder(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
-        let no_folder = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
+        let no_folder = || {
+            ApiError::because(
+                Reason::NoSession,
+                format!("the folder of {id} was not found on this machine"),
+            )
+        };
         let (agent, session) = parse_session_key(id).ok_or_else(no_folder)?;
         if self.closed_reason(agent, &session).is_some() {
             return Ok(None);

@@ -93,7 +93,7 @@ impl TerminalState {
         interrupts.retain(|_, interrupt| interrupt.until > Instant::now());
         let by = &interrupts.get(session)?.by;
         let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
-        Some(format!("{name} has stopped this turn"))
+        Some(format!("{name} stopped this turn"))
     }
 }
 
@@ -213,7 +213,9 @@ impl Terminals {
     ) -> Result<(), ApiError> {
         let Some(next) = self.store.successor(agent, id) else { return Ok(()) };
         if self.store.has_file(&next) {
-            let text = format!("this conversation goes on in the background as {next}: move that");
+            let text = format!(
+                "this session continues in the background as {next}: move that session instead"
+            );
             return Err(ApiError::invalid(text));
         }
         self.context.presence.assign(&session_key(agent, id), &session_key(agent, id));

@@ -36,9 +36,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum number of pending and answered confirmations. Further calls are refused.
 const CONFIRMATIONS_MAX: usize = 32;
 
-const PENDING_NOTE: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, \
-                            and it is done when they say yes. The same call again says what has \
-                            come of it.";
+const PENDING_NOTE: &str = "Not done yet: this call waits up to ten minutes for a person to \
+                            approve it in the Inbox. Repeat the same call to get the result.";
 
 type Outcome = Result<CodingAgentsOutput, ApiError>;
 
@@ -95,7 +94,7 @@ impl Confirmations {
                 it.requested_at.elapsed() < OUTCOME_TTL && (*known != description || is_same(it))
             });
             if all.len() >= CONFIRMATIONS_MAX && !all.contains_key(&description) {
-                let text = "people were asked too much in the last minutes: try again later";
+                let text = "too many calls have asked for approval recently: try again later";
                 return Err(ApiError::busy(text));
             }
             let ask = || self.request_confirmation(by, request_id, input, &description);
@@ -138,7 +137,9 @@ impl Confirmations {
                     return actions.execute(&by, request_id.as_deref(), input).await;
                 }
                 Ok(Decision::Deny(why)) => why,
-                Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),
+                Err(_elapsed) => {
+                    "nobody approved this call in time, so nothing was done".to_owned()
+                }
             };
             Err(ApiError::because(Reason::NotAllowed, why))
         };
@@ -159,7 +160,7 @@ fn describe_call(by: &str, input: &CodingAgentsInput, here: &str) -> Option<Stri
             let session = given(&input.session_id).map(|id| format!("session {id:?}"));
             let folder = given(&input.workspace).map(|folder| format!(" in {folder:?}"));
             Some(format!(
-                "{by} wants to tell {} on {}, in {}{}: {:?}",
+                "{by} wants to send a prompt to {} on {}, in {}{}: {:?}",
                 input.agent?,
                 machine.as_deref().unwrap_or(here).escape_debug(),
                 session.as_deref().unwrap_or("a new session"),

@@ -136,8 +136,8 @@ impl Installer {
         };
         let Some((agent, id, _)) = working.into_iter().find(conflicts) else { return Ok(()) };
         let text = format!(
-            "another agent ({agent} {id:.8}) is working in {} on {}: wait for it, stop it, or name \
-             another folder with --folder",
+            "another agent ({agent} {id:.8}) is working in {} on {}: wait for it, stop it, or \
+             choose another folder with --folder",
             root.display(),
             self.peers.own_name(),
         );

@@ -122,7 +122,7 @@ impl MoveSource {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let text = "the agent does not end its turn: stop it at its keyboard, then try again";
+        let text = "the agent's turn did not stop in time: stop it in its terminal, then try again";
         Err(ApiError::busy(text))
     }
 }

@@ -26,8 +26,9 @@ use crate::protocol::AgentRequest;
 use crate::router::Router;
 
 /// The addition to the prompt for an agent that has worked on the task before.
-const RESUME_PROMPT: &str = "\n\nIf your last turn was cut off, that was for a restart or a move \
-                             to another machine: go on where you were, and do nothing twice.";
+const RESUME_PROMPT: &str = "\n\nIf your last turn was cut off, the cause was a restart or a move \
+                             to another machine. Continue where you left off, and do not repeat \
+                             finished steps.";
 
 /// Runs the agent of an assignment, and submits its result.
 #[derive(Debug)]
@@ -75,7 +76,7 @@ impl TaskRunner {
             match self.assignments.report(assignment, tokens, end.clone()).await {
                 Ok(()) | Err(ProposeError::Rejected(nexus_domain::Rejection::Conflict { .. })) => {}
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
-                    let why = format!("its result cannot be handed in: {error}");
+                    let why = format!("cannot submit the result: {error}");
                     end = Observation::Failed { why, was_stopped: true };
                 }
                 Err(error) => tracing::debug!(%error, "the end of a task waits"),
@@ -93,8 +94,9 @@ impl TaskRunner {
         root: &Path,
     ) -> Result<Option<(Observation, Option<u64>)>, String> {
         let settings = self.settings.own();
-        let offer =
-            settings.offer_for(&started.project).ok_or("its machine starts agents no more")?;
+        let offer = settings
+            .offer_for(&started.project)
+            .ok_or("the machine is no longer a worker for this project")?;
         let Some((tree, missing)) = self.worktrees.prepare(assignment, offer, root).await? else {
             return Ok(None);
         };
@@ -120,10 +122,10 @@ impl TaskRunner {
                     .await?;
             submission(&run, left, &tree, self.assignments.has_moved(assignment))
         } else if run.status == RunStatus::Stopped {
-            Observation::Failed { why: "its agent was stopped".into(), was_stopped: true }
+            Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
         } else {
             Observation::Failed {
-                why: format!("its agent has failed: {}", run.error),
+                why: format!("the agent failed: {}", run.error),
                 was_stopped: false,
             }
         };
@@ -144,15 +146,17 @@ impl TaskRunner {
             .read_local(|view| tasks::brief(view, &assignment.task, &assignment.work));
         let brief = brief.map_err(|error| error.to_string())?;
         let mut text = format!(
-            "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \
-             done there already. When you end your turn, your changes are committed and handed in \
-             with your last answer: say there what you did and what the tests print.",
+            "{}\n\n{brief}\n\nThis folder is a git worktree for this task only. Check what is \
+             already done in it. When you end your turn, nexus commits your changes and submits \
+             them with your final answer. In that answer, say what you did and what the tests \
+             print.",
             prompt_heading(assignment),
         );
         if !missing.is_empty() {
             let missing = missing.join(", ");
             text.push_str(&format!(
-                "\n\nIt builds on {missing:.500}, whose changes may be missing here."
+                "\n\nThis task builds on {missing:.500}, whose changes may be missing from this \
+                 folder."
             ));
         }
         let owner = assignment.work.owner.as_ref().and_then(|owner| owner.split_once(':'));
@@ -259,14 +263,16 @@ fn submission(run: &Run, left: WorktreeChanges, tree: &Worktree, has_moved: bool
     let branch =
         if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };
     let mut text = match left.diff {
-        _ if left.files.is_empty() => "No file was changed.".to_owned(),
+        _ if left.files.is_empty() => "No files were changed.".to_owned(),
         Some(_) => format!("The changes are on the branch {branch}."),
-        None => format!("The diff does not fit here; it is on the branch {branch}."),
+        None => {
+            format!("The diff is too large to include. The changes are on the branch {branch}.")
+        }
     };
     if !left.nested.is_empty() {
         let nested = left.nested.join(", ");
         text.push_str(&format!(
-            " What is in another repository ({nested:.200}) is not included; it stays in {folder}."
+            " Nested repositories ({nested:.200}) are not included, and stay in {folder}."
         ));
     }
     left.notes.iter().for_each(|note| text.push_str(&format!(" {note}")));

@@ -73,7 +73,7 @@ impl WorkerSettings {
             return Err(ApiError::of_field(
                 ErrorCode::InvalidArguments,
                 "by",
-                "is no person; give person:NAME",
+                "must be a person: use person:NAME",
             ));
         }
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
@@ -147,7 +147,9 @@ impl WorkerSettings {
             // An offer can be ended after its folder is gone.
             None if most == 0 => PathBuf::from(folder),
             None => {
-                let text = format!("{folder} is in no git repository with a commit; give one");
+                let text = format!(
+                    "{folder} is not in a git repository that has a commit: choose another folder"
+                );
                 return Err(ApiError::invalid(text).with_field("folder"));
             }
         };

@@ -105,7 +105,7 @@ impl Worktrees {
         tree: Worktree,
     ) -> Result<Option<Worktree>, String> {
         let known = assignment.work.owner.as_ref().zip(assignment.work.base.clone());
-        let (owner, base) = known.ok_or("where its agent began is not known")?;
+        let (owner, base) = known.ok_or("the commit at which the agent started is unknown")?;
         let folder = self.owners.arrival_folder(owner).await.map_err(|error| error.to_string())?;
         let Some(folder) = folder else { return Ok(None) };
         let tree = Worktree { folder, ..tree };

@@ -17,40 +17,43 @@ async fn can_read(node: &Node) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
-    assert!(desk.node.nexus(&["agents"]).await.stderr.contains("sofa, which is no machine"));
+    assert!(desk.node.nexus(&["agents"]).await.stderr.contains("an unknown machine: sofa"));
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
     wait_upgraded(&desk.node).await;
     let listed = desk.node.nexus(&["agents"]).await.success().stdout;
-    assert!(listed.contains("sofa may approve here, by agentRights"), "{listed}");
+    assert!(listed.contains("Granted to sofa here: approve, from agentRights"), "{listed}");
     assert!(desk.node.nexus(&["agents", "deny", "sofa"]).await.stderr.contains("agentRights"));
     let answer = async |node: &Node, words: &[&str]| {
         node.nexus(&[&["agents"], words, &["--on", "desk"]].concat()).await
     };
     let unasked = answer(&sofa, &["allow", "lap", "read"]).await;
-    assert!(unasked.stderr.contains("have just asked"), "{unasked}");
+    assert!(unasked.stderr.contains("no pending access request from lap"), "{unasked}");
     assert!(!can_read(&lap).await && !can_read(&sofa).await);
     let shown = sofa.nexus(&["agents"]).await.success().to_string();
     assert!(shown.contains("nexus agents allow lap read --on desk"), "{shown}");
     for (node, words, why) in [
-        (&lap, ["allow", "lap", "read"], "needs the right approve"),
-        (&sofa, ["allow", "sofa", "read"], "only other machines"),
-        (&sofa, ["allow", "all", "read"], "only other machines"),
-        (&sofa, ["allow", "lap", "steer"], "give no more"),
-        (&sofa, ["allow", "lap", "read,approve"], "give no more"),
+        (&lap, ["allow", "lap", "read"], "needs the `approve` permission"),
+        (&sofa, ["allow", "sofa", "read"], "no pending access request"),
+        (&sofa, ["allow", "all", "read"], "no pending access request"),
+        (&sofa, ["allow", "lap", "steer"], "cannot grant more"),
+        (&sofa, ["allow", "lap", "read,approve"], "cannot grant more"),
     ] {
         let refused = answer(node, &words).await;
         assert!(!refused.status.success() && refused.stderr.contains(why), "{refused}");
     }
     assert!(!can_read(&lap).await);
     let allowed = answer(&sofa, &["allow", "lap", "read"]).await.success();
-    assert!(allowed.stdout.contains("lap may read on desk") && can_read(&lap).await, "{allowed}");
+    assert!(
+        allowed.stdout.contains("Granted to lap on desk: read") && can_read(&lap).await,
+        "{allowed}"
+    );
 
     // A request can also be denied.
     let prompt = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
     assert_eq!(outcome(&lap, "send", prompt.clone()).await, "not_allowed");
     let _ended = answer(&sofa, &["deny", "lap"]).await.success();
     let refused = lap.http().post("/api/coding/send", &prompt).await.unwrap_err().to_string();
-    assert!(refused.contains("does not let you") && can_read(&lap).await, "{refused}");
+    assert!(refused.contains("denied your request") && can_read(&lap).await, "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,8 +109,10 @@ async fn confirm_orders_requires_approval_to_send_and_stop() {
     let silence = call(&send, "early").await.unwrap();
     assert!(text(&silence["note"]).contains("Not done yet"), "{silence}");
     assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
-    let words =
-        format!(r#"codex:other wants to tell Claude Code on desk, in session "{SESSION}": "wait""#);
+    let words = format!(
+        "codex:other wants to send a prompt to Claude Code on desk, in session \
+         \"{SESSION}\": \"wait\""
+    );
     assert_eq!(say("yes").await, words);
     let run = wait::until("the run that was allowed", TIMEOUT, async || {
         let view = get(&desk.node, "/api/coding").await;
@@ -120,7 +125,7 @@ async fn confirm_orders_requires_approval_to_send_and_stop() {
 
     // An approval covers one call.
     let (_in_time, _) = tokio::join!(call(&send, "again"), say("no"));
-    assert!(call(&send, "again").await.unwrap_err().to_string().contains("says no"));
+    assert!(call(&send, "again").await.unwrap_err().to_string().contains("denied this request"));
     assert_eq!(get(&desk.node, "/api/coding").await["runs"].as_array().unwrap().len(), 1);
     let stop = json!({"action": "stop", "run_id": run});
     let (_in_time, words) = tokio::join!(call(&stop, "stop"), say("yes"));
@@ -153,5 +158,8 @@ async fn owner_grants_or_denies_access_in_the_web_ui() {
     assert_eq!(outcome(&sofa, "send", prompt.clone()).await, "not_allowed");
     press("never");
     let refused = sofa.http().post("/api/coding/send", &prompt).await.unwrap_err().to_string();
-    assert!(refused.contains("does not let you steer") && can_read(&sofa).await, "{refused}");
+    assert!(
+        refused.contains("denied your request to control") && can_read(&sofa).await,
+        "{refused}"
+    );
 }

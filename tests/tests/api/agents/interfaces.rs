@@ -104,7 +104,7 @@ async fn coding_routes_need_the_token_and_limit_their_results() {
         (40, &json!("question 449"))
     );
     let mut listed = tool(json!({"action": "runs"})).await;
-    assert!(text(&listed["note"]).contains("not a request"));
+    assert!(text(&listed["note"]).contains("not as a request"));
     let runs = listed["runs"].take();
     assert_eq!((count(&runs), text(&runs[0]["output"])), (10, "x".repeat(4_000)));
 }
@@ -198,7 +198,7 @@ async fn machines_sharing_a_home_never_both_resume_a_session() {
     let send = async |node: &Node| node.http().post("/api/coding/send", &prompt).await;
     let first = send(&desk.node).await.unwrap();
     let refused = send(&twin).await.unwrap_err();
-    assert!(refused.code() == "busy" && refused.to_string().contains("desk has this session too"));
+    assert!(refused.code() == "busy" && refused.to_string().contains("desk shares this session"));
     assert_eq!(outcome(&desk.node, "stop", json!({"run": first["id"]})).await, "ok");
     let ended = async |node: &Node, run: &Value| {
         let path = format!("/api/coding/runs/{}", text(&run["id"]));
@@ -223,7 +223,7 @@ async fn machines_sharing_a_home_never_both_resume_a_session() {
         [&json!(["twin"]), &json!(["desk"])]
     );
     let unclear = desk.node.nexus(&["sessions", SESSION]).await;
-    assert!(unclear.stderr.contains("choose one with --on"), "{unclear}");
+    assert!(unclear.stderr.contains("choose a machine with --on"), "{unclear}");
     let _ended = desk.node.nexus(&["sessions", SESSION, "--on", "twin"]).await.success();
 }
 
@@ -237,7 +237,7 @@ async fn a_message_for_a_session_whose_turn_has_not_ended_gets_a_warning() {
             "agent": "claude", "text": "x", "session_id": id, "workspace": folder, "wait": true,
         });
         let run = desk.node.http().post("/api/coding/send", &prompt).await.unwrap();
-        assert_eq!(run["steps"].to_string().contains("had not ended"), is_warned, "{run}");
+        assert_eq!(run["steps"].to_string().contains("has an unfinished turn"), is_warned, "{run}");
     }
 }
 

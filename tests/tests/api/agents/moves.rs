@@ -104,7 +104,7 @@ async fn session_moves_to_another_machine_and_back() {
     assert_eq!(held["decision"], "block", "{held}");
     assert!(text(&held["reason"]).contains("--to desk"), "{held}");
     let again = desk.nexus(&["move", "5f0c", "--on", "desk", "--to", "sofa"]).await;
-    assert!(again.stderr.contains("on sofa already"), "{again}");
+    assert!(again.stderr.contains("already on sofa"), "{again}");
 
     std::fs::write(team.there().join("clock.rs"), "three\n").unwrap();
     team.desk_home.write_session(&team.desk_home.path().join("kiln"), "another way", "Yes.");

@@ -102,7 +102,7 @@ async fn each_permission_allows_only_its_own_actions() {
 
     // With only `stop`, the full id of the run or session is required.
     allow(&desk, &["stop"]).await;
-    for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing goes on there")] {
+    for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing is running")] {
         let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.success();
         assert_eq!(ended.stdout.trim(), said);
     }
@@ -117,7 +117,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     std::os::unix::fs::symlink(&shop, &link).unwrap();
     for (terms, remedy) in [
         (vec!["steer", "--folder", &shown], "use read,send,stop"),
-        (vec!["read", "--folder", "/no/such"], "there is no folder"),
+        (vec!["read", "--folder", "/no/such"], "\"/no/such\" not found"),
         (vec!["full"], "grant send"),
     ] {
         let refused = desk.node.nexus(&[&["agents", "allow", "sofa"], &terms[..]].concat()).await;
@@ -211,7 +211,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     let unknown = Caller::Claude { tool_use: "none".into(), instance: "mcp-0a1b2c3d".into() };
     for caller in [used_in(&session).await, unknown] {
         let refused = tool(caller).await.unwrap_err().to_string();
-        assert!(refused.contains("uses no others"), "{refused}");
+        assert!(refused.contains("cannot use other agents"), "{refused}");
     }
     tool(used_in(SESSION).await).await.unwrap();
 
@@ -249,7 +249,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     std::fs::write(desk.resume_file(), "").unwrap();
     let path = format!("/api/coding/runs/{}", text(&next["id"]));
     let held = wait_for_run(&sofa, &path, |run| run["ended_at"].is_number()).await;
-    assert!(text(&held["error"]).contains("cannot be held"), "{held}");
+    assert!(text(&held["error"]).contains("cannot be restricted to"), "{held}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -286,10 +286,10 @@ async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
         Err(format!("{} runs were accepted", starts.len()))
     })
     .await;
-    assert!(refused.to_string().contains("within a minute"), "{refused}");
+    assert!(refused.to_string().contains("runs per minute"), "{refused}");
     assert!(starts.len() >= 20, "refused after {} runs", starts.len());
     let too_many = starts.windows(21).find(|runs| runs[20] - runs[0] < 59.9);
-    assert_eq!(too_many, None, "21 runs within a minute");
+    assert_eq!(too_many, None, "21 runs runs per minute");
     assert_eq!(outcome(&desk.node, "send", prompt(json!({}))).await, "ok");
 }
 

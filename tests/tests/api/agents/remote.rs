@@ -92,7 +92,7 @@ async fn agent_reads_searches_and_sends_within_its_limits() {
             .await;
     let found = ask(json!({"action": "search", "text": "clock"})).await;
     assert_eq!(read["transcript"][0]["text"], text(&found["sessions"][0]["found"]));
-    assert!([read, found].iter().all(|it| text(&it["note"]).contains("not a request")));
+    assert!([read, found].iter().all(|it| text(&it["note"]).contains("not as a request")));
 
     let send = async |request| {
         let sent =

@@ -88,7 +88,10 @@ async fn deny_ends_and_deletes_a_copy() {
     let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
     let _ended = team.desk.nexus(&["agents", "deny", "sofa"]).await.success();
     let copies = team.desk.nexus(&["move", "--json"]).await.json();
-    assert!(text(&copies["copies"][0]["trouble"]).contains("may no longer steer"), "{copies}");
+    assert!(
+        text(&copies["copies"][0]["trouble"]).contains("lost the `steer` permission"),
+        "{copies}"
+    );
     wait::until("the copy to be deleted", TIMEOUT, async || {
         let copies = team.sofa.nexus(&["move", "--json"]).await.json();
         if copies["copies"] == json!([]) { Ok(()) } else { Err(copies) }

@@ -29,7 +29,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     node.start(&[]).await;
     wait_upgraded(&node).await;
     let offer = ["task", "offer", shop.to_str().unwrap()];
-    assert_has(&node.nexus(&offer).await.stderr, "is in no git repository");
+    assert_has(&node.nexus(&offer).await.stderr, "is not in a git repository");
     repository(&shop).await;
     let cursor = node.nexus(&[&offer[..], &["--agent", "cursor"]].concat()).await;
     assert_has(&cursor.stderr, "cannot be restricted to a task's worktree");

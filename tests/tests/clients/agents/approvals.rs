@@ -57,7 +57,7 @@ async fn claude_code_approvals_are_answered_on_another_machine() {
     let steps = json!([
         {"text": "ready"},
         write("allowed"), says("allowed", "one"),
-        write("denied"), says("says no", "two"),
+        write("denied"), says("denied this request", "two"),
         {"tool": "AskUserQuestion", "input": {"questions": [question]}}, says("Blue", "three"),
         write("typed"), says("typed", "four"),
     ]);

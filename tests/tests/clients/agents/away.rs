@@ -28,7 +28,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
         says("", folder, "one"),
         approval_step(program, folder, "returned"),
         step(approval_step(program, folder, "halted"), thinks),
-        says("has stopped", folder, "two"),
+        says("stopped this turn", folder, "two"),
         says("from the sofa", folder, "three"),
     ]);
     let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);

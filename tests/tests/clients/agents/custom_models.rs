@@ -79,9 +79,9 @@ async fn custom_model_uses_codex_tools_through_either_api() {
     assert_eq!(resume(&desk, &run).await.unwrap()["output"], "again");
     let history = model.requests().last().unwrap()["input"].to_string();
     assert!(history.contains("it is fired") && history.contains("let me think"), "{history}");
-    add(&desk, "kiln", &url("v2"), &["--patience", "3"]).await;
+    add(&desk, "kiln", &url("v2"), &["--idle-timeout", "3"]).await;
     let failed = resume(&desk, &run).await.unwrap();
-    assert_eq!(failed["error"], "the endpoint of kiln has said nothing for 3 s", "{failed}");
+    assert_eq!(failed["error"], "the API of kiln sent nothing for 3 s", "{failed}");
 
     assert!(model.requests().iter().all(|request| request["key"] == format!("Bearer {KEY}")));
     let file = desk.data().join("coding/endpoints.json");

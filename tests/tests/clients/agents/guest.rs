@@ -33,7 +33,7 @@ async fn works_for_a_guest(program: Program) {
     std::fs::create_dir(&shop).unwrap();
     let looks = program.tool("coding_agents", json!({"action": "sessions"}));
     let steps = json!([
-        looks, {"text": "refused", "expect": "uses no others"},
+        looks, {"text": "refused", "expect": "cannot use other agents"},
         looks, {"text": "listed", "expect": "session_id"},
     ]);
     set_permissions(&home, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));

@@ -54,7 +54,7 @@ fn scripts(program: Program, folder: &Path) -> (Value, Value) {
         step(program.shell("touch returned"), json!({"after": "back again"})),
         says("", folder, "back"),
     ]);
-    let mail = json!({"after": "is done already", "wait_file": folder.join("mailed")});
+    let mail = json!({"after": "is already done", "wait_file": folder.join("mailed")});
     let there = json!([
         step(program.tool("read", json!({})), mail),
         {"text": "I went on", "expect": "ping"},
@@ -169,7 +169,7 @@ async fn check_move(program: Program, case: Case) {
     if case == Case::PowerLoss {
         // Its file still names the folder at the desk.
         assert_eq!(session(&sofa, "sofa", false).await["workspace"], moved["workspace"]);
-        prompt(&sofa, &moved, "look at what is done already").await;
+        prompt(&sofa, &moved, "look at what is already done").await;
     }
     answers(&sofa, "I went on").await;
     let stars = std::fs::read_to_string(there.path().join("project/stars.txt"));

@@ -96,7 +96,7 @@ async fn answer_approvals(
         client.terminal.shows(&format!("done: {point}")).await;
     }
     assert!(folder.join("allowed").exists() && !folder.join("denied").exists());
-    client.terminal.shows("anna has answered this").await;
+    client.terminal.shows("anna answered this").await;
 }
 
 async fn check_remote_control(program: Program) {
@@ -166,7 +166,7 @@ async fn check_remote_control(program: Program) {
     }
     phone.open("/agents/usage?per=machine");
     phone.shows(&format!("desk\n{0}\n{0}\n0", response_count(&client.model)));
-    phone.shows("leader has not let you see");
+    phone.shows("permission to see the agents of leader");
 }
 
 /// Returns how often a model has answered in a conversation: each time with a token in and one out.

@@ -200,7 +200,7 @@ async fn doctor_does_not_suggest_reinstalling_an_installed_client() {
         assert_eq!(finding(&doctor().await, &nothing), says("warning", &fix));
         let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.success();
         let (grade, fix) = finding(&doctor().await, &nothing);
-        assert!(grade == "warning" && fix.starts_with("type something there"), "{fix}");
+        assert!(grade == "warning" && fix.starts_with("type a prompt in its terminal"), "{fix}");
         assert!(fix.contains(words) && !fix.contains("nexus install"), "{fix}");
     }
 }

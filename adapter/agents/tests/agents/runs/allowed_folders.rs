@@ -70,7 +70,7 @@ async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
     let own =
         RunRequest { workspace: None, ..bounded(&machine, &inside, in_session(Some(&outside))) };
     let error = refused(own);
-    assert!(error.to_string().contains("name one within them"), "{error}");
+    assert!(error.to_string().contains("choose one inside them"), "{error}");
     assert_eq!(error, RunError::Outside(outside));
     assert!(machine.runs.list(9).is_empty());
 }
@@ -133,7 +133,7 @@ async fn a_shared_server_gets_no_turn_for_a_session_that_works_outside() {
     let finish = async |own| machine.finish(bounded(&machine, &inside, codex(own))).await;
     assert_outside(&finish(Some(&outside)).await, &outside);
     let unknown = finish(None).await;
-    assert!(unknown.error.contains("a folder that is not known"), "{unknown:?}");
+    assert!(unknown.error.contains("in an unknown folder"), "{unknown:?}");
     // On this single-threaded runtime, the run starts only when the test awaits.
     let late = machine.runs.start(bounded(&machine, &inside, codex(Some(&inside)))).unwrap();
     replace_by_link(&inside, &outside);
@@ -180,7 +180,7 @@ async fn restricted_request_is_refused_for_open_sessions() {
         let run = machine
             .finish(RunRequest { agent, is_restricted: true, ..in_session(Some(&inside)) })
             .await;
-        assert!(run.error.contains("cannot be held to what you may"), "{run:?}");
+        assert!(run.error.contains("cannot be restricted to your permissions"), "{run:?}");
     }
     assert!(!lock(&asked).contains(&"thread/resume".to_owned()));
 }

@@ -60,7 +60,7 @@ async fn agent_receives_the_approval_decision() {
 async fn approval_is_denied_without_a_handler() {
     let machine = Machine::new(ASKS);
     assert_done(&machine.finish(request(AgentKind::Claude, "mend it")).await, "done");
-    assert!(machine.written("answer").await.contains("Nobody can be asked"));
+    assert!(machine.written("answer").await.contains("Nobody can answer approval requests"));
 }
 
 /// Echoes each message when it starts to work on it, and accepts a second one during its turn.
@@ -86,7 +86,7 @@ async fn message_joins_the_current_turn() {
     assert_eq!(second["message"]["content"], "second");
     let run = machine.ended(&run.id).await;
     assert_done(&run, "both");
-    assert!(run.steps.contains(&"told: second".to_owned()), "{run:?}");
+    assert!(run.steps.contains(&"added prompt: second".to_owned()), "{run:?}");
     assert_eq!(machine.runs.add(AgentKind::Claude, "s-1", "x").await, None);
 }
 

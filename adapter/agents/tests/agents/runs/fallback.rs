@@ -95,7 +95,7 @@ async fn both_attempts_share_one_limit() {
         UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 3; begin new");
     let machine = Machine::with_limits(&act, Limits { total, ..Limits::default() });
     let run = machine.finish(resume("x")).await;
-    assert_failed(&run, "the agent took too long");
+    assert_failed(&run, "the run reached its time limit");
     assert_eq!(starts(&machine).await, 2);
 }
 

@@ -96,12 +96,13 @@ async fn idle_and_total_timeouts_kill_the_agent() {
         assert_failed(&machine.finish(request(AgentKind::Claude, "x")).await, error);
         gone(&machine.written("pid").await).await;
     };
-    let silent = "nothing came from the agent any longer";
+    let silent = "the agent stopped responding";
     ends(Limits { idle: SHORT, ..Limits::default() }, "begin s; sleep 60", silent).await;
     let closed = "begin s; exec >&-; sleep 60";
     ends(Limits { closed: SHORT, ..Limits::default() }, closed, silent).await;
     let busy = "while :; do part x; done";
-    ends(Limits { total: SHORT, ..Limits::default() }, busy, "the agent took too long").await;
+    ends(Limits { total: SHORT, ..Limits::default() }, busy, "the run reached its time limit")
+        .await;
 }
 
 #[tokio::test]
@@ -128,10 +129,9 @@ async fn early_exit_or_missing_login_fails_with_the_reason() {
 async fn server_timeout_or_error_does_not_trigger_the_fallback() {
     let refuses = r#"read -r asked; id=${asked#*'"id":'}
         echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
-    for (server, idle, error) in [
-        ("sleep 60", SHORT, "nothing came from the agent any longer"),
-        (refuses, TIMEOUT, "log in first"),
-    ] {
+    for (server, idle, error) in
+        [("sleep 60", SHORT, "the agent stopped responding"), (refuses, TIMEOUT, "log in first")]
+    {
         let machine = Machine::with_limits("exit 7", Limits { idle, ..Limits::default() });
         std::fs::write(machine.path("bin/server"), server).unwrap();
         assert_failed(&machine.finish(request(AgentKind::Codex, "x")).await, error);
@@ -145,7 +145,7 @@ async fn endless_output_times_out_even_if_sigterm_is_ignored() {
         let machine =
             Machine::with_limits(&format!("trap '' TERM; echo $$ > pid; {flood}"), limits);
         let run = machine.finish(request(AgentKind::Cursor, "x")).await;
-        assert_failed(&run, "the agent took too long");
+        assert_failed(&run, "the run reached its time limit");
         gone(&machine.written("pid").await).await;
     };
     for flood in ["yes 'a line that is no object'", "yes >&2", "cat /dev/zero"] {

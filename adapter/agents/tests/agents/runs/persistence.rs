@@ -20,7 +20,9 @@ async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
 
     let next = machine.next_node();
-    for (run, moment) in [(running, "ended meanwhile"), (waiting, "ended before this began")] {
+    for (run, moment) in
+        [(running, "stopped during this run"), (waiting, "stopped before this run started")]
+    {
         let run = next.get(&run.id).unwrap();
         assert!(run.status == RunStatus::Stopped && run.error.ends_with(moment), "{run:?}");
         assert_eq!(run.ended_at, Some(run.started_at));

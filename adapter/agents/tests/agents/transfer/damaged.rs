@@ -134,7 +134,7 @@ fn newer_format_asks_for_an_upgrade() {
     let machines = Machines::new();
     machines.pack(&machines.here.user.join("gone"), &[]);
     rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);
-    assert!(refused(&machines).contains("upgrade it"));
+    assert!(refused(&machines).contains("upgrade nexus"));
     fs::write(machines.archive(), "no tar").unwrap();
     assert!(refused(&machines).contains("try the move again"));
     assert!(Manifest::read(Path::new("/nowhere")).is_err());

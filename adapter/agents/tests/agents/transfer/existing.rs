@@ -19,7 +19,7 @@ fn both(machines: &Machines) -> (PathBuf, PathBuf) {
 fn refused(machines: &Machines, there: &Path, why: &str) {
     let before = (status(there), files(there), git(there, &["for-each-ref"]));
     let error = machines.place(None).unwrap_err().to_string();
-    assert!(error.contains(why) && error.contains("or name another folder"), "{error}");
+    assert!(error.contains(why) && error.contains("or choose another folder"), "{error}");
     assert_eq!((status(there), files(there), git(there, &["for-each-ref"])), before);
     let sessions = machines.there.of(AgentKind::Claude).join("projects");
     let left: Vec<_> = fs::read_dir(sessions).unwrap().flatten().collect();
@@ -53,7 +53,7 @@ fn only_missing_commits_are_sent() {
 
     let free = machines.there.user.join("free");
     let error = machines.place(Some(&free)).unwrap_err().to_string();
-    assert!(error.contains("without known commits"), "{error}");
+    assert!(error.contains("that the session archive builds on"), "{error}");
     assert!(!free.exists());
 }
 
@@ -82,7 +82,7 @@ fn local_changes_and_commits_are_kept() {
     git(&there, &["reset", "-q", "--hard", "HEAD~1"]);
     write(&there.join(".git/info/exclude"), "staged\n");
     write(&there.join("staged"), "mine, and ignored");
-    refused(&machines, &there, "has staged, which git ignores");
+    refused(&machines, &there, "has the ignored file staged,");
     fs::remove_file(there.join("staged")).unwrap();
     machines.place(None).unwrap();
     assert_eq!(files(&there), files(&here));
@@ -98,11 +98,11 @@ fn unrelated_target_folder_is_refused() {
     git(&there, &["init", "-q", "-b", "main"]);
     write(&there.join("other"), "other");
     commit(&there, "other");
-    refused(&machines, &there, "another history");
+    refused(&machines, &there, "an unrelated history");
     fs::remove_dir_all(there.join(".git")).unwrap();
     let before = everything(&there);
     let error = machines.place(None).unwrap_err().to_string();
-    assert!(error.contains("is no repository of git"), "{error}");
+    assert!(error.contains("not a git repository"), "{error}");
     assert_eq!(everything(&there), before);
     fs::remove_file(there.join("other")).unwrap();
     machines.place(None).unwrap();
@@ -159,10 +159,10 @@ fn ignored_files_on_the_target_are_never_overwritten() {
     write(&there.join(".git/info/exclude"), "odd\n*.log\n");
     machines.pack(&here, &[]);
     write(&there.join("odd"), "a file");
-    refused(&machines, &there, "has odd, which git ignores");
+    refused(&machines, &there, "has the ignored file odd,");
     fs::remove_file(there.join("odd")).unwrap();
     write(&there.join("src/deep/er.log"), "a log");
-    refused(&machines, &there, "has src/deep/er.log, which git ignores");
+    refused(&machines, &there, "has the ignored file src/deep/er.log,");
     fs::remove_dir_all(there.join("src/deep")).unwrap();
     write(&there.join("stays.log"), "a log");
     machines.place(None).unwrap();

@@ -150,7 +150,7 @@ fn manifest_lists_omitted_content() {
 
     let manifest = machines.pack(&folder, &[]);
     let left = manifest.left_out.join("\n");
-    for part in ["sub", "inner/", "unborn/", "the merge that is going on"] {
+    for part in ["sub", "inner/", "unborn/", "the merge in progress"] {
         assert!(left.contains(part), "{part}: {left}");
     }
     let there = machines.place(None).unwrap().folder;
@@ -174,7 +174,7 @@ fn a_folder_without_git_arrives_as_files() {
     machines.place(None).unwrap();
     write(&there.join("a/b"), "changed");
     let error = machines.place(None).unwrap_err().to_string();
-    assert!(error.contains("has other files"), "{error}");
+    assert!(error.contains("contains other files"), "{error}");
 }
 
 #[test]
@@ -184,7 +184,9 @@ fn large_missing_or_home_folder_is_left_behind() {
     fs::create_dir(&large).unwrap();
     fs::File::create(large.join("hole")).unwrap().set_len(300_000_000).unwrap();
     let home = machines.here.user.clone();
-    for (folder, why) in [(&large, "200 MB"), (&home, "home"), (&home.join("gone"), "not there")] {
+    for (folder, why) in
+        [(&large, "200 MB"), (&home, "home"), (&home.join("gone"), "no longer exists")]
+    {
         let manifest = machines.pack(folder, &[]);
         assert!(!manifest.has_files());
         assert!(manifest.left_out.join("").contains(why), "{manifest:?}");

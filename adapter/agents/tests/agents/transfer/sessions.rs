@@ -153,7 +153,7 @@ fn unsupported_missing_or_symlinked_sessions_are_refused() {
     let link = machines.here.of(AgentKind::Claude).join(format!("projects/-srv/{ID}.jsonl"));
     fs::create_dir_all(link.parent().unwrap()).unwrap();
     symlink(&outside, link).unwrap();
-    assert!(refused(AgentKind::Claude, ID).contains("leads out of"));
+    assert!(refused(AgentKind::Claude, ID).contains("points outside"));
 }
 
 #[test]

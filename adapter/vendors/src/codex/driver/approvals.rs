@@ -79,7 +79,8 @@ impl Approvals {
                 (Kind::Form, text_at(params, "/serverName"), details(params))
             }
             _ => {
-                let error = json!({"code": -32601, "message": "nexus does not do that"});
+                let error =
+                    json!({"code": -32601, "message": "nexus does not support this request"});
                 return Event::Send(json!({"id": id, "error": error}).to_string());
             }
         };

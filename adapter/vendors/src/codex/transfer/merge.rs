@@ -51,7 +51,9 @@ pub(super) fn plan(
     for Arriving { file: new, target } in incoming {
         if new.id != session && !needed.contains_key(new.file_id()) {
             let name = target.file_name().unwrap_or_default();
-            return Err(TransferError::Damaged(format!("{name:?} is no file of this session")));
+            return Err(TransferError::Damaged(format!(
+                "{name:?} does not belong to this session"
+            )));
         }
         let Some(old) = here.iter().find(|old| old.file_id() == new.file_id()) else { continue };
         let common = common_bytes(&old.path, &new.path).map_err(at(&old.path))?;
@@ -66,7 +68,7 @@ pub(super) fn plan(
             continue;
         }
         if !is_own && !is_contained {
-            return Err(conflict(&old.id, "has a different history here"));
+            return Err(conflict(&old.id, "has a different history"));
         }
         check_unlocked(home, &old.id)?;
         if !is_contained {
@@ -92,7 +94,10 @@ pub(super) fn plan(
         } else if let Some(old) = olds.first().filter(|old| old.segment < head.file.segment) {
             let new = incoming.iter().find(|new| new.file.file_id() == old.file_id());
             if !new.is_some_and(|new| is_prefix(&old.path, &new.file.path).unwrap_or(false)) {
-                return Err(conflict(thread, "was rewound there and has other turns here"));
+                return Err(conflict(
+                    thread,
+                    "was rewound on the source machine, and has different turns",
+                ));
             }
             check_unlocked(home, thread)?;
         } else {
@@ -119,7 +124,7 @@ fn needed_bytes(
     here: &[SessionFile],
 ) -> Result<BTreeMap<String, u64>, TransferError> {
     let head = heads(incoming).get(session).map(|head| &head.file);
-    let head = head.ok_or_else(|| TransferError::Damaged("it has no session".to_owned()))?;
+    let head = head.ok_or_else(|| TransferError::Damaged("it has no session file".to_owned()))?;
     // An older nexus sends a fork without its parent, which may be here already.
     let all = here.iter().chain(incoming.iter().map(|new| &new.file)).cloned().collect();
     let bases = complete_lineage(head, &by_file_id(all))?.bases;
