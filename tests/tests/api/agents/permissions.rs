@@ -146,9 +146,6 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
         json!({"workspace": private}),
         json!({"workspace": shop.join("out")}),
         json!({"workspace": shop.join("../private")}),
-        json!({"workspace": "private"}),
-        json!({"workspace": "~"}),
-        json!({"workspace": "~/shop/../private"}),
         json!({"workspace": shop, "agent": "codex"}),
         json!({"workspace": shop, "session_id": SESSION}),
         json!({"session_id": SESSION}),
@@ -382,6 +379,11 @@ async fn relative_folders_start_at_the_home_of_the_target_machine() {
     let (desk, sofa) = pair().await;
     let shop = folder(&desk, "shop");
     allow(&desk, &["send", "--folder", shop.to_str().unwrap()]).await;
+    folder(&desk, "private");
+    for name in ["private", "~", "~/shop/../private"] {
+        let outside = prompt(json!({"workspace": name}));
+        assert_eq!(outcome(&sofa, "send", outside).await, "not_allowed", "{name}");
+    }
     for name in ["shop", "~/shop"] {
         let start = ["runs", "start", "claude", "x", "--on", "desk", "--json", "--folder", name];
         assert_eq!(sofa.nexus(&start).await.success().json()["workspace"], json!(shop));
