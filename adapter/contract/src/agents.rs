@@ -75,6 +75,9 @@ impl FromStr for AgentKind {
         });
         found.ok_or_else(|| {
             let text: String = text.chars().take(32).collect();
+            if let Some(nearest) = crate::spelling::nearest(&text, Self::ALL.map(Self::id)) {
+                return format!("unknown coding agent {text:?}: did you mean {nearest}?");
+            }
             let [others @ .., last] = Self::ALL.map(Self::id);
             let others = others.join(", ");
             format!("unknown coding agent {text:?}: use {others} or {last}")

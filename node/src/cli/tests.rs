@@ -110,6 +110,12 @@ fn old_spellings_of_task_room_and_chat_commands_still_work() {
 }
 
 #[test]
+fn mistyped_agent_gets_a_suggestion() {
+    let error = parse("nexus sessions --agent cluade").unwrap_err().to_string();
+    assert!(error.contains("did you mean claude?"), "{error}");
+}
+
+#[test]
 fn coding_commands_accept_their_aliases() {
     for line in [
         "nexus agents add kiln --url http://localhost/v1 --model clay --idle-timeout 3",
