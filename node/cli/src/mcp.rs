@@ -17,8 +17,8 @@ pub struct McpArgs {
     /// client]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     id: Option<String>,
-    /// The tools that the client sees and may call: all, or core, the ten that let agents talk and
-    /// share work [default: tools in settings.json, else all]
+    /// The tool set to serve: all, or core for messaging and shared work [default: core in the
+    /// worktree of a task, else tools in settings.json, else all]
     #[arg(long, value_name = "SET", value_parser = value::tools)]
     tools: Option<ToolSet>,
     #[command(flatten)]
