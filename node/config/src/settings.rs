@@ -7,6 +7,7 @@
 
 mod agents;
 mod file;
+mod keys;
 
 #[cfg(test)]
 mod tests;
@@ -22,42 +23,12 @@ use nexus_domain::command::Timing;
 use nexus_domain::limits;
 use serde_json::{Map, Value};
 
+use self::keys::KEYS;
 use crate::folder::{FolderError, advice as advice_for, replace_file};
 use crate::{
     Advertised, AgentRules, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name,
     predecessor,
 };
-
-/// Every key, in the order of the documentation.
-const KEYS: &[&str] = &[
-    "http",
-    "cluster",
-    "name",
-    "hostId",
-    "advertise",
-    "allowedHosts",
-    "localTrust",
-    "lan",
-    "clusterId",
-    "mdns",
-    "timing",
-    "rateLimit",
-    "rateBurst",
-    "stanceReminderMinutes",
-    "maxAutoTurns",
-    "backups",
-    "outbox",
-    "portable",
-    "availability",
-    "tools",
-    "seeds",
-    "bus",
-    "busToken",
-    "agentRights",
-    "confirmOrders",
-    "runMinutes",
-    "runSilenceMinutes",
-];
 
 /// Keys of n2n-nexus that nexus ignores.
 const IGNORED_KEYS: &[&str] = &["discoveryPort", "retentionDays", "meetingRetentionDays"];
