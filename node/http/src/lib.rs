@@ -80,41 +80,76 @@ pub struct Shared {
 }
 
 /// Returns the routes of the API. They are served only behind the [`Guard`].
+///
+/// Each method of a route needs a comment line, from which the reference of routes is generated.
 pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S> {
     let mcp = mcp::Mcp::new(mcp::ThisNode(Arc::clone(&shared)), shared.set);
     let mcp = Router::new()
+        // POST: Serve MCP over Streamable HTTP
         .route(PATH_MCP, post(mcp::post).layer(DefaultBodyLimit::max(CALL_BYTES_MAX)))
         .with_state(Arc::new(mcp));
     Router::new()
         .merge(mcp)
+        // POST: Call a tool
         .route(PATH_CALL, post(tools::call).layer(DefaultBodyLimit::max(ToolCall::BYTES_MAX)))
+        // GET: Show the status of hooks (internal)
+        // POST: Report an agent's hook event
         .route(PATH_HOOK, get(hook::status).post(hook::receive))
+        // POST: Wait up to 50 seconds for a notification for an agent
         .route(PATH_WAIT, post(hook::wait))
+        // POST: Wait for a person's answer to an approval (internal)
         .route(PATH_ASK, post(hook::ask))
+        // GET: List the tools with their schemas
         .route(PATH_TOOLS, get(tools::list))
+        // GET: List the agents (`includeOffline`)
         .route(PATH_PEERS, get(tools::peers))
+        // GET: List the items that wait for a person (`by=person:NAME`)
         .route(PATH_INBOX, get(inbox::get))
+        // GET: List the delivery states of an agent's messages (`of`, `message`, `before`)
         .route(PATH_RECEIPTS, get(receipts::list))
+        // GET: Check that the node runs; needs no token
         .route(PATH_HEALTH, get(health::health))
+        // GET: Check that the node can read and write (200 or 503); needs no token
         .route(PATH_READY, get(health::ready))
+        // GET: Prove that the node knows the token (`nonce`); needs no token
         .route(proof::PATH, get(health::proof))
+        // GET: Get Prometheus metrics
         .route(PATH_METRICS, get(health::metrics))
+        // GET: Get the cluster's status
         .route(PATH_CLUSTER, get(cluster::view))
+        // GET: Get digests of the state, to compare nodes (`wait=INDEX`)
         .route(PATH_DIGEST, get(cluster::digest))
+        // DELETE: Remove a machine (internal)
         .route(&format!("{PATH_MEMBERS}/{{name}}"), delete(cluster::remove))
+        // GET: List invites (internal)
+        // POST: Create an invite (internal)
         .route(PATH_INVITES, get(invites::list).post(invites::create))
+        // DELETE: Revoke an invite (internal)
         .route(&format!("{PATH_INVITES}/{{id}}"), delete(invites::withdraw))
+        // GET: Download a project file
+        // PUT: Upload a project file
+        // DELETE: Delete a project file
         .route(
             &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),
             get(assets::get).put(assets::put).delete(assets::delete),
         )
+        // GET: Get the quota for project files (internal)
+        // PUT: Set the quota (internal)
         .route(PATH_QUOTA, get(quota::view).put(quota::set))
+        // GET: List the workers
+        // POST: Change this machine's worker settings
         .route(PATH_WORKERS, get(workers::list).post(workers::set))
+        // GET: Download a backup (internal)
         .route(PATH_BACKUP, get(backup::get))
+        // DELETE: Stop listening on the LAN (internal)
         .route(PATH_LAN, delete(invites::close_lan))
+        // POST: Stop the node (internal)
         .route(PATH_STOP, post(health::stop))
+        // POST: Restart the node (internal)
         .route(PATH_RESTART, post(upgrade::restart))
+        // GET: Look for a newer binary in the cluster (internal)
         .route(PATH_PROGRAM, get(upgrade::view))
+        // GET: Download another machine's binary (internal)
         .route(PATH_ARCHIVE, get(upgrade::archive))
         .merge(coding::routes())
         .with_state(shared)

@@ -39,7 +39,10 @@ const URI_BYTES_MAX: usize = 4_096;
 /// Returns the router of a listener.
 pub fn router(web: Arc<WebUi>) -> Router {
     let routes = nexus_node_http::routes(Arc::clone(&web.api))
+        // GET: List the signed-in browsers (internal)
+        // POST: Create a login link (internal)
         .route(PATH_BROWSERS, get(logins::list).post(logins::create))
+        // DELETE: Revoke a browser's access (internal)
         .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::revoke))
         .merge(crate::routes())
         .fallback(fallback)

@@ -47,27 +47,52 @@ const AUDIT_MAX: usize = 10_000;
 /// Returns the routes.
 pub(crate) fn routes() -> Router<Arc<Shared>> {
     Router::new()
+        // GET: List coding agents and runs; `elsewhere=true` adds your runs on other machines
         .route(PATH_CODING, get(overview))
+        // GET: List sessions (`agent`, `workspace`, `limit`, `device=all`)
         .route(PATH_SESSIONS, get(sessions))
+        // GET: Get a session's transcript
         .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), get(session))
+        // GET: Search the sessions of all machines (`words`, `agent`, `limit`)
         .route(PATH_SEARCH, get(search))
+        // GET: Report token usage (`per`, `days`)
         .route(PATH_USAGE, get(usage))
+        // GET: Count the tokens used today, and by one agent (`id`, `since`)
         .route(PATH_SPENT, get(spent))
+        // POST: Start a run
         .route(PATH_SEND, post(send))
+        // POST: Stop a run
         .route(PATH_STOP_RUN, post(stop))
+        // POST: Interrupt a session's turn
         .route(PATH_INTERRUPT, post(interrupt))
+        // GET: Get the changes in a session's folder (internal)
         .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/changes"), get(changes))
+        // POST: Move a session to another machine
         .route(PATH_MOVE, post(move_session))
+        // GET: List the sessions that are copied to other machines
+        // POST: Start or stop copying a session
         .route(PATH_COPIES, get(copies).post(copy))
+        // GET: Get a run; `after=N` waits for a later event
         .route(&format!("{PATH_RUNS}/{{run}}"), get(run))
+        // GET: Stream the events of this machine's runs
         .route(PATH_CODING_EVENTS, get(events::stream))
+        // GET: Stream run events over a WebSocket; first send `{"kind":"auth","token":TOKEN}`
         .route(PATH_SOCKET, get(events::socket))
+        // GET: Read the audit log (`limit`)
         .route(PATH_AUDIT, get(audit))
+        // POST: Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)
         .route(PATH_RIGHTS, post(rights))
+        // GET: List permissions
+        // POST: Set an access level (`who`, `access`)
         .route(PATH_GRANTS, get(grants).post(grant))
+        // GET: List pending approvals
+        // POST: Answer an approval
         .route(PATH_APPROVALS, get(approvals).post(answer))
+        // POST: Mark yourself as away or back
         .route(PATH_AWAY, post(away))
+        // POST: Add a model as an agent
         .route(PATH_ENDPOINTS, post(add_endpoint))
+        // DELETE: Remove an added model
         .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
         .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
 }
