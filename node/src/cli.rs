@@ -337,5 +337,11 @@ impl Verb {
     }
 }
 
+/// Returns the definition of the command line.
+#[cfg(test)]
+pub(crate) fn definition() -> Command {
+    Cli::command()
+}
+
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,15 @@
 //! The `nexus` binary: the argument parser, and the wiring of the crates in `node/`.
 //!
 //! `app` starts and stops a node. `cli` parses the command line and has the commands that open a
-//! data folder.
+//! data folder. `reference` has the tests that generate the reference pages.
 //!
-//! Layers: cli → app → allocator, sleep, telemetry.
+//! Layers: reference → cli → app → allocator, sleep, telemetry.
 
 mod allocator;
 mod app;
 mod cli;
+#[cfg(test)]
+mod reference;
 mod sleep;
 mod telemetry;
 
