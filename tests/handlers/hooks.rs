@@ -137,7 +137,7 @@ async fn unbound_call_does_not_fall_back_to_its_instance() {
     // As when the conversation began before nexus was installed.
     let said = none.to_string();
     assert!(said.contains("This call carries no agent session"), "{said}");
-    assert!(said.contains("in conversations that began after that"), "{said}");
+    assert!(said.contains("in sessions that start after `nexus install`"), "{said}");
     let said = call(&node, "a", "send_message", json!({"message": "y"})).await;
     assert_eq!(said["identity"], "session", "{said}");
     // From now on, an unbound call is treated as one whose hook was late.
@@ -150,7 +150,7 @@ async fn unbound_call_does_not_fall_back_to_its_instance() {
         match node.http().call_as(&unknown, tool, args, None).await {
             Err(CallError::Refused { status: 403, body }) => {
                 let said = text(&body["error"]);
-                assert!(said.contains("had one within the last 30 minutes"), "{tool}: {said}");
+                assert!(said.contains("had one in the last 30 minutes"), "{tool}: {said}");
                 assert!(said.ends_with("call again"), "{tool}: {said}");
             }
             other => panic!("{tool}: {other:?}"),

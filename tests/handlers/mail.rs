@@ -230,9 +230,9 @@ async fn receipts_route_validates_its_query() {
     for (query, status, words) in [
         ("", 400, "of: is empty"),
         ("of=a%20b", 400, "of: contains ' '"),
-        ("of=codex:a&limit=0", 400, "limit is not a number of receipts: give 1 to 200"),
-        ("of=codex:a&limit=201", 400, "limit is not a number of receipts: give 1 to 200"),
-        ("of=codex:a&limit=x", 400, "limit is not a number of receipts: give 1 to 200"),
+        ("of=codex:a&limit=0", 400, "limit is invalid: give 1 to 200"),
+        ("of=codex:a&limit=201", 400, "limit is invalid: give 1 to 200"),
+        ("of=codex:a&limit=x", 400, "limit is invalid: give 1 to 200"),
         ("of=codex:a&form=1", 400, "form is not a parameter here: give of=SESSION"),
         ("of=codex:a&before=7", 404, "before: message 7 of codex:a does not exist"),
         ("of=codex:b&message=dm-000000000001", 404, "message: message dm-000000000001 of codex:b"),

@@ -263,7 +263,7 @@ async fn without_quorum_tasks_are_stale_and_read_only() {
     // An unknown task may exist on the other nodes, so the error is `no_quorum`.
     let (code, said) = refused(&one, &by, "get_task", json!({"taskId": "2"})).await;
     assert_eq!(code, "no_quorum");
-    assert!(said.starts_with("taskId: task 2 is not known on this node (as of 20"), "{said}");
+    assert!(said.starts_with("taskId: task 2 is not known on this machine (as of 20"), "{said}");
     let limit = Duration::from_secs(15);
     let claim = json!({"taskId": "1", "status": "running", "expected_status": "pending"});
     let refusal = tokio::time::timeout(limit, refused(&one, &by, "update_task", claim)).await;

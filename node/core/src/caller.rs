@@ -180,7 +180,7 @@ pub fn instance(call: &ToolCall, node: NodeId) -> Result<Option<Caller>, Violati
     };
     ids::check_instance("instanceId", &id)?;
     if id == CLUSTER {
-        let what = format!("is {CLUSTER}, as which the cluster itself speaks; give another id");
+        let what = format!("is {CLUSTER}, which is reserved for nexus itself; give another id");
         return Err(Violation::new("instanceId", what));
     }
     Ok(Some(Caller::new(call, id)))
@@ -259,7 +259,7 @@ fn other_conversation(named: &str) -> Result<String, Violation> {
     let (program, id) = named.split_once(':').unwrap_or_default();
     if program.is_empty() || id.is_empty() || clients::client_of(named) != Client::Other {
         let reserved = clients::reserved_names();
-        let what = format!("is {named}; give PROGRAM:ID, and not of {reserved}");
+        let what = format!("is {named}; give PROGRAM:ID, with a PROGRAM other than {reserved}");
         return Err(Violation::new("conversation", what));
     }
     Ok(named.to_owned())
@@ -312,9 +312,30 @@ pub fn display_name(context: &Context, id: &str) -> String {
     context.cluster.read_local(|view| name_of(view, id)).unwrap_or_else(|_error| id.to_owned())
 }
 
+/// Returns the name under which people and models see a sender: "nexus" for the cluster itself,
+/// else `name`. A sender that has no name, or calls itself "nexus", is shown by its id.
+pub fn shown_name<'a>(id: &'a str, name: &'a str) -> &'a str {
+    const PRODUCT: &str = "nexus";
+    if id == CLUSTER {
+        PRODUCT
+    } else if name.is_empty() || name.eq_ignore_ascii_case(PRODUCT) {
+        id
+    } else {
+        name
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_cluster_is_shown_as_nexus() {
+        assert_eq!(shown_name(CLUSTER, CLUSTER), "nexus");
+        assert_eq!(shown_name("codex:1", "Nexus"), "codex:1");
+        assert_eq!(shown_name("codex:1", ""), "codex:1");
+        assert_eq!(shown_name("codex:1", "codex@shop"), "codex@shop");
+    }
 
     /// A fake with one bound tool use, which records the instances that had a conversation.
     #[derive(Debug, Default)]
@@ -513,7 +534,7 @@ mod tests {
             let error =
                 resolve(&call(Some(CLUSTER), given, None), 7, &FakeConversations::default());
             let text = error.unwrap_err().to_string();
-            assert!(text.starts_with("instanceId: is n2n-nexus, as which"), "{text}");
+            assert!(text.starts_with("instanceId: is n2n-nexus, which is reserved"), "{text}");
             assert!(text.ends_with("; give another id"), "{text}");
         }
     }

@@ -101,8 +101,8 @@ impl Call<'_> {
             CallerState::Known(caller) => return Ok(caller),
             CallerState::LostSession(_) => SESSION_LOST.to_owned(),
             CallerState::Anonymous => format!(
-                "{} needs to know who calls: give an instanceId in the call's body; it signs what \
-                 it does, and has a place of its own in the messages",
+                "{} needs to know who calls: give an instanceId in the call's body. The id names \
+                 the author of each change, and tracks which messages you have read",
                 self.tool
             ),
         };
@@ -112,8 +112,8 @@ impl Call<'_> {
 
 /// The error for a caller that recently had a conversation. Treating it as its instance would use
 /// the wrong read cursor and sender.
-const SESSION_LOST: &str = "This call carries no agent session, though this client had one within \
-                            the last 30 minutes: its hook did not report the call in time; call \
+const SESSION_LOST: &str = "This call carries no agent session, although this client had one in \
+                            the last 30 minutes. Its hook did not report the call in time: call \
                             again";
 
 /// The maximum number of attempts to move a caller's home back to this node. [`REHOME_TIMEOUT`]
@@ -384,7 +384,8 @@ impl Context {
         let query_with_reply = |view: &View<'_>| query(view, &committed.reply);
         let after = self.read_after_write(call, &committed, query_with_reply).await?;
         if !after.includes_write {
-            let text = "it is done, but this node is too far behind to show it: look later";
+            let text = "the change was made, but this machine is too far behind to show it: check \
+                        again later";
             return Err(errors::done_but_not_visible(text, call.request_id));
         }
         after.marks.stamp(&after.value?)

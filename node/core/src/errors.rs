@@ -74,11 +74,11 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         ProposeError::Rejected(rejection) => rejections::to_error(tool, &rejection),
         ProposeError::NoQuorum { missing, retry_after } => ApiError::new(
             ErrorCode::NoQuorum,
-            format!("no majority of the voters answers: {missing}; nothing was done"),
+            format!("no majority of the machines is reachable: {missing}; nothing was done"),
         )
         .with_retry_after(seconds_rounded_up(retry_after)),
         ProposeError::Unknown { request, missing } => {
-            let missing = missing.map(|text| format!("; but now {text}"));
+            let missing = missing.map(|text| format!("; {text}"));
             let text = format!(
                 "no answer came in time, so the call may or may not have been done{}",
                 missing.unwrap_or_default()
@@ -106,7 +106,10 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         // The cause names files, perhaps those of another machine, so only the log gets it.
         ProposeError::Fatal(what) => {
             tracing::error!("{tool}: the node cannot go on: {what}");
-            ApiError::internal("this node has stopped working: its log says why; call another node")
+            ApiError::internal(
+                "the local node has stopped working: see its log for the cause, or \
+                                use another machine",
+            )
         }
     }
 }
@@ -165,7 +168,10 @@ pub(crate) fn registration_failed(
 /// only the log gets it.
 pub fn read_failed(error: ReadError) -> ApiError {
     tracing::error!("the state cannot be read: {}", nexus_rt::error_chain(&error));
-    ApiError::internal("this node cannot read its state: its log says why; call another node")
+    ApiError::internal(
+        "the local node cannot read its data: see its log for the cause, or use \
+                        another machine",
+    )
 }
 
 /// Returns the error for something that does not exist. The hint says where to look instead.
@@ -193,10 +199,10 @@ pub fn missing(thing: EntityKind, id: impl std::fmt::Display) -> ApiError {
     let (field, kind, listing) = match thing {
         EntityKind::Task => ("taskId", "task", Listing::Tasks),
         EntityKind::Dependency => ("depends_on", "board task", Listing::BoardTasks),
-        EntityKind::Owner => ("owner", "peer", Listing::Peers),
-        EntityKind::Approver => ("approver", "peer", Listing::Peers),
-        EntityKind::Conversation => ("to", "peer", Listing::Peers),
-        EntityKind::Decision => ("id", "decision", Listing::Decisions),
+        EntityKind::Owner => ("owner", "agent or person", Listing::Peers),
+        EntityKind::Approver => ("approver", "agent or person", Listing::Peers),
+        EntityKind::Conversation => ("to", "agent or person", Listing::Peers),
+        EntityKind::Decision => ("id", "vote", Listing::Decisions),
         EntityKind::Reminder => ("cancel", "reminder", Listing::Reminders),
         EntityKind::Lesson => ("id", "lesson", Listing::Lessons),
         _ => return not_found("room", &id.to_string(), Listing::Rooms),
@@ -225,16 +231,16 @@ pub fn not_found_as_of(
     }
     let as_of = marks.as_of.as_deref().unwrap_or("an unknown time");
     let text = format!(
-        "{what} is not known on this node (as of {as_of}), and no majority of the voters answers \
-         to say whether it is new: call again, or look later"
+        "{what} is not known on this machine (as of {as_of}), but it may be new, because no \
+         majority of the machines is reachable: try again later"
     );
     ApiError::new(ErrorCode::NoQuorum, text).with_field(field).with_hint(hint).with_retry_after(1)
 }
 
 /// Returns the error for messages that were taken but have not reached this node yet.
 pub fn messages_not_visible(request_id: Option<&str>) -> ApiError {
-    let text = "the messages are taken, but this node is too far behind to show them now: call \
-                again with the same request id to get them, or read them with afterId";
+    let text = "the messages are marked as read, but this machine is too far behind to show them: \
+                call again with the same request id to get them, or read them with afterId";
     done_but_not_visible(text, request_id)
 }
 
@@ -292,8 +298,8 @@ mod tests {
         assert_eq!((error.code, error.retry_after), (ErrorCode::NoQuorum, Some(1)));
         assert_eq!(
             error.to_string(),
-            "taskId: task 7 is not known on this node (as of 2026-01-02T03:04:05.678Z), and no \
-             majority of the voters answers to say whether it is new: call again, or look later; \
+            "taskId: task 7 is not known on this machine (as of 2026-01-02T03:04:05.678Z), but it \
+             may be new, because no majority of the machines is reachable: try again later; \
              list_tasks shows the existing tasks"
         );
     }

@@ -42,7 +42,7 @@ const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
 #[derive(Debug, thiserror::Error)]
 pub enum OutboxError {
     /// The outbox is full.
-    #[error("{QUEUED_MAX} messages wait on this machine already")]
+    #[error("{QUEUED_MAX} messages are already queued on this machine")]
     Full,
     /// The message cannot be saved.
     #[error(transparent)]

@@ -68,8 +68,8 @@ impl BodyLimits {
         let length = length.unwrap_or(CALL_BYTES_MAX).min(CALL_BYTES_MAX);
         let units = u32::try_from(length.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
         Arc::clone(&self.budget).try_acquire_many_owned(units).map_err(|_full| {
-            let text = "too many long requests are being read: send it again in a moment; nothing \
-                        was done";
+            let text = "too many large requests are in progress: send it again in a moment; \
+                        nothing was done";
             ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS)
         })
     }

@@ -160,7 +160,7 @@ impl BootstrapServer {
         }
         scripts.insert(name.clone(), script);
         let arguments = format!("{}{}", invite.code, if invite.mine { " --mine" } else { "" });
-        let no_answer = format!("{node} does not answer: has the invite ended?");
+        let no_answer = format!("{node} does not answer: has the invite expired or been revoked?");
         // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
         let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
         Some(format!(

@@ -73,7 +73,7 @@ pub(super) async fn remove(
     name: Result<Path<String>, axum::extract::rejection::PathRejection>,
     Query(query): Query<RemoveQuery>,
 ) -> Result<Json<Done>, ErrorResponse> {
-    let name = crate::respond::path_segment(name, "member's name")?;
+    let name = crate::respond::path_segment(name, "machine name")?;
     Ok(Json(status::remove(&shared.node.cluster, &name, query.force).await?))
 }
 

@@ -93,7 +93,7 @@ impl Guard {
         if own.is_some_and(|authority| authority.eq_ignore_ascii_case(host)) {
             return Ok(());
         }
-        let text = "this comes from a page of another origin, and nothing was done";
+        let text = "the request comes from a page of another origin, so nothing was done";
         Err(ApiError::new(ErrorCode::ForeignOrigin, text))
     }
 

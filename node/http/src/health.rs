@@ -37,7 +37,7 @@ pub(super) async fn health(State(shared): State<Arc<Shared>>) -> Json<Health> {
 /// `GET /ready`.
 pub(super) async fn ready(State(shared): State<Arc<Shared>>) -> Result<Json<Done>, ErrorResponse> {
     match shared.node.readiness_error() {
-        None => Ok(Json(Done::new("a linearizable read has succeeded, and a leader is at work"))),
+        None => Ok(Json(Done::new("the node is ready for reads and writes"))),
         Some(error) => Err(ErrorResponse(error)),
     }
 }
@@ -66,7 +66,7 @@ pub(super) async fn proof(
 ) -> Result<Json<Answer>, ErrorResponse> {
     let is_hex = nonce.chars().all(|letter| letter.is_ascii_hexdigit());
     if !is_hex || nonce.is_empty() || nonce.len() > NONCE_CHARS_MAX {
-        let text = format!("nonce is not one: give nonce=HEX, 1 to {NONCE_CHARS_MAX} characters");
+        let text = format!("invalid nonce: give nonce=HEX, 1 to {NONCE_CHARS_MAX} characters");
         return Err(ErrorResponse(bad_query(text)));
     }
     Ok(Json(shared.guard.prove(&nonce)))

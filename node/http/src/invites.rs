@@ -50,7 +50,7 @@ pub(super) async fn withdraw(
     State(shared): State<Arc<Shared>>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
-    let id = path_segment(id, "invite's id")?;
+    let id = path_segment(id, "invite id")?;
     Ok(Json(invites::withdraw(&shared.node.cluster, &id).await?))
 }
 

@@ -113,15 +113,15 @@ impl Node {
     /// Returns the error for `/ready`, or `None` if this node can read and write.
     pub fn readiness_error(&self) -> Option<ApiError> {
         if !self.ready.load(Ordering::Acquire) {
-            let text = "no linearizable read has succeeded since the start: still waiting for a \
-                        leader; reads answer from what this node knows";
+            let text = "the node has not reached a majority of the machines since it started; \
+                        reads may be out of date";
             return Some(ApiError::new(ErrorCode::Starting, text).with_retry_after(1));
         }
         let reason = self.cluster.unavailable_reason()?;
         self.check_for_leader();
         let text = format!(
-            "no majority of the voters answers: {reason}; reads answer from what this node knows, \
-             messages wait, and nothing else can be written"
+            "no majority of the machines is reachable: {reason}. Reads may be out of date, \
+             messages are queued, and nothing else can be written"
         );
         Some(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1))
     }

@@ -166,10 +166,11 @@ fn check_space(free: Option<u64>, length: u64, others: u64) -> Result<(), ApiErr
     let needed = |length: u64| length.saturating_mul(COPIES).saturating_add(RESERVE_BYTES);
     match free {
         Some(free) if free < needed(length.saturating_add(others)) => {
-            let meanwhile = if others > 0 { ", besides other files that are arriving" } else { "" };
+            let meanwhile = if others > 0 { ", besides other uploads in progress" } else { "" };
             let text = format!(
-                "the disk of this machine has {free} bytes free, and a file of {length} needs {} \
-                 for a while{meanwhile}: free space under the data folder; nothing was stored",
+                "the disk of this machine has {free} bytes free, and a file of {length} \
+                 temporarily needs {}{meanwhile}: free space under the data folder; nothing was \
+                 stored",
                 needed(length)
             );
             Err(ApiError::new(ErrorCode::DiskFull, text))

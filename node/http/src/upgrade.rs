@@ -55,5 +55,5 @@ pub(super) async fn archive(
 pub(super) async fn restart(State(shared): State<Arc<Shared>>) -> Json<Done> {
     tracing::info!("restart requested");
     shared.node.request_restart();
-    Json(Done::new("the node stops, and starts again as the program that is on the disk"))
+    Json(Done::new("the node is restarting with the installed binary"))
 }

@@ -60,7 +60,8 @@ pub(crate) fn part(
             result.insert("more".into(), true.into());
             let next = next_by_id(spec, &result, &end).unwrap_or_else(|| {
                 if !spec.takes_offset() {
-                    return "It is done, but the answer is too long to be shown whole.".to_owned();
+                    return "The call succeeded, but its result is too long to show in full."
+                        .to_owned();
                 }
                 result.insert("nextOffset".into(), end.offset.into());
                 format!(
@@ -213,14 +214,14 @@ fn next_by_id(spec: &ToolSpec, result: &Map<String, Value>, end: &End) -> Option
         if tool == Read::NAME {
             let id = text(message.get("messageId"));
             return Some(format!(
-                "The message goes on: call read with messageId {id} and offset {offset}."
+                "The message continues: call read with messageId {id} and offset {offset}."
             ));
         }
         let before = message.get("id")?.as_u64()?.saturating_sub(1);
         let meeting = result.get("meetingId").map(|id| format!("meetingId {}, ", text(Some(id))));
         let meeting = meeting.unwrap_or_default();
         return Some(format!(
-            "The message goes on: call {tool} with {meeting}afterId {before}, count 1 and offset \
+            "The message continues: call {tool} with {meeting}afterId {before}, count 1 and offset \
              {offset}."
         ));
     }

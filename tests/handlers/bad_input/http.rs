@@ -378,14 +378,14 @@ const CALLERS: &[Case] = &[
         words: &["4096 bytes", "body of a POST"],
     },
     Case {
-        name: "a member's name that is no text",
+        name: "a machine name that is no text",
         request: |http| {
             let request = http.client().delete(format!("{}/api/members/%ff%fe", http.url()));
             request.bearer_auth(http.token())
         },
         status: 400,
         code: "bad_request",
-        words: &["member's name", "percent-encoded"],
+        words: &["machine name", "percent-encoded"],
     },
     Case {
         name: "peers of no kind",

@@ -38,7 +38,7 @@ async fn mail_tools_reject_bad_input() {
     );
     let others = reply(&others);
     let words =
-        &["messageId: message ", " does not exist; a text is kept for a day after it was read"];
+        &["messageId: message ", " does not exist; messages are deleted a day after they are read"];
     let read =
         Table::of("read").by_conversation().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
     let own = [send(), read, others, Table::of("listen").by_conversation(), receipts];
@@ -47,9 +47,8 @@ async fn mail_tools_reject_bad_input() {
 
 fn send() -> Table {
     let body = json!({"text": "x"});
-    let gone = &["to: conversation ", " does not exist; peers shows the agents"];
-    let nobody =
-        &["to: no conversation that is online or asleep is called ", "; peers shows who is online"];
+    let gone = &["to: agent or person ", " does not exist; peers shows the agents"];
+    let nobody = &["to: no agent or person named ", "; peers shows who is online"];
     Table::of("send")
         .by_conversation()
         .rows("to", ["codex:nobody", "claude:0", ":", "codex:.."], &body, NotFound, gone)
@@ -66,7 +65,7 @@ fn reply(others: &str) -> Table {
     let body = json!({"text": "x"});
     let words = &[
         "messageId: message ",
-        " to this conversation does not exist; read returns the ids of messages sent to you",
+        " to you does not exist; read returns the ids of messages sent to you",
     ];
     let others: Value = json!({"messageId": others, "text": "x"});
     Table::of("reply").by_conversation().rows("messageId", UNKNOWN, &body, NotFound, words).row(

@@ -26,7 +26,7 @@ fn board() -> Table {
         .row("no task", json!({"action": "claim"}), Invalid, &["taskId"])
         .row("not ready", on_task("claim"), Conflict, &["task 1: ", "only a ready task"])
         .rows("taskId", UNKNOWN, &on_task("claim"), NotFound, &["taskId: task ", "list_tasks"])
-        .rows("owner", UNKNOWN, &promise, NotFound, &["owner: peer ", "peers shows"])
+        .rows("owner", UNKNOWN, &promise, NotFound, &["owner: agent or person ", "peers shows"])
         .rows("depends_on[0]", ["..", "a#b"], &on_task("depend"), NotFound, &["depends_on: "])
 }
 
@@ -43,15 +43,15 @@ fn decide() -> Table {
         .row("one option", open(json!(["a"])), Invalid, &["options"])
         .row("the same twice", open(json!(["a", " A"])), Invalid, &["options"])
         .rows("room", UNKNOWN, &open(json!(["a", "b"])), NotFound, &["room: ", "shows the rooms"])
-        .row("unknown", vote, NotFound, &["decision 9"])
+        .row("unknown", vote, NotFound, &["vote 9"])
 }
 
 fn remind() -> Table {
     Table::of("remind")
         .row("no time", json!({"at": "soon", "text": "x"}), Invalid, &["at", "15:30"])
         .row("blank", json!({"at": "5m", "text": " "}), Invalid, &["text"])
-        .row("past", json!({"at": "2020-01-01 09:00", "text": "x"}), Invalid, &["is past"])
-        .rows("to", UNKNOWN, &json!({"at": "5m", "text": "x"}), NotFound, &["to: peer "])
+        .row("past", json!({"at": "2020-01-01 09:00", "text": "x"}), Invalid, &["is in the past"])
+        .rows("to", UNKNOWN, &json!({"at": "5m", "text": "x"}), NotFound, &["to: agent or person "])
         .row("unknown", json!({"cancel": 9}), NotFound, &["reminder 9"])
 }
 

@@ -131,7 +131,7 @@ async fn non_waking_message_waits_for_the_next_prompt() {
     assert_no_news(b.wait("idle", "w", json!({}))).await;
     let shown = b.prompt().await;
     assert!(shown.contains("\"thanks\" (no reply needed)"), "{shown}");
-    assert!(!shown.contains("reply answers one"), "{shown}");
+    assert!(!shown.contains("reply answers"), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,7 +160,7 @@ async fn mail_waits_for_a_conversation_that_has_ended() {
     let sent = a.send("codex:b", "for tomorrow", json!({})).await;
     assert_eq!(sent["to"]["status"], "offline", "{sent}");
     let shown = started(&b, "resume").await;
-    assert!(shown.ends_with("1 direct message waits for it."), "{shown}");
+    assert!(shown.ends_with("1 direct message is unread."), "{shown}");
     assert!(b.prompt().await.contains("\"for tomorrow\""));
     let read = b.call("read", json!({})).await;
     assert_eq!(read["messages"][0]["text"], "for tomorrow", "{read}");

@@ -132,8 +132,8 @@ async fn the_default_meeting_is_the_one_started_or_reopened_last() {
     let (meeting, words) = post(&node, &a).await;
     assert_eq!(meeting.as_deref(), Some(two.as_str()));
     let told = format!(
-        "Message 1 is posted to meeting {two}, your default while it is active; \
-         meetingId global is the chat of all."
+        "Message 1 is posted to meeting {two}, your default while it is active; meetingId global \
+         is the global chat."
     );
     assert_eq!(words, told);
     // An explicit id overrides the default.

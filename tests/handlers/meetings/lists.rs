@@ -153,7 +153,8 @@ async fn without_quorum_meetings_are_stale_and_read_only() {
     let unknown = json!({"meetingId": "20260102030405-no-0001"});
     for args in [unknown.clone(), json!({"meetingId": unknown["meetingId"], "latest": true})] {
         let (code, said) = refused(&one, &b, "read_messages", args).await;
-        let right = "meetingId: meeting 20260102030405-no-0001 is not known on this node (as of 20";
+        let right = "meetingId: meeting 20260102030405-no-0001 is not known on this machine (as of \
+                     20";
         assert!(code == "no_quorum" && said.starts_with(right), "{code}: {said}");
     }
     let (code, said) = refused(&one, &b, "list_meetings", json!({"before": "m-1"})).await;

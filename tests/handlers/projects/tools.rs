@@ -228,13 +228,13 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
         assert!(stale["asOf"].is_string(), "{tool}: {stale}");
     }
     let (code, said) = refused(&one, "get_project", json!({"projectId": "web_none"})).await;
-    let right = "projectId: project web_none is not known on this node (as of 20";
+    let right = "projectId: project web_none is not known on this machine (as of 20";
     assert!(code == "no_quorum" && said.starts_with(right), "{code}: {said}");
     let (headers, back) = fetch(&one, "web_shop", "a").await;
     assert!(back == file && headers["nexus-stale"] == "true", "{headers:?}");
     assert!(headers["nexus-as-of"].to_str().unwrap().ends_with('Z'), "{headers:?}");
     let failed = put(&one, ("web_shop", "b"), file, None).await.unwrap_err();
-    assert!(failed.code() == "no_quorum" && failed.to_string().contains("no file is taken"));
+    assert!(failed.code() == "no_quorum" && failed.to_string().contains("uploads are refused"));
     let long = json!({"manifest": manifest("web_shop"), "internalDocs": "x".repeat(100_000)});
     let who = CallOptions { instance: "writer", request: Some("r-2") };
     let failed = one.http().call("sync_project_assets", long.clone(), who).await.unwrap_err();

@@ -49,7 +49,10 @@ async fn people_find_each_other_by_name_from_any_machine() {
     assert!(misspelled.stderr.contains("did you mean anna?"), "{misspelled}");
 
     for (arguments, says) in [
-        (&["send", "nobody", "hello"][..], "called nobody (not_found)\nhint: `nexus peers` shows"),
+        (
+            &["send", "nobody", "hello"][..],
+            "named nobody is online (not_found)\nhint: `nexus peers` shows",
+        ),
         (&["send", "ben", ""], "text: is empty"),
         (&["send", "--answer", "dm-000000000999", "x"], "`nexus inbox` shows the ids"),
         (&["chat", "--meeting", "none", "x"], "none does not exist"),

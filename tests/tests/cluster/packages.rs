@@ -203,7 +203,7 @@ async fn invite_command_installs_nexus_and_joins() {
     .await;
     let other = self::home();
     let ended = paste(other.path(), "", &line).await;
-    assert!(ended.code() != 0 && ended.stderr.contains("has the invite ended?"), "{ended}");
+    assert!(ended.code() != 0 && ended.stderr.contains("has the invite expired"), "{ended}");
 }
 
 /// Leaves only the tools of a Mac that has no `sha256sum` on the path.

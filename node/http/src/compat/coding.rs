@@ -339,7 +339,7 @@ async fn stop(
 ) -> Result<Json<Stopped>, RouteError> {
     let StopRequest { run, device, by } = parse_body(body)?;
     if run.trim().is_empty() {
-        return Err(ApiError::invalid("run is empty: give the id of one").into());
+        return Err(ApiError::invalid("run is empty: give the id of a run").into());
     }
     let agents = &shared.node.agents;
     Ok(Json(
@@ -419,7 +419,7 @@ async fn audit(
     Query(params): Query<Params>,
 ) -> Result<Json<Audit>, RouteError> {
     if params.device.is_some() {
-        let text = "each machine keeps its own notes; ask there";
+        let text = "each machine keeps its own audit log: ask that machine";
         return Err(ApiError::invalid(text).with_field("device").into());
     }
     let limit = params.limit.unwrap_or(SESSIONS_DEFAULT).min(AUDIT_MAX);
@@ -427,8 +427,8 @@ async fn audit(
 }
 
 async fn unknown_action() -> RouteError {
-    let text = "nothing of this name is done with coding agents: there are sessions, search, send, \
-                stop, interrupt, move, events, rights, approvals and audit";
+    let text = "unknown route for coding agents: the routes are sessions, search, send, stop, \
+                interrupt, move, events, rights, approvals and audit";
     ApiError::because(Reason::UnknownAction, text).into()
 }
 
@@ -444,7 +444,7 @@ async fn grant(
     let fields = body.as_ref().ok().and_then(|body| json::parse(&json::decode(body)).ok());
     let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
     if let Some(name) = ["rights", "agents", "folders", "seconds"].iter().find(has) {
-        let text = format!("{name} is no field here, and nothing was changed: POST {PATH_RIGHTS}");
+        let text = format!("unknown field {name}, so nothing was changed: POST {PATH_RIGHTS}");
         return Err(ApiError::invalid(text).into());
     }
     let mut request = RightsRequest::from(parse_general::<GrantRequest>(body)?);
@@ -477,7 +477,7 @@ async fn answer(
     let mut request: AnswerRequest = parse_general(body)?;
     let by = caller_or_owner(request.by.take());
     let answered = shared.node.agents.approver.answer(&by, request, None).await?;
-    let text = format!("{} on {} has your answer", answered.agent, answered.device);
+    let text = format!("your answer was sent to {} on {}", answered.agent, answered.device);
     Ok(Json(Done::new(text)))
 }
 
@@ -488,8 +488,14 @@ async fn away(
     let AwayRequest { away } = parse_general(body)?;
     shared.node.agents.approvals.dialogs.set_away(away);
     Ok(Json(Done::new(match away {
-        true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
-        false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
+        true => {
+            "Codex asks for approvals in the web UI first, until you run `nexus agents back`. \
+                 Press a key in its terminal to get the dialog there"
+        }
+        false => {
+            "Codex asks for approvals in its terminal, unless no key was pressed there for \
+                  five minutes"
+        }
     })))
 }
 

@@ -12,8 +12,8 @@ use nexus_node_format::time;
 use nexus_raft::Committed;
 
 /// The advice for a caller that overwrote a text without naming a revision.
-const ADVICE: &str = "If you had not read that text, what was new in it is lost: ask its author, \
-                      and next time give expectedUpdatedAt.";
+const ADVICE: &str = "You overwrote this version. If you had not read it, its changes are lost: \
+                      ask its author, and next time give expectedUpdatedAt.";
 
 /// Parses the `expectedUpdatedAt` of a call.
 pub(crate) fn expected(call: &Call<'_>, given: Option<&str>) -> Result<Option<Expected>, ApiError> {

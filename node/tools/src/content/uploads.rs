@@ -147,7 +147,7 @@ pub(crate) async fn upload(
 }
 
 /// The hint for an upload with an unknown outcome.
-const HOW_TO_RECOVER: &str = "call again, which stores the same once more";
+const HOW_TO_RECOVER: &str = "call again: that stores the same content";
 
 /// The upload of one call.
 struct Uploader<'a> {
@@ -183,8 +183,8 @@ impl Uploader<'_> {
                 Err(error) => return Err(self.nothing_stored(error)),
             }
         }
-        let text = "every upload of this call was given up, and nothing was stored: \
-                    call again with a new request id";
+        let text = "every upload attempt of this call was abandoned, and nothing was stored: call \
+                    again with a new request id";
         Err(ApiError::new(ErrorCode::RequestExpired, text).with_field("requestId"))
     }
 
@@ -271,8 +271,8 @@ impl Uploader<'_> {
             UploadTarget::Text => "",
         };
         let text = format!(
-            "{}: takes too long on its way to the other machines, and nothing was stored: call \
-             again in a moment{advice}",
+            "{}: copying it to the other machines timed out, and nothing was stored: call again in \
+             a moment{advice}",
             self.payload.field
         );
         let error = ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS);
@@ -288,8 +288,8 @@ impl Uploader<'_> {
             }
             if since.elapsed() >= self.timeouts.step || !self.has_time() {
                 let text = format!(
-                    "{} is up but lacks {} bytes of the log, so nothing long is added to it: call \
-                     again when it has caught up",
+                    "{} is online but {} bytes behind, so large uploads are paused: call again \
+                     when it has caught up",
                     slowest.name, slowest.bytes
                 );
                 let error = ApiError::busy(text).with_hint(Listing::Machines);
@@ -375,7 +375,7 @@ impl Uploader<'_> {
     /// Returns the error for a failed step before the last one: nothing is stored.
     fn nothing_stored(&self, error: ProposeError) -> ApiError {
         let mut error = if let ProposeError::Unknown { missing, .. } = error {
-            let missing = missing.map(|text| format!("; but now {text}")).unwrap_or_default();
+            let missing = missing.map(|text| format!("; {text}")).unwrap_or_default();
             let text =
                 format!("no answer came in time during the upload; nothing was stored{missing}");
             ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)

@@ -48,7 +48,7 @@ pub(crate) async fn send_message(
     let meeting_id = meeting_id.as_deref().map(rooms::normalize_name);
     let is_draft = draft == Some(true);
     if is_draft && meeting_id.as_deref() == Some(GLOBAL) {
-        let what = "is global, and a draft needs a meeting; give the id of one";
+        let what = "is global, and a draft needs a meeting; give the id of a meeting";
         return Err(ApiError::invalid_arguments(call.tool, Violation::new("meetingId", what)));
     }
     let with_mentions = text.contains('@').then(|| text.clone());
@@ -118,7 +118,7 @@ fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
         identity,
         current_proposal_id: None,
         undecided: None,
-        message: format!("The message to {room} is posted {}.", when_sent(queued)),
+        message: format!("The message to {room} will be posted {}.", when_sent(queued)),
     })
 }
 
@@ -145,7 +145,7 @@ fn describe_posted(
         meeting if is_default => {
             format!(
                 "Message {id} is posted to meeting {meeting}, your default while it is active; \
-                 meetingId {GLOBAL} is the chat of all."
+                 meetingId {GLOBAL} is the global chat."
             )
         }
         meeting => format!("Message {id} is posted to meeting {meeting}."),
@@ -158,7 +158,7 @@ fn active_meeting_hint(context: &Context) -> Result<String, ApiError> {
     let active = context.cluster.read_local(|view| meetings::default_meeting(view));
     let active = active.map_err(errors::read_failed)?;
     let hint = |id| {
-        format!(" Meeting {id} is active: to speak there, join it (join_meeting) or give its id.")
+        format!(" Meeting {id} is active: to post there, join it (join_meeting) or give its id.")
     };
     Ok(active.map(hint).unwrap_or_default())
 }
@@ -335,7 +335,7 @@ async fn take(
     let (messages, more) = load_taken(context, call, source, &committed, again, fresh).await?;
     let note = if first {
         Some(
-            "You read here for the first time, so you start at the newest message; use latest or \
+            "This is your first read here, so it starts at the newest message. Use latest or \
              afterId for older ones.",
         )
     } else {
@@ -429,12 +429,12 @@ async fn peek(
     let messages = fresh.value.ok_or_else(|| source.not_found(&marks))?;
     let note = match &messages {
         Some(_) => {
-            "No majority of the voters answers: these are the messages that this node has, and \
-             they will be shown again."
+            "No majority of the machines is reachable. These are the messages that this machine \
+             has, and they will be shown again."
         }
         None => {
-            "No majority of the voters answers, and this reader is not known here: older \
-             messages can be read with latest or afterId."
+            "No majority of the machines is reachable, and you have not read here before. Use \
+             latest or afterId for older messages."
         }
     };
     marks.cursor_moved = Some(false);

@@ -166,8 +166,8 @@ pub(crate) async fn set_profile(
         context.read_after_write(call, &committed, query).await?;
     let mut own = own.ok_or_else(|| {
         let text = format!(
-            "the profile is set, and the name is {name}; this node is too far behind to show the \
-             rest"
+            "the profile is set, and the name is {name}; this machine is too far behind to show \
+             the rest"
         );
         errors::visible_later(&text, call.request_id, Peers::NAME)
     })?;
@@ -209,9 +209,8 @@ pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller,
     call.known_caller().filter(|caller| caller.client != Client::Instance).ok_or_else(|| {
         let text = format!(
             "This call carries no agent session, and {} needs one. Claude Code and Codex have one \
-             once `nexus install` has connected them, in conversations that began after that. \
-             Other clients have none: they can use peers, send_message and read_messages, and \
-             people see who is there with `nexus peers`",
+             in sessions that start after `nexus install`. Other clients can use peers, \
+             send_message and read_messages, and people can run `nexus peers` to see who is online",
             call.tool
         );
         ApiError::new(ErrorCode::Unidentified, text)

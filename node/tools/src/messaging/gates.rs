@@ -6,6 +6,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::{self, Gate, Held};
 use nexus_domain::{Reply, chat, tally};
+use nexus_node_core::caller::shown_name;
 use nexus_node_core::{Context, errors};
 use nexus_raft::Committed;
 
@@ -27,25 +28,39 @@ pub struct Gates {
     pub held: Vec<(String, Held)>,
 }
 
+/// Returns a gate's name for people and models.
+pub fn label(gate: Gate) -> &'static str {
+    match gate {
+        Gate::Rate => "rate limit",
+        Gate::Repeated => "duplicate",
+        Gate::Unread => "unread messages",
+        Gate::Lapping => "turn limit",
+        Gate::Cap => "message limit",
+    }
+}
+
 /// Explains why a gate held a message, with advice for the sender.
 pub(crate) fn advice(gate: Gate) -> String {
     let why = match gate {
-        Gate::Rate => "you have tried more than 30 here within a minute; wait a minute",
-        Gate::Repeated => "it says what you, or the room, said last; say something new, or nothing",
-        Gate::Unread => "others have spoken since you last read; if it still holds, send it again",
+        Gate::Rate => "you sent more than 30 messages here within a minute; wait a minute",
+        Gate::Repeated => {
+            "it repeats your last message or the room's; post only if you have \
+                           something new"
+        }
+        Gate::Unread => "others have posted since you last read; send it again if it still applies",
         Gate::Lapping | Gate::Cap => {
-            "agents have said as much here as the room bears until a person speaks; do not send \
-             it again: go on with your work, write a task (create_task), or open a vote (decide)"
+            "loop protection pauses agents here until a person posts. Do not send it again: \
+             continue your work, create a task (create_task), or open a vote (decide)"
         }
     };
-    format!("message: is held ({}), not posted: {why}", gate.word())
+    format!("message: was not posted ({}): {why}", label(gate))
 }
 
 /// Returns a message on one line.
 pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
     let text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
     let more = if text.chars().nth(chars_max).is_some() { "…" } else { "" };
-    let from = message.sender_name.as_ref().unwrap_or(&message.from);
+    let from = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
     format!("#{} {from}: {text:.chars_max$}{more}", message.id)
 }
 

@@ -71,7 +71,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     let posted = posting::post(context, call, post).await.map_err(|error| {
         // The log uses this code for two things: the message, and its sender.
         if error.missing() == Some(EntityKind::Sender) {
-            let text = format!("the sender of {message_id} is gone for good");
+            let text = format!("the sender of {message_id} no longer exists");
             ApiError::new(ErrorCode::NotFound, text)
                 .with_field("messageId")
                 .with_hint(Listing::Peers)
@@ -86,7 +86,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
 const LISTING: Listing = Listing::ReceivedMessages;
 
 fn message_to_caller(id: &str) -> String {
-    format!("message {id} to this conversation")
+    format!("message {id} to you")
 }
 
 /// `read`.
@@ -182,7 +182,7 @@ async fn read_again(
         .await?;
     let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
-        let hint = Hint::text("a text is kept for a day after it was read");
+        let hint = Hint::text("messages are deleted a day after they are read");
         errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), hint)
     })?;
     marks.stamp(&ReadOutput { messages: vec![message], remaining })
@@ -192,13 +192,13 @@ async fn read_again(
 fn messages_not_visible(request_id: Option<&str>) -> ApiError {
     let text = match request_id {
         Some(_) => {
-            "the messages are taken, but this node is too far behind to show them now: call again \
-             with the same request id to get them"
+            "the messages are marked as read, but this machine is too far behind to show them: \
+             call again with the same request id to get them"
         }
         None => {
-            "the messages are taken, but this node is too far behind to show them now; another \
-             process of this conversation will get them again; with a requestId, repeating the \
-             call shows them"
+            "the messages are marked as read, but this machine is too far behind to show them. The \
+             next process of this session gets them again. Only a call with a requestId can be \
+             repeated to show them"
         }
     };
     errors::done_but_not_visible(text, request_id)
@@ -326,8 +326,8 @@ async fn sent_output(
     let (reader, receipt, machines) = after.value;
     let reader = reader.ok_or_else(|| {
         let text = format!(
-            "message {} to {to} is sent, do not send it again; this node is too far behind to show \
-             the status of its reader",
+            "message {} to {to} was sent, so do not send it again; this machine is too far behind \
+             to show the recipient's status",
             message_id(*message)
         );
         errors::done_but_not_visible(&text, call.request_id)
@@ -341,7 +341,7 @@ async fn sent_output(
     let to = recipient(&reader, &machines);
     let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
     let delivery = if is_machine_down {
-        "when its machine is back: it does not answer now"
+        "when its machine is back online"
     } else {
         expected_delivery(&reader, to.status, wakes)
     };
@@ -354,9 +354,9 @@ async fn sent_output(
 fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'static str {
     if reader.id.starts_with(PERSON) {
         return match status {
-            Status::Listening => "at once: this is a person, who has a page of nexus open",
+            Status::Listening => "at once: this person has the web UI open",
             Status::Idle | Status::Working | Status::Asleep | Status::Offline => {
-                "when they next look: this is a person"
+                "when this person next checks their inbox"
             }
         };
     }
@@ -365,16 +365,16 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
             "within seconds: it polls for messages"
         }
         Status::Listening | Status::Idle | Status::Working if !clients::has_hooks(&reader.id) => {
-            "with the next answer that it gets from nexus: its program has no hooks"
+            "with its next tool result from nexus: its client has no hooks"
         }
         Status::Listening if wakes => "at once: it waits for messages",
         Status::Listening | Status::Idle if !wakes => {
-            "at its next prompt: it is not to be woken for this"
+            "at its next prompt: this message does not wake it"
         }
         Status::Listening | Status::Idle => "at its next prompt: it is idle, and nothing wakes it",
         Status::Working => "at its next step: it is working",
         Status::Asleep => "when its machine wakes",
-        Status::Offline => "when somebody resumes it",
+        Status::Offline => "when its session is resumed",
     }
 }
 
@@ -405,16 +405,16 @@ fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
 async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
     if to.contains(':') {
-        return Ok(errors::not_found("to", &format!("conversation {to}"), Listing::AllPeers));
+        return Ok(errors::not_found("to", &format!("agent or person {to}"), Listing::AllPeers));
     }
     let fresh = context.read(|view| offline_with_name(view, to)).await?;
     let hint = if fresh.value.is_empty() {
         Listing::Peers.into()
     } else {
         let ids = fresh.value.join(", ");
-        Hint::text(format!("offline conversations can be reached by id: {ids}"))
+        Hint::text(format!("offline agents can be reached by id: {ids}"))
     };
-    let text = format!("no conversation that is online or asleep is called {to}");
+    let text = format!("no agent or person named {to} is online");
     Ok(ApiError::new(ErrorCode::NotFound, text).with_field("to").with_hint(hint))
 }
 

@@ -328,7 +328,7 @@ async fn send_under_generated_id(
     id: GeneratedId,
 ) -> Result<Result<Committed, ProposeError>, ApiError> {
     if id.nonce != context.cluster.nonce() {
-        let what = "this machine went down while the message was sent: look whether it arrived";
+        let what = "this machine stopped while sending the message: check whether it arrived";
         return Err(ApiError::new(ErrorCode::Conflict, what));
     }
     save_generated_id(context, message.number, id.clone()).await?;
@@ -440,8 +440,8 @@ fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Addre
 pub(crate) fn when_sent(queued: &QueuedMessage) -> String {
     let last = time::text(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
     format!(
-        "as soon as a majority of the voters answers; until then it waits on this machine. If that \
-         takes until {last}, it is dropped, and you are told"
+        "as soon as a majority of the machines is reachable. It is queued on this machine until \
+         {last}, then dropped with a notice to you"
     )
 }
 

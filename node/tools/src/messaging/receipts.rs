@@ -21,7 +21,7 @@ const LIMIT_DEFAULT: usize = 20;
 /// The hint for an id that does not exist.
 const LISTING: Listing = Listing::SentMessages;
 /// The error for an invalid limit.
-pub const LIMIT_ERROR: &str = "limit is not a number of receipts: give 1 to 200";
+pub const LIMIT_ERROR: &str = "limit is invalid: give 1 to 200";
 
 /// A query for receipts.
 #[derive(Debug, Default)]
@@ -134,23 +134,27 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
 pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
     let (state, note) = match &message.end {
         None | Some(End::Sent { .. }) => {
-            (Receipt::Queued, format!("it is sent {}", when_sent(message)))
+            (Receipt::Queued, format!("it will be sent {}", when_sent(message)))
         }
         Some(End::Expired) if message.was_tried => (
             Receipt::Expired,
-            "no majority of the voters answered in time. It may have been sent just before that: \
-             ask its reader"
+            "no majority of the machines was reachable in time. An earlier attempt may have \
+             arrived: ask the recipient"
                 .to_owned(),
         ),
         Some(End::Expired) => (
             Receipt::Expired,
-            "no majority of the voters answered in time, so it was not sent: send it again if it \
-             still matters"
+            "no majority of the machines was reachable in time, so it was not sent: send it again \
+             if it still matters"
                 .to_owned(),
         ),
-        Some(End::Refused { why }) => {
-            (Receipt::Refused, format!("it was refused when a majority answered again: {why}"))
-        }
+        Some(End::Refused { why }) => (
+            Receipt::Refused,
+            format!(
+                "it was refused when a majority of the machines was \
+                                        reachable again: {why}"
+            ),
+        ),
     };
     ReceiptView {
         message_id: message.id(),

@@ -15,7 +15,7 @@ use super::chat::room_of;
 pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) -> ToolResult {
     let name = normalize_name(&input.name.unwrap_or_default());
     let (command, message) = match input.action {
-        Action::List => (None, "Give a name as meetingId to speak or read there.".to_owned()),
+        Action::List => (None, "To post or read in a room, give its name as meetingId.".to_owned()),
         Action::Join => {
             let (mode, what) = if input.wake {
                 (Mode::Active, "every message")
@@ -31,8 +31,11 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
         }
         Action::GatesOn | Action::GatesOff => {
             let (room, on) = (room_of(&name), input.action == Action::GatesOn);
-            let also = if room == Room::Global { ", and so in meetings" } else { "" };
-            let message = format!("Gates are {} in {name}{also}.", if on { "on" } else { "off" });
+            let also = if room == Room::Global { " and in meetings" } else { "" };
+            let message = format!(
+                "Rate limits and loop protection are {} in {name}{also}.",
+                if on { "on" } else { "off" }
+            );
             (Some(Command::Room(RoomCommand::Gates { room, on })), message)
         }
     };
@@ -60,7 +63,10 @@ pub(crate) fn unknown_mention_note(
 ) -> Option<String> {
     let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
-    Some(format!(" Nobody is called @{name:.60}, so that wakes nobody; peers shows the names."))
+    Some(format!(
+        " Nobody is called @{name:.60}, so the mention notified no one; peers shows the \
+                  names."
+    ))
 }
 
 fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {

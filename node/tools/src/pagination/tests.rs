@@ -101,13 +101,13 @@ fn oversized_message_is_continued() {
             "read",
             None,
             json!({"messageId": "dm-000000000012", "text": text}),
-            "The message goes on: call read with messageId dm-000000000012 and offset ",
+            "The message continues: call read with messageId dm-000000000012 and offset ",
         ),
         (
             "read_messages",
             Some("unread"),
             json!({"id": 9, "text": text}),
-            "The message goes on: call read_messages with afterId 8, count 1 and offset ",
+            "The message continues: call read_messages with afterId 8, count 1 and offset ",
         ),
     ] {
         let result = json!({"mode": mode, "messages": [message], "remaining": 0});

@@ -14,9 +14,9 @@ pub(crate) fn parse_at(
 ) -> Result<TimeSpec, ApiError> {
     let now = context.clock.wall_millis();
     let problem = match moment(given, now, TimeZone::system()) {
-        None => "is no time",
+        None => "is not a time",
         Some(at) if !at.is_from_now && at.millis < now.saturating_sub(PAST_TOLERANCE_MILLIS) => {
-            "is past"
+            "is in the past"
         }
         Some(at) => return Ok(at),
     };
@@ -28,7 +28,7 @@ pub(crate) fn parse_at(
 /// Parses a duration field into milliseconds.
 pub(crate) fn parse_duration(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
     millis(&given.trim().to_lowercase()).ok_or_else(|| {
-        let what = format!("{given:?} is no length of time; give 90s, 20m, 2h or 1d");
+        let what = format!("{given:?} is not a duration; give 90s, 20m, 2h or 1d");
         ApiError::invalid_arguments(call.tool, Violation::new(field, what))
     })
 }

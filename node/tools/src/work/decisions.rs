@@ -28,7 +28,7 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
         .write_and_read(call, command, |view, reply| {
             let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
             else {
-                let message = "The open decisions, and the newest others.".to_owned();
+                let message = "Open votes, then recently closed ones.".to_owned();
                 return Ok(Ok(DecideOutput { message, decisions: list(view, room.as_ref())? }));
             };
             let Some(found) = decisions::decision(view, id)? else {
@@ -90,21 +90,21 @@ fn list(state: &impl Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> 
 fn describe(decision: &Decision) -> String {
     let Decision { id, needed, default, .. } = decision;
     if let Some(option) = &decision.decided {
-        return format!("Decision {id} is made: {option}.");
+        return format!("Vote {id} is decided: {option}.");
     }
     let (voted, until) = (decision.votes.len(), decision.until.as_deref().unwrap_or_default());
     let asked = voted.saturating_add(decision.missing.len());
     let then = if decision.state == State::Voting {
-        "a person is asked".to_owned()
+        "a person is asked to decide".to_owned()
     } else {
-        format!("{default} holds")
+        format!("the default applies: {default}")
     };
     let votes = if asked == 0 {
-        "nobody was there to vote, but a person can settle it".to_owned()
+        "nobody was online to vote, but a person can decide it".to_owned()
     } else {
         format!("{voted} of {asked} have voted, {needed} must agree")
     };
-    format!("Decision {id} is open: {votes}. At {until}, {then}.")
+    format!("Vote {id} is open: {votes}. At {until}, {then}.")
 }
 
 /// Converts a decision to the contract's type.

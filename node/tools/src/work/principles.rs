@@ -34,7 +34,9 @@ pub(crate) async fn principles(
     context
         .write_and_read(call, command.map(Command::Principle), |view, reply| {
             let mut lessons = list(view)?;
-            let mut message = "A lesson of two accepted tasks becomes a principle.".to_owned();
+            let mut message = "A lesson becomes a principle once two approved tasks have recorded \
+                               it. New agents are shown the principles."
+                .to_owned();
             if let Reply::Numbered { id } = reply {
                 lessons.retain(|lesson| lesson.id == *id);
                 message = lessons.iter().map(describe).collect();
@@ -46,10 +48,13 @@ pub(crate) async fn principles(
 
 fn describe(lesson: &Lesson) -> String {
     let standing = match lesson.rank {
-        Rank::Principle => "is a principle: new conversations are shown it",
+        Rank::Principle => "is a principle: new agents are shown it",
         Rank::Retired => "is retired, until a person pins it",
-        Rank::Lesson if lesson.tasks.len() > 1 => "stays one, since its project has 20 principles",
-        Rank::Lesson => "is noted; another task that teaches it makes it a principle",
+        Rank::Lesson if lesson.tasks.len() > 1 => {
+            "stays a lesson, because its project already has \
+             20 principles"
+        }
+        Rank::Lesson => "is recorded. It becomes a principle when a second task records it",
     };
     format!("Lesson {} {standing}.", lesson.id)
 }

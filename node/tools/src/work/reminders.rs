@@ -23,7 +23,7 @@ pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInpu
         .write_and_read(call, command.map(Command::Reminder), |view, reply| {
             let reminders = list(view, Some(caller))?;
             let Reply::Numbered { id } = reply else {
-                let message = format!("Reminders to come: {}.", reminders.len());
+                let message = format!("Pending reminders: {}.", reminders.len());
                 return Ok(Ok(RemindOutput { message, reminders }));
             };
             let message = match reminders.iter().find(|reminder| reminder.id == *id) {
@@ -31,7 +31,7 @@ pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInpu
                     format!("Reminder {id} goes to {} at {at}.", to.name)
                 }
                 None if cancel.is_some() => format!("Reminder {id} is cancelled."),
-                None => format!("Reminder {id} is sent: its time has come."),
+                None => format!("Reminder {id} was due, and has been sent."),
             };
             Ok(Ok(RemindOutput { message, reminders }))
         })

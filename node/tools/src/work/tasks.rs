@@ -83,8 +83,8 @@ pub(crate) async fn create_task(
     message.extend(changed.same_target.map(duplicate_note));
     if lacks_criteria {
         message.push_str(
-            " It has no criteria, so owner, approver, depends_on, risk, project, lease and \
-             max_tokens were ignored.",
+            " It has no acceptance criteria, so owner, approver, depends_on, risk, project, lease \
+             and max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {
@@ -244,7 +244,7 @@ async fn read_changed(
         let ConfirmedChange { id, status, updated_at, .. } = changed;
         let (status, at) = (status.word(), time::text(*updated_at));
         let text = format!(
-            "this call has changed task {id}: it is {status}, updated_at {at}; this node is too \
+            "this call has changed task {id}: it is {status}, updated_at {at}; this machine is too \
              far behind to show the rest"
         );
         errors::visible_later(&text, call.request_id, "get_task")

@@ -29,7 +29,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
                 json!({"action": "hand_in", "taskId": id, "diff": diff, "epoch": epoch}),
             )
         };
-        assert_has(&hand_in("Will do!", 1).await.unwrap_err(), "nothing shows that it is done");
+        assert_has(&hand_in("Will do!", 1).await.unwrap_err(), "the submission has no evidence");
         hand_in("+oil\n", 1).await.unwrap();
         anna(&node, &["task", "return", id, "it", "creaks"]).await;
         assert_has(&one.messages().await.concat(), "It was not accepted: it creaks");

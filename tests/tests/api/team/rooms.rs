@@ -17,7 +17,7 @@ async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     // Of two concurrent messages, the second is held because the first is unread.
     let (one, other) = tokio::join!(all[0].say("tabs"), all[1].say("blanks"));
     assert_ne!(one.is_ok(), other.is_ok());
-    assert_has(&one.and(other).unwrap_err(), "held (unread)");
+    assert_has(&one.and(other).unwrap_err(), "not posted (unread messages)");
     for round in 0..2 {
         anna(&nodes[2], &["chat", "--room", "dev", "what do you think?"]).await;
         let mut passed = 0;
@@ -47,7 +47,7 @@ async fn held_message_shows_unread_ones_and_passes_on_retry() {
     assert_eq!(one.hook_text("Stop").await, "null", "a room wakes nobody who did not ask for it");
     assert_has(&one.say("tabs").await.unwrap_err(), "#1 anna: tabs or blanks?");
     one.say("tabs").await.unwrap();
-    assert_has(&one.say(" tabs\r\n").await.unwrap_err(), "held (repeated)");
+    assert_has(&one.say(" tabs\r\n").await.unwrap_err(), "not posted (duplicate)");
     let off = json!({"action": "gates_off", "name": "dev"});
     assert_has(&one.try_call("room", off).await.unwrap_err(), "only a person");
     // The global chat has no gates until a person turns them on.
@@ -57,7 +57,7 @@ async fn held_message_shows_unread_ones_and_passes_on_retry() {
     anna(&node, &["room", "gates", "on"]).await;
     assert_has(
         &one.try_call("send_message", json!({"message": "again"})).await.unwrap_err(),
-        "held",
+        "was not posted",
     );
 }
 

@@ -92,7 +92,11 @@ async fn token_limits_apply_per_task_and_per_day() {
     .await;
 
     assert_has(&anna(&node, &["task", "limit", "100"]).await, "used up");
-    assert_has(&anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await, "used up on desk");
+    assert_has(
+        &anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await,
+        "limit is reached \
+         on desk",
+    );
     wait_for_stage(&node, "2", "ready").await;
     anna(&node, &["task", "limit", "101"]).await;
     wait_for_run(&node, "2").await;

@@ -90,7 +90,8 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
     let token = first.as_ref().filter(|it| it.get("kind") == Some(&json!("auth")));
     let token = token.and_then(|it| it.get("token")?.as_str());
     if !token.is_some_and(|token| shared.guard.is_valid_token(token)) {
-        let reason = "begin with {\"kind\": \"auth\", \"token\": the file token of the node}";
+        let reason = "begin with {\"kind\": \"auth\", \"token\": the contents of the file token in \
+                      the data folder}";
         return close(socket, CloseCode::Policy, reason).await;
     }
     let mut messages = Box::pin(messages(Arc::clone(&shared.node)));
@@ -103,7 +104,7 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
             tokio::select! {
                 message = messages.next() => match message {
                     Some(message) => break Message::text(message.to_string()),
-                    None => return close(socket, CloseCode::Away, "the node stops").await,
+                    None => return close(socket, CloseCode::Away, "the node is stopping").await,
                 },
                 _ = alive.tick() => break Message::Ping(bytes::Bytes::new()),
                 // Reading answers pings and a close.

@@ -22,7 +22,7 @@ pub(super) struct News {
     pub(super) notices: Pending,
     /// Updates from its meetings.
     pub(super) meetings: Vec<MeetingNews>,
-    /// The names of the conversations that the notices are about.
+    /// The names of the conversations that the notices and meeting updates are about.
     pub(super) names: BTreeMap<String, String>,
 }
 
@@ -32,12 +32,16 @@ impl News {
         let mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
         let notices = notices::pending(view, id, announced.notices, usize::MAX)?;
         let meetings = meetings::news(view, id, &announced.meetings)?;
+        let in_notices = notices.notices.iter().take(LISTED_MAX).map(|notice| match &notice.fact {
+            Fact::Unread { to, .. } | Fact::Deleted { to, .. } => to,
+            Fact::Turn { conversation, .. } => conversation,
+        });
+        let in_meetings = meetings.iter().take(LISTED_MAX).flat_map(|news| {
+            let with_stance = news.stances.iter().map(|stance| &stance.id);
+            with_stance.chain(&news.missing).chain(&news.meeting.ended_by)
+        });
         let mut names = BTreeMap::new();
-        for notice in notices.notices.iter().take(LISTED_MAX) {
-            let about = match &notice.fact {
-                Fact::Unread { to, .. } | Fact::Deleted { to, .. } => to,
-                Fact::Turn { conversation, .. } => conversation,
-            };
+        for about in in_notices.chain(in_meetings) {
             if let Some(row) = caller_row(view, about)? {
                 names.insert(row.id, row.name);
             }
@@ -47,7 +51,7 @@ impl News {
 
     /// Keeps only the updates from meetings.
     pub(super) fn of_meetings(self) -> Self {
-        Self { meetings: self.meetings, ..Self::default() }
+        Self { meetings: self.meetings, names: self.names, ..Self::default() }
     }
 
     /// Returns whether there is nothing new.

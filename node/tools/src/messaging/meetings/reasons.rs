@@ -17,9 +17,8 @@ const END_ADVICE: &str = "or end the meeting with the outcome as its summary (en
 pub(crate) fn uncounted(client: Client) -> Option<String> {
     (client == Client::Instance).then(|| {
         format!(
-            "This client has no hooks that say which conversation calls, and only conversations \
-             approve drafts. Set them up (nexus install), and join again from a new conversation; \
-             {END_ADVICE}."
+            "This client has no hooks that identify its session, so it cannot approve drafts. Set \
+             them up (nexus install) and join again from a new session, {END_ADVICE}."
         )
     })
 }
@@ -48,8 +47,8 @@ pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "A draft needs two approvers, {missing}: conversations with hooks that had joined as \
-         required before it was posted. Let them join (join_meeting), and post it again; \
+        "A draft needs two approvers, {missing}: people or agents with hooks that joined as \
+         required approvers before it was posted. Let them join (join_meeting) and post it again, \
          {END_ADVICE}."
     ))
 }
@@ -58,8 +57,8 @@ pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
 /// current draft.
 pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
     if !is_draft {
-        let text = "This is not the meeting's current draft, which alone is decided: post it with \
-                    draft true.";
+        let text = "Only the meeting's current draft can be decided: post this proposal with draft \
+                    true.";
         return Some(text.to_owned());
     }
     if let Some(reason) = undecidable(found) {
@@ -71,7 +70,7 @@ pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
     let mut reasons = Vec::new();
     if !objecting.is_empty() {
         let who = name_list(&objecting);
-        reasons.push(format!("{who} objects: settle it, or post another draft"));
+        reasons.push(format!("{who} objects: resolve the objection, or post another draft"));
     }
     if !waiting.is_empty() {
         reasons.push(format!("it waits for the stance of {}", name_list(&waiting)));

@@ -46,8 +46,8 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
             decision => format!("; it was the last one missing: decision {decision}"),
         };
         let text = format!(
-            "the stance on message {message_id} of meeting {meeting_id} is taken{decided}; this \
-             node is too far behind to show the state of the proposal"
+            "the stance on message {message_id} of meeting {meeting_id} was recorded{decided}; \
+             this machine is too far behind to show the state of the proposal"
         );
         errors::visible_later(&text, call.request_id, "list_meetings")
     };

@@ -98,15 +98,16 @@ pub(crate) async fn board(
     if matches!(request.what, Move::Submit(_))
         && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
     {
-        let what = "nothing shows that it is done, so it stays yours; do it, then give what you \
-                    have changed or what the tests print";
+        let what = "the submission has no evidence, so the task stays yours; finish it, then give \
+                    the changed files, a diff or the test output";
         let violation = Violation::new("files, diff, output", what);
         return Err(ApiError::invalid_arguments(call.tool, violation));
     }
     let after = context.read_after_write(call, &committed, |view| outcome(view, call, &request));
     let after = after.await?;
     if !after.includes_write {
-        let text = "it is done, but this node is too far behind to show it: look later";
+        let text = "the change was made, but this machine is too far behind to show it: check \
+                    again later";
         return Err(errors::done_but_not_visible(text, call.request_id));
     }
     after.marks.stamp(&after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?)
@@ -140,7 +141,10 @@ fn outcome(
     }
     if output.task.as_ref().is_some_and(|task| task.board.is_none()) {
         if actions::drops_text(request) {
-            output.message.push_str(" The text was not stored: it has no criteria and no history.");
+            output.message.push_str(
+                " The text was not stored: a task without acceptance criteria \
+                                     has no history.",
+            );
         }
     } else if let Some(caller) = call.known_caller()
         && matches!(request.what, Move::Submit(_) | Move::Release)

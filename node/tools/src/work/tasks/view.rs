@@ -67,7 +67,7 @@ pub fn describe(task: &Task) -> String {
             let owner = owner.unwrap_or("a new agent");
             format!("is in progress with {owner}{}", epoch.unwrap_or_default())
         }
-        Stage::Review => format!("waits for {approver} to accept it"),
+        Stage::Review => format!("waits for {approver} to approve it"),
         Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
@@ -93,7 +93,14 @@ pub(super) fn token_limit_note<'a>(
         }
     }
     let names = names.join(", ");
-    Ok(if names.is_empty() { names } else { format!(" Today's tokens are used up on {names}.") })
+    Ok(if names.is_empty() {
+        names
+    } else {
+        format!(
+            " The daily token limit is reached on \
+         {names}."
+        )
+    })
 }
 
 /// Returns a task's history, oldest first, and its latest submission.
