@@ -85,7 +85,7 @@ function counterpart(old, at, child) {
 function remove(node) {
   const fields = node.querySelectorAll ? fieldsOf(node).filter(isTyped) : [];
   const typed = fields.map((field) => field.value).filter((text) => text.trim());
-  if (typed.length > 0) say("This is gone from the page. You had typed:", typed.join("\n\n"));
+  if (typed.length > 0) say("The form is no longer on this page. You had typed:", typed.join("\n\n"));
   node.remove();
 }
 
@@ -138,7 +138,7 @@ function connect() {
     disconnect();
     const isTyping = fieldsOf(document).some(isTyped);
     if (!isTyping) location.reload();
-    else say("nexus was updated. Load the page again when you have sent what you typed.");
+    else say("nexus was updated. Reload the page after you have sent what you typed.");
   });
   source.addEventListener("signed-out", () => {
     // The browser may have signed in again in another tab.
@@ -146,7 +146,7 @@ function connect() {
       if (answer.status !== 401) return;
       disconnect();
       if (!fieldsOf(document).some(isTyped)) location.reload();
-      else say("This browser is signed out. To sign in again, type: nexus open");
+      else say("This browser is signed out. To sign in again, run: nexus open");
     });
   });
   source.onerror = () => {
@@ -196,7 +196,7 @@ async function send(form, button) {
     notice.replaceChildren(...(page.getElementById("notice")?.childNodes ?? []));
     const next = page.getElementById("live");
     if (!response.ok || !next) {
-      if (!notice.firstChild) say("That did not work: load the page again.");
+      if (!notice.firstChild) say("That did not work: reload the page.");
       if (response.status < 500) delete form.dataset.sent;
       return;
     }
@@ -214,7 +214,7 @@ async function send(form, button) {
       document.getElementById("main").focus();
     }
   } catch {
-    const text = "The node does not answer. What you typed is still here: send it again in a moment.";
+    const text = "nexus does not answer. What you typed is still here: send it again in a moment.";
     say(text).classList.add("unanswered");
   } finally {
     if (button) button.disabled = false;

@@ -65,7 +65,7 @@ pub(crate) async fn dispatch(visit: &Visit<'_>, form: &Form) -> Result<Outcome, 
 
 pub(crate) fn unknown(action: &str) -> ApiError {
     let action: String = action.chars().take(32).collect();
-    ApiError::new(ErrorCode::BadRequest, format!("this page cannot do {action:?}: load it again"))
+    ApiError::new(ErrorCode::BadRequest, format!("this page cannot do {action:?}: reload the page"))
 }
 
 /// Marks the person's messages as read, up to the last one that the page showed.
@@ -147,7 +147,7 @@ async fn submit_meeting(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), 
             let (meeting, _marks) = meetings::meeting(&visit.node().context, id).await?;
             let text = format!(
                 "Please join the meeting about \"{}\": call join_meeting with meetingId {id:?}, or \
-                 open it on the page.",
+                 open it in the web UI.",
                 meeting.topic
             );
             let to = form.get("who").trim().to_owned();

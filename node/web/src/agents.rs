@@ -38,7 +38,7 @@ const FOLDERS_MAX: usize = 12;
 
 /// The permission modes: form value and label.
 const PERMISSION_MODES: [(&str, &str); 3] =
-    [("read", "read"), ("edit", "change files in the folder"), ("full", "everything")];
+    [("read", "read"), ("edit", "edit files in the folder"), ("full", "everything")];
 
 /// `/agents`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
@@ -69,7 +69,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         div.head {
             h1 { "Agents" }
-            (ui::filter_links("Which", chosen.map_or("", AgentKind::id), &choices))
+            (ui::filter_links("Filter", chosen.map_or("", AgentKind::id), &choices))
         }
         div.tiles { @for machine in &found.machines { (machine_card(machine)) } }
         p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
@@ -78,12 +78,12 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         (active_runs(&found))
         form.search method="get" action="/agents" role="search" {
             input name="words" type="search" value=(words.as_deref().unwrap_or_default())
-                aria-label="Words in the sessions" placeholder="Search in what was said";
+                aria-label="Search sessions" placeholder="Search messages in sessions";
             button { "Search" }
         }
         @match &hits {
             Some(hits) => {
-                h2 { (ui::count(hits.len().try_into().unwrap_or(u64::MAX), "place")) }
+                h2 { (ui::count(hits.len().try_into().unwrap_or(u64::MAX), "result")) }
                 @if hits.is_empty() { p.empty { "No matches." } }
                 ul.cards {
                     @for hit in hits {
@@ -132,19 +132,19 @@ fn machine_card(machine: &AgentMachine) -> Markup {
                 p.quiet {
                     (trouble)
                     @if let Some(as_of) = &machine.as_of {
-                        ". What is shown of it is from " (ui::time(as_of))
+                        ". Its data is from " (ui::time(as_of))
                     }
                     "."
                 }
                 @if machine.is_refused {
                     form method="post" action="/agents" {
                         input type="hidden" name="machine" value=(machine.name);
-                        button name="do" value="ask" { "Ask for it there" }
+                        button name="do" value="ask" { "Request access" }
                     }
                 }
             }
             @if machine.trouble.is_none() && !machine.agents.iter().any(|agent| agent.installed) {
-                p.quiet { "Claude Code, Codex and Cursor are not installed there." }
+                p.quiet { "Claude Code, Codex and Cursor are not installed on this machine." }
             }
             (permissions::remote_access(machine))
             ul.plain {
@@ -166,7 +166,7 @@ fn version_label(agent: &Agent) -> String {
     let mut words = agent.version.split_whitespace();
     let number = words.find(|word| word.starts_with(|character: char| character.is_ascii_digit()));
     let version = match (&agent.cli, number) {
-        (None, _) => "can only be read",
+        (None, _) => "read-only",
         (Some(_), number) => number.unwrap_or(&agent.version),
     };
     match agent.running {
@@ -185,7 +185,7 @@ fn active_runs(found: &SessionList) -> Markup {
     let live: Vec<_> = live.collect();
     html! {
         @if !live.is_empty() {
-            h2 { "At work" }
+            h2 { "Running" }
             ul.cards {
                 @for (run, machine) in live {
                     li id=(run.id) {
@@ -204,7 +204,12 @@ fn active_runs(found: &SessionList) -> Markup {
 fn sessions(sessions: &[Session], here: &str) -> Markup {
     html! {
         h2 { "Sessions" }
-        @if sessions.is_empty() { p.empty { "None that you may see." } }
+        @if sessions.is_empty() {
+            p.empty {
+                "No sessions to show. Start one with New session, or request access to another "
+                "machine."
+            }
+        }
         ul.cards.dense {
             @for session in sessions.iter().filter(|session| is_shown(session)) {
                 li id=(row_id(session)) {
@@ -249,8 +254,8 @@ fn session_details(session: &Session, here: &str) -> Markup {
 /// Renders the status of a session.
 fn status(status: SessionStatus) -> Markup {
     match status {
-        SessionStatus::Running => ui::badge("good", "at work"),
-        SessionStatus::Active => ui::badge("fair", "just now"),
+        SessionStatus::Running => ui::badge("good", "working"),
+        SessionStatus::Active => ui::badge("fair", "recently active"),
         SessionStatus::Idle => html! {},
     }
 }
@@ -294,7 +299,7 @@ fn new_session_form(found: &SessionList) -> Markup {
                         @for folder in folders.iter().take(FOLDERS_MAX) { option value=(folder) {} }
                     }
                     fieldset {
-                        legend { "What it may do without asking" }
+                        legend { "Allowed without approval" }
                         @for (value, label) in PERMISSION_MODES {
                             label.box {
                                 input type="radio" name="freedom" value=(value)
@@ -303,7 +308,7 @@ fn new_session_form(found: &SessionList) -> Markup {
                             }
                         }
                     }
-                    (ui::text_field("text", "What is to be done", ""))
+                    (ui::text_field("text", "Prompt", ""))
                     div.row { button.main name="do" value="start" { "Start" } }
                 }
             }

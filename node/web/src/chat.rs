@@ -41,9 +41,9 @@ pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
             @if rooms.len() > 1 { (ui::filter_links("Rooms", name, &choices)) }
         }
         p.quiet {
-            @if named.is_none() { "Everybody on all machines reads along. " }
+            @if named.is_none() { "All agents and people can read the global chat. " }
             @for member in members { (ui::actor(member)) " · " }
-            "@name wakes somebody."
+            "Mention @name to notify an agent or person. Ctrl+Enter posts."
         }
         (messages(visit, &found, named))
         form.say #say method="post" action=(to) {
@@ -59,8 +59,8 @@ pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
             details #new {
                 summary { "New room" }
                 form.say method="post" action="/chat" {
-                    (ui::line_field("name", "Its name, such as backend", true))
-                    div.row { button name="do" value="open" { "Open" } }
+                    (ui::line_field("name", "Name, such as backend", true))
+                    div.row { button name="do" value="open" { "Create" } }
                 }
             }
         }
@@ -76,24 +76,24 @@ pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
     Ok(html! {
         details #gates {
             summary {
-                @if gates.are_on { "Gates are on" } @else { "Gates are off" }
-                @if !gates.held.is_empty() { ", and hold " (gates.held.len()) }
+                @if gates.are_on { "Loop protection is on" } @else { "Loop protection is off" }
+                @if !gates.held.is_empty() { ": " (gates.held.len()) " blocked" }
             }
             p.quiet {
-                "They hold what agents say too often, twice, without having read, or for too long "
-                "without a person. Held so far, in all rooms:"
+                "Loop protection blocks agents that post too fast, repeat a message, post before "
+                "reading, or keep replying without a person. Blocked so far, in all rooms:"
                 @for gate in Gate::ALL {
-                    " · " (gate.word()) " " (tally.get(gate.counter()).unwrap_or(&0))
+                    " · " (gates::label(gate)) " " (tally.get(gate.counter()).unwrap_or(&0))
                 }
             }
             @for (from, held) in &gates.held {
                 div.card {
                     (visit.name_of(from)) " " (ui::time(&time::text(held.at))) " "
-                    (ui::badge("fair", held.gate.word())) (ui::user_text(&held.text))
+                    (ui::badge("fair", gates::label(held.gate))) (ui::user_text(&held.text))
                 }
             }
-            @if gates.are_on { (ui::button(&to, "gates_off", "Turn them off")) }
-            @else { (ui::button(&to, "gates_on", "Turn them on")) }
+            @if gates.are_on { (ui::button(&to, "gates_off", "Turn off")) }
+            @else { (ui::button(&to, "gates_on", "Turn on")) }
         }
     })
 }
@@ -150,7 +150,7 @@ pub(crate) fn messages(
             @for message in &found.messages { (self::message(message)) }
             @for text in waiting {
                 article.message {
-                    header { "You " (ui::badge("fair", "waits on this machine")) }
+                    header { "You " (ui::badge("fair", "queued on this machine")) }
                     (ui::user_text(&text))
                 }
             }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
 use nexus_contract::mail::Receipt;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_core::caller::shown_name;
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 
@@ -50,19 +51,23 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let focus = tasks::focus(visit).await?;
     let section = ["conversations"];
     let choices = [
-        ("", link(&section), "Present"),
-        ("all", query_link(&section, &[("show", "all")]), "With those that left today"),
+        ("", link(&section), "Online"),
+        ("all", query_link(&section, &[("show", "all")]), "Include offline"),
     ];
     let body = html! {
         div.head {
-            h1 { "Conversations" }
-            (ui::filter_links("Which", if offline_too { "all" } else { "" }, &choices))
+            h1 { "Team" }
+            (ui::filter_links("Filter", if offline_too { "all" } else { "" }, &choices))
         }
-        @if agents.is_empty() { p.empty { "No conversation is there." } } @else { (table(&agents)) }
+        @if agents.is_empty() {
+            p.empty { "No agent is online. Start Claude Code or Codex, and it appears here." }
+        } @else {
+            (table(&agents))
+        }
         (focus)
         @if !people.is_empty() { h2 { "People" } (table(&people)) }
     };
-    Ok(View::new("Conversations", body))
+    Ok(View::new("Team", body))
 }
 
 fn table(peers: &[&Profile]) -> Markup {
@@ -71,7 +76,8 @@ fn table(peers: &[&Profile]) -> Markup {
             table {
                 thead {
                     tr {
-                        th { "Name" } th { "Does" } th { "Works on" } th { "Where" } th { "Active" }
+                        th { "Name" } th { "Status" } th { "Working on" } th { "Machine" }
+                        th { "Last active" }
                     }
                 }
                 tbody {
@@ -105,17 +111,17 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let messages: Vec<_> =
         direct_messages(visit).await?.into_iter().filter(|message| message.with == id).collect();
     if found.is_none() && messages.is_empty() && id != visit.person {
-        let text = format!("nobody is known as {id}, or has not been here for a day");
+        let text = format!("no agent or person {id} was online in the last day");
         return Err(ApiError::new(ErrorCode::NotFound, text));
     }
     let known = messages.last().map(|message| message.name.clone());
     let name = found.as_ref().map(|peer| peer.name.clone()).or(known);
-    let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_owned());
+    let name = shown_name(id, name.as_deref().unwrap_or_default()).to_owned();
     let (is_self, is_person) = (id == visit.person, Program::of(id) == Program::Person);
     let body = html! {
         h1 { bdi { (name) } }
         @if let Some(peer) = &found { (profile(peer)) } @else { p.quiet { code { (id) } } }
-        @if messages.is_empty() { p.empty { "You have not written to each other." } }
+        @if messages.is_empty() { p.empty { "No messages yet." } }
         @for message in &messages { (self::message(message, false, false)) }
         @if !is_self {
             form.say #say method="post" action=(link(&["conversations", id])) {
@@ -123,7 +129,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
                 div.row {
                     label.box {
                         input type="checkbox" name="expects_reply" checked[!is_person];
-                        " wants an answer"
+                        " expect a reply"
                     }
                     button.main name="do" value="send" { "Send" }
                 }
@@ -138,11 +144,11 @@ fn profile(peer: &Profile) -> Markup {
         p {
             (ui::status(peer.status)) " on " (peer.node)
             @if !peer.cwd.is_empty() { ", in " code { (peer.cwd) } }
-            ". Active " (ui::time(&peer.last_active_at)) ". "
+            ". Last active " (ui::time(&peer.last_active_at)) ". "
             (works_on(peer))
         }
         @if peer.status == Status::Offline {
-            p.quiet { "It gets messages when somebody resumes it." }
+            p.quiet { "Offline. Messages are delivered when it is back." }
         }
     }
 }
@@ -161,15 +167,15 @@ pub(crate) fn message(message: &DirectMessageView, answers: bool, stays: bool) -
             }
             @match &message.text {
                 Some(text) => (ui::user_text(text)),
-                None => p.quiet { "Its text was deleted a day after it was read." },
+                None => p.quiet { "The text was deleted a day after it was read." },
             }
             @if message.is_received() && message.with != nexus_domain::chat::CLUSTER {
                 details open[answers] {
-                    summary { "Answer" }
+                    summary { "Reply" }
                     form.say method="post" action=(link(&["conversations", &message.with])) {
                         input type="hidden" name="message" value=(message.id);
                         @if stays { input type="hidden" name="stays" value="yes"; }
-                        (ui::text_field("text", &format!("Answer to {}", message.name), ""))
+                        (ui::text_field("text", &format!("Reply to {}", message.name), ""))
                         div.row { button.main name="do" value="reply" { "Send" } }
                     }
                 }
@@ -182,13 +188,13 @@ pub(crate) fn message(message: &DirectMessageView, answers: bool, stays: bool) -
 fn delivery_status(message: &DirectMessageView) -> Markup {
     match &message.direction {
         Direction::Received { is_unread: true } => ui::badge("fair", "new"),
-        Direction::Received { .. } if message.is_open => ui::badge("fair", "wants an answer"),
+        Direction::Received { .. } if message.is_open => ui::badge("fair", "expects a reply"),
         Direction::Received { .. } => html! {},
         Direction::Sent { state, note } => {
             let (class, word) = match state {
-                Receipt::Queued => ("fair", "waits on this machine"),
-                Receipt::Expired => ("bad", "was not sent in time"),
-                Receipt::Refused => ("bad", "was refused"),
+                Receipt::Queued => ("fair", "queued on this machine"),
+                Receipt::Expired => ("bad", "expired"),
+                Receipt::Refused => ("bad", "refused"),
                 Receipt::Accepted => ("away", "in the inbox"),
                 Receipt::Announced => ("away", "first line shown"),
                 Receipt::Taken => ("away", "fetched"),

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::decisions::{Decide, DecideInput, Decision, State};
+use nexus_node_core::caller::shown_name;
 
 use crate::address::Form;
 use crate::layout::View;
@@ -15,25 +16,29 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (found, principles) =
         tokio::try_join!(visit.query::<Decide>(&all), principles::list(visit))?;
     let body = html! {
-        h1 { "Decisions" }
+        h1 { "Votes" }
         details #new {
-            summary { "New question" }
+            summary { "New vote" }
             form.say method="post" action="/decisions" {
                 (ui::line_field("question", "Question", true))
-                (ui::text_field("options", "Options, one a line; the first is the default", ""))
+                (ui::text_field("options", "Options (one per line; the first is the default)", ""))
                 div.fields {
                     (ui::line_field("room", "Room (empty: everybody votes)", false))
                     (ui::line_field("within", "Time to vote (empty: 5m)", false))
-                    (ui::line_field("percent", "Per cent who must agree (empty: 51)", false))
+                    (ui::line_field("percent", "Percent who must agree (empty: 51)", false))
                 }
-                div.row { button.main name="do" value="open" { "Ask" } }
+                div.row { button.main name="do" value="open" { "Start the vote" } }
             }
         }
-        @if found.decisions.is_empty() { p.empty { "Nothing was asked yet." } }
+        @if found.decisions.is_empty() {
+            p.empty {
+                "No votes yet. Use New vote to ask agents and people to choose an option."
+            }
+        }
         @for decision in &found.decisions { (card(visit, decision, "")) }
         (principles)
     };
-    Ok(View::new("Decisions", body))
+    Ok(View::new("Votes", body))
 }
 
 /// Renders the decisions that wait for the person.
@@ -41,7 +46,7 @@ pub(crate) fn waiting(visit: &Visit<'_>, decisions: &[Decision]) -> Markup {
     html! {
         @if !decisions.is_empty() {
             section #to-settle aria-labelledby="decisions" {
-                h2 #decisions { "Decisions" }
+                h2 #decisions { "Votes" }
                 @for decision in decisions { (card(visit, decision, "yes")) }
             }
         }
@@ -79,8 +84,8 @@ fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
             @if decision.state == State::Decided {
                 details {
                     summary { (label) }
-                    (ui::line_field("text", "The new evidence", true))
-                    button { "Ask again" }
+                    (ui::line_field("text", "New evidence", true))
+                    button { "Vote again" }
                 }
             } @else {
                 div.row {
@@ -98,13 +103,13 @@ fn status_line(decision: &Decision) -> Markup {
     let until = ui::time(decision.until.as_deref().unwrap_or_default());
     html! {
         @if let Some((option, by)) = decision.decided.as_ref().zip(decision.decided_by.as_ref()) {
-            (ui::badge("good", "decided")) " by " (by) ": " b { bdi { (option) } }
+            (ui::badge("good", "decided")) " by " (shown_name(by, by)) ": " b { bdi { (option) } }
         } @else if decision.state == State::Voting {
             (ui::badge("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
             @for who in &decision.missing { " · " (ui::actor(who)) " has not voted" }
         } @else {
-            (ui::badge("bad", "needs a person")) " by " (until) ", else "
-            b { bdi { (decision.default) } } " holds"
+            (ui::badge("bad", "needs a person")) " by " (until) ", or the default "
+            b { bdi { (decision.default) } } " applies"
         }
     }
 }

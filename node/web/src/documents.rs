@@ -47,7 +47,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         @if found.docs.is_empty() {
-            p.empty { "No documents yet." }
+            p.empty { "No documents yet. Use New document to write one that all agents can read." }
         }
         ul.cards {
             @for document in &found.docs {
@@ -73,7 +73,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             summary { "New document" }
             form.say method="post" action="/documents" {
                 (ui::line_field("title", "Title", true))
-                (ui::line_field("name", "Name in links, which stays (a-z 0-9 . _ -)", true))
+                (ui::line_field("name", "Id (a-z 0-9 . _ -; cannot be changed later)", true))
                 label { span { "Text (Markdown)" } textarea name="text" rows="8" dir="auto" {} }
                 div.row { button.main name="do" value="create" { "Create" } }
             }

@@ -76,7 +76,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         // The form may have been submitted twice.
         Ok(there) if there.content != form.get("text") => {
             let title = there.entry.title;
-            let text = format!("{id} is the name of a document already: {title}");
+            let text = format!("a document with the id {id} already exists: {title}");
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
         Err(error) if error.code != ErrorCode::NotFound => Err(error),
@@ -150,10 +150,10 @@ fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
 fn conflict_notice(visit: &Visit<'_>, conflict: &Revision) -> Markup {
     html! {
         p.bad role="alert" {
-            (visit.name_of(&conflict.by)) " has changed this at " (ui::time(&conflict.at))
-            ", after you began, and nothing was saved. This is your text: take over what is new in "
-            "the other one, then save it."
+            (visit.name_of(&conflict.by)) " changed this at " (ui::time(&conflict.at))
+            ", while you were editing, so nothing was saved. Merge the changes from "
+            "the saved version into your text, then save again."
         }
-        details open { summary { "The other text" } pre { (conflict.content) } }
+        details open { summary { "Saved version" } pre { (conflict.content) } }
     }
 }

@@ -18,32 +18,32 @@ pub(crate) fn render(error: &ApiError, address: &Address) -> Markup {
 /// Returns the label of the form control from which a page fills a tool's argument.
 fn label(page: &[&str], field: &str) -> Option<&'static str> {
     Some(match (page, field) {
-        (["tasks"], "title") => "What is to be done",
+        (["tasks"], "title") => "Title",
         (["tasks"], "text") => "Details",
-        (["tasks"], "criteria") => "Accepted when",
-        (["tasks"], "owner") => "For whom",
-        (["tasks"], "approver") => "Who accepts it",
+        (["tasks"], "criteria") => "Acceptance criteria",
+        (["tasks"], "owner") => "Assignee",
+        (["tasks"], "approver") => "Approver",
         (["tasks"], "project") => "Project",
-        (["tasks"], "source_meeting_id" | "room") => "Only for members of the room",
-        (["tasks"], "depends_on") => "After the tasks",
-        (["tasks"], "max_tokens" | "tokens") => "Ask me after so many tokens",
-        (["tasks", _], "owner") => "To whom",
+        (["tasks"], "source_meeting_id" | "room") => "Room",
+        (["tasks"], "depends_on") => "Depends on",
+        (["tasks"], "max_tokens" | "tokens") => "Token limit",
+        (["tasks", _], "owner") => "Assignee",
         (["tasks", _], "output" | "result_uri" | "error_message") => "Result",
-        (["tasks", _], "max_tokens" | "tokens") => "New limit",
+        (["tasks", _], "max_tokens" | "tokens") => "New token limit",
         (["chat" | "meetings", ..], "message") | (["conversations", _], "text") => "Message",
-        (["meetings"], "topic") => "Start a meeting about",
-        (["meetings", _], "summary") => "What came out of it",
-        (["meetings", _], "note") => "Why",
-        (["meetings", _], "to") => "Whom",
+        (["meetings"], "topic") => "Topic",
+        (["meetings", _], "summary") => "Outcome",
+        (["meetings", _], "note") => "Reason",
+        (["meetings", _], "to") => "Agent or person",
         (["decisions"], "question") => "Question",
         (["decisions"], "options") => "Options",
         (["decisions"], "room") => "Room",
         (["decisions"], "within") => "Time to vote",
-        (["decisions"], "percent") => "Per cent who must agree",
-        (["documents"], "docId") => "Name in links",
+        (["decisions"], "percent") => "Percent who must agree",
+        (["documents"], "docId") => "Id",
         (["documents", ..], "title") => "Title",
         (["documents", ..], "content") => "Text",
-        (["agents"], "seconds") => "For how long",
+        (["agents"], "seconds") => "Duration",
         (["agents"], "folders") => "Only in these folders",
         _ => return None,
     })
@@ -85,9 +85,9 @@ fn listing(of: Listing) -> Option<(&'static str, &'static str)> {
     Some(match of {
         Listing::Tasks | Listing::BoardTasks => ("tasks", "All tasks"),
         Listing::Peers | Listing::AllPeers | Listing::ReceivedMessages | Listing::SentMessages => {
-            ("conversations", "All conversations")
+            ("conversations", "All agents and people")
         }
-        Listing::Decisions | Listing::Lessons => ("decisions", "All decisions and principles"),
+        Listing::Decisions | Listing::Lessons => ("decisions", "All votes and principles"),
         Listing::Rooms => ("chat", "All rooms"),
         Listing::Meetings | Listing::Proposals => ("meetings", "All meetings"),
         Listing::Documents => ("documents", "All documents"),
@@ -118,9 +118,9 @@ mod tests {
         insta::assert_snapshot!(lines.replace(" <a", "\n    <a"), @r#"
         <p class="bad">Task 7 does not exist</p>
           <p class="quiet"><a href="/tasks">All tasks</a></p>
-        <p class="bad">After the tasks: board task 9 does not exist</p>
+        <p class="bad">Depends on: board task 9 does not exist</p>
           <p class="quiet"><a href="/tasks">All tasks</a></p>
-        <p class="bad">Accepted when: is empty; What is to be done: is missing</p>
+        <p class="bad">Acceptance criteria: is empty; Title: is missing</p>
         <p class="bad">You may not steer the agents of desk</p>
           <p class="quiet">On that machine, open Agents and allow laptop to steer.</p>
         <p class="bad">No answer came in time</p>

@@ -3,6 +3,7 @@
 use maud::html;
 use nexus_contract::events::{ListEvents, ListEventsInput};
 use nexus_contract::{ApiError, limits};
+use nexus_node_core::caller::display_name;
 
 use crate::address::query_link;
 use crate::layout::View;
@@ -25,21 +26,32 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         div.head {
             h1 { "Events" }
             @if let Some(action) = &action {
-                p { "Only " b { (action) } ". " a href="/events" { "All" } }
+                p { "Only " b { (label(action)) } ". " a href="/events" { "All" } }
             }
         }
-        @if found.events.is_empty() { p.empty { "Nothing has happened." } }
+        @if found.events.is_empty() {
+            p.empty {
+                "No events yet. Changes to machines, permissions, meetings and documents appear "
+                "here."
+            }
+        }
         div.wide {
             table {
-                thead { tr { th { "When" } th { "What" } th { "Who" } th { "Whom or what" } } }
+                thead { tr { th { "Time" } th { "Event" } th { "By" } th { "Details" } } }
                 tbody {
                     @for event in &found.events {
                         tr {
                             td { (ui::time(&event.timestamp)) }
-                            td { a href=(only(&event.action)) { (event.action) } }
+                            td {
+                                a href=(only(&event.action)) title=(event.action) {
+                                    (label(&event.action))
+                                }
+                            }
                             td { (visit.name_of(&event.actor)) }
                             td {
-                                @if let Some(target) = &event.target { bdi { (target) } }
+                                @if let Some(target) = &event.target {
+                                    bdi { (display_name(&visit.node().context, target)) }
+                                }
                                 @if let Some(detail) = &event.detail { " " bdi.quiet { (detail) } }
                             }
                         }
@@ -50,4 +62,59 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if is_full { p { a href=(query_link(&["events"], &all)) { "More" } } }
     };
     Ok(View::new("Events", body))
+}
+
+/// Describes an event's action for people. An unknown action is shown as it is.
+fn label(action: &str) -> &str {
+    match action {
+        "agents.allow" => "Permission granted",
+        "agents.deny" => "Permission revoked",
+        "agents.expire" => "Permission expired",
+        "approval.ask" => "Approval requested",
+        "approval.answer" => "Approval answered",
+        "approval.close" => "Approval closed",
+        "approval.expire" => "Approval expired",
+        "board.limit" => "Token limit changed",
+        "board.offer" => "Worker changed",
+        "cluster.authority" => "Certificate authority replaced",
+        "cluster.found" => "Cluster created",
+        "cluster.quota" => "Storage quota changed",
+        "cluster.restore" => "Cluster restored",
+        "cluster.timing" => "Network timing changed",
+        "cluster.upgrade" => "Data format upgraded",
+        "conversation.move" => "Agent changed machine",
+        "doc.delete" => "Document deleted",
+        "doc.sync" => "Document saved",
+        "invite.burn" => "Invite blocked",
+        "invite.open" => "Invite created",
+        "invite.withdraw" => "Invite revoked",
+        "maintenance.clear" => "Global chat cleared",
+        "maintenance.prune" => "Old messages deleted",
+        "meeting.archive" => "Meeting archived",
+        "meeting.end" => "Meeting ended",
+        "meeting.join" => "Joined a meeting or room",
+        "meeting.leave" => "Left a meeting or room",
+        "meeting.remove" => "Meeting deleted",
+        "meeting.reopen" => "Meeting reopened",
+        "meeting.start" => "Meeting or room created",
+        "node.demote" => "Machine stopped counting towards the majority",
+        "node.join" => "Machine joined",
+        "node.promote" => "Machine counts towards the majority",
+        "node.remove" => "Machine removed",
+        "node.signer" => "Machine can admit others",
+        "principle.adopt" => "Principle adopted",
+        "principle.retire" => "Principle retired",
+        "project.asset" => "File uploaded",
+        "project.asset_delete" => "File deleted",
+        "project.delete" => "Project deleted",
+        "project.rename" => "Project renamed",
+        "project.sync" => "Project saved",
+        "project.update" => "Project updated",
+        "room.gates" => "Loop protection changed",
+        "run.begin" => "Run started",
+        "run.end" => "Run ended",
+        "session.move" => "Session moved",
+        "strategy.update" => "Strategy saved",
+        other => other,
+    }
 }

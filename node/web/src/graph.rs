@@ -49,7 +49,7 @@ pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
         @if nodes.len() > positions.len() {
             p.quiet {
                 (positions.len()) " of " (nodes.len())
-                " projects are drawn: those that are closest."
+                " projects are drawn, the most closely related first."
             }
         }
     }

@@ -61,17 +61,21 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let cluster = machines::health_summary(visit).await;
     let last_unread = items.messages.iter().rfind(|message| message.is_unread());
     let body = html! {
-        h1 { "Needs you" }
-        @if items.count() == 0 { p.empty { "Nothing waits for you." } }
+        h1 { "Inbox" }
+        @if items.count() == 0 {
+            p.empty {
+                "Your inbox is empty. Messages, approval requests and reviews appear here."
+            }
+        }
         @if !approvals.is_empty() {
             section #to-approve aria-labelledby="approvals" {
-                h2 #approvals { "Agents ask" }
+                h2 #approvals { "Approval requests" }
                 @for approval in &approvals { (agents::approval_card(approval)) }
             }
         }
         @if !items.pending.access_requests.is_empty() {
             section #to-let-in aria-labelledby="guests" {
-                h2 #guests { "Who may come in" }
+                h2 #guests { "Access requests" }
                 @for request in &items.pending.access_requests {
                     (agents::access_request(request, None))
                 }
@@ -95,7 +99,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         @if !drafts.is_empty() {
             section #to-decide aria-labelledby="drafts" {
-                h2 #drafts { "Drafts to agree on" }
+                h2 #drafts { "Drafts to approve" }
                 @for draft in drafts { (draft) }
             }
         }
@@ -108,12 +112,12 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         (decisions::waiting(visit, &items.pending.decisions))
         (resolved)
         section #here aria-labelledby="there" {
-            h2 #there { "Who is there" }
+            h2 #there { "Online" }
             (online_list(&online))
             p.quiet { (cluster) " " a href=(link(&["machines"])) { "Machines" } }
         }
     };
-    Ok(View::new("Needs you", body))
+    Ok(View::new("Inbox", body))
 }
 
 fn online_list(online: &[Profile]) -> Markup {
@@ -133,14 +137,14 @@ fn online_list(online: &[Profile]) -> Markup {
     html! {
         @if agents.is_empty() {
             p {
-                "No conversation yet. To connect Claude Code, Codex and Cursor here, type "
-                code { "nexus install" } ", and start one of them."
+                "No agent is online. To connect Claude Code, Codex and Cursor, run "
+                code { "nexus setup" } ", then start one of them."
             }
         } @else {
             p {
-                (agents.len()) @if agents.len() == 1 { " conversation" } @else { " conversations" }
+                (agents.len()) @if agents.len() == 1 { " agent" } @else { " agents" }
                 ", " (working) " working: " (names(&agents)) " "
-                a href=(link(&["conversations"])) { "What they do" }
+                a href=(link(&["conversations"])) { "Show the team" }
             }
         }
         @if !people.is_empty() { p { "People: " (names(&people)) } }

@@ -114,15 +114,15 @@ fn warnings(visit: &Visit<'_>) -> Markup {
     html! {
         @if let Some(reason) = reason {
             div.card.bad role="alert" {
-                p { b { "Nothing can be written now, but messages wait here and are sent later." } }
+                p { b { "Changes cannot be saved right now. Messages are queued and sent later." } }
                 p { (reason.to_string()) }
             }
         }
         @if let Some(as_of) = stale {
             p.card.fair {
-                "This page is as this machine knew it"
+                "This page may be out of date. Last update"
                 @if ui::is_time(&as_of) { " at " (ui::time(&as_of)) }
-                @else { "; how long ago is " (as_of) }
+                @else { ": " (as_of) }
                 "."
             }
         }
@@ -134,7 +134,7 @@ pub(crate) async fn error_page(visit: &Visit<'_>, error: &ApiError) -> Document 
     let body = html! {
         h1 { "That did not work" }
         (crate::error::render(error, visit.address))
-        p { a href="/" { "What needs you" } }
+        p { a href="/" { "Back to the Inbox" } }
     };
     page(visit, View::new("That did not work", body), None).await
 }
@@ -147,9 +147,9 @@ pub(crate) fn signed_out(node: &str, had_link: bool) -> Document {
         &html! {
             main #main.stranger {
                 h1 { "nexus" }
-                @if had_link { p { b { "This link was used already, or is too old." } } }
-            p { "This page is for the people who work with " b { (node) } "." }
-                p { "To open it, type there:" }
+                @if had_link { p { b { "This link has expired or was already used." } } }
+            p { "You are not signed in to nexus on " b { (node) } "." }
+                p { "To sign in, run this on that machine:" }
                 pre { "nexus open" }
                 p.quiet { "Or, for a phone: " code { "nexus open --phone" } }
             }

@@ -62,13 +62,13 @@ use visit::Visit;
 
 /// The sections in navigation order: first path segment, and title.
 const SECTIONS: [(&str, &str); 11] = [
-    ("", "Needs you"),
+    ("", "Inbox"),
     ("agents", "Agents"),
-    ("conversations", "Conversations"),
+    ("conversations", "Team"),
     ("chat", "Chat"),
     ("meetings", "Meetings"),
     ("tasks", "Tasks"),
-    ("decisions", "Decisions"),
+    ("decisions", "Votes"),
     ("documents", "Documents"),
     ("projects", "Projects"),
     ("machines", "Machines"),
@@ -209,7 +209,8 @@ async fn submit(
     let shown_to = form.optional("as").filter(|person| *person != browser.person);
     let outcome = match web.api.limiter.take(&browser.person, visit.client()) {
         Ok(()) if shown_to.is_some() => {
-            let text = format!("this browser is {}'s by now: load the page again", visit.name());
+            let text =
+                format!("this browser is now signed in as {}: reload the page", visit.name());
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
         Ok(()) => actions::dispatch(&visit, &form).await,

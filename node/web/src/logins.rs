@@ -44,7 +44,8 @@ impl WebUi {
             self.browsers.create_link(person, phone, created_by).ok_or_else(signed_out)?;
         let (url, certificate) = if phone {
             let listener = self.phones.open(self).await.map_err(|error| {
-                let text = format!("phones cannot be served: {}", nexus_rt::error_chain(&error));
+                let text =
+                    format!("cannot serve the web UI to phones: {}", nexus_rt::error_chain(&error));
                 ApiError::new(ErrorCode::Conflict, text)
             })?;
             (listener.url, Some(listener.certificate))
@@ -84,7 +85,7 @@ impl WebUi {
                     let mut all = invites::list(cluster).await?.invites.into_iter();
                     let joined = all.find(|invite| invite.id == id).and_then(|it| it.joined);
                     report.extend(joined.map(|name| {
-                        format!("{name} joined with invite {id} and is still a member.")
+                        format!("{name} joined with invite {id} and is still in the cluster.")
                     }));
                 }
             }
@@ -110,7 +111,7 @@ impl WebUi {
 }
 
 fn signed_out() -> ApiError {
-    ApiError::new(ErrorCode::Unauthorized, "this browser is signed out: type `nexus open`")
+    ApiError::new(ErrorCode::Unauthorized, "this browser is signed out: run `nexus open`")
 }
 
 /// `GET /api/browsers`.
@@ -123,7 +124,7 @@ pub(super) async fn revoke(
     State(web): State<Arc<WebUi>>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
-    let id = path_segment(id, "browser's id")?;
+    let id = path_segment(id, "browser id")?;
     let revoked = web.browsers.revoke(&id);
     if revoked.is_empty() {
         let text = format!("browser {id} is not signed in; `nexus open list` shows those that are");
@@ -133,8 +134,8 @@ pub(super) async fn revoke(
     let withdrawn = web.withdraw_revoked_invites().await.map_err(|error| {
         web.withdraw_revoked_invites_later();
         error.wrap(format!(
-            "browser {id} is revoked, but its invites are not withdrawn yet; the node keeps \
-             trying: {error}"
+            "browser {id} is revoked, but its invites are not revoked yet; the node keeps trying: \
+             {error}"
         ))
     });
     saved?;

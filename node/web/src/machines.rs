@@ -41,25 +41,26 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         (members(&cluster))
         @if !other_warnings(&cluster).is_empty() {
-            h2 { "To know" }
+            h2 { "Warnings" }
             ul { @for warning in other_warnings(&cluster) { li { (warning) } } }
         }
         h2 { "Add a machine" }
         @if cluster.members.len() < 3 {
-            p.quiet { "With three machines that may vote, any one of them can fail." }
+            p.quiet { "If three machines count towards the majority, any one can go offline." }
         }
         form.say method="post" action="/machines" {
             label.box {
-                input type="checkbox" name="voter" checked; " it may vote, once it keeps up"
+                input type="checkbox" name="voter" checked;
+                " count it towards the majority once it has caught up"
             }
-            div.row { button.main name="do" value="invite" { "Make an invite" } }
+            div.row { button.main name="do" value="invite" { "Create an invite" } }
         }
         (open_invites(&invites))
         h2 { "On your phone" }
         p.quiet {
-            "These pages are then served in your network, too, as long as a phone is let in."
+            "The web UI is served on your local network while a phone is signed in."
         }
-        (ui::button("/machines", "phone", "Show a code for a phone"))
+        (ui::button("/machines", "phone", "Show a QR code"))
     };
     Ok(View::new("Machines", body))
 }
@@ -75,7 +76,8 @@ fn members(cluster: &ClusterView) -> Markup {
             table {
                 thead {
                     tr {
-                        th { "Name" } th { "State" } th { "Since" } th { "Part" } th { "Version" }
+                        th { "Name" } th { "Status" } th { "Since" } th { "Majority" }
+                        th { "Version" }
                         th { "Addresses" } th { span.unseen { "Removal" } }
                     }
                 }
@@ -84,7 +86,9 @@ fn members(cluster: &ClusterView) -> Markup {
                         tr id=(format!("machine-{}", member.id)) {
                             th scope="row" {
                                 (member.name)
-                                @if member.name == cluster.node { " " span.quiet { "(this one)" } }
+                                @if member.name == cluster.node {
+                                    " " span.quiet { "(this machine)" }
+                                }
                             }
                             td { (state(member)) }
                             td { @if let Some(since) = &member.since { (ui::time(since)) } }
@@ -107,10 +111,10 @@ fn state(member: &MemberView) -> Markup {
     let behind = member.lag.filter(|lag| *lag > 0);
     html! {
         @match member.state {
-            MemberState::Up => (ui::badge("good", "awake")),
+            MemberState::Up => (ui::badge("good", "online")),
             MemberState::Asleep => (ui::badge("away", "asleep")),
-            MemberState::Down => (ui::badge("bad", "does not answer")),
-            MemberState::Joining => (ui::badge("fair", "is joining")),
+            MemberState::Down => (ui::badge("bad", "offline")),
+            MemberState::Joining => (ui::badge("fair", "joining")),
         }
         @if let Some(lag) = behind { " " span.quiet { (lag) " changes behind" } }
     }
@@ -118,9 +122,11 @@ fn state(member: &MemberView) -> Markup {
 
 fn role(member: &MemberView, cluster: &ClusterView) -> &'static str {
     match member.role {
-        Role::Voter if cluster.leader.as_ref() == Some(&member.name) => "leads",
-        Role::Voter => "votes",
-        Role::Learner => "keeps a copy",
+        Role::Voter if cluster.leader.as_ref() == Some(&member.name) => {
+            "counts (coordinates writes)"
+        }
+        Role::Voter => "counts",
+        Role::Learner => "does not count",
     }
 }
 
@@ -129,7 +135,7 @@ fn remove_form(member: &MemberView) -> Markup {
         details {
             summary { "Remove" }
             form method="post" action="/machines" {
-                p { "It leaves the cluster for good; its own copy stays on its disk." }
+                p { "The machine leaves the cluster permanently. Its data stays on its disk." }
                 input type="hidden" name="name" value=(member.name);
                 button.bad name="do" value="remove" { "Remove " (member.name) }
             }
@@ -149,7 +155,7 @@ fn open_invites(list: &InviteList) -> Markup {
                         code { (invite.id) } ", until " (ui::time(&invite.expires_at)) " "
                         form.inline method="post" action="/machines" {
                             input type="hidden" name="id" value=(invite.id);
-                            button name="do" value="withdraw" { "Withdraw" }
+                            button name="do" value="withdraw" { "Revoke" }
                         }
                     }
                 }
@@ -164,13 +170,13 @@ pub(crate) fn invitation(invite: &NewInvite) -> Markup {
         @if let Some(whole) = &invite.line {
             h2 { "On a machine without nexus" }
             (copyable(whole))
-            p.quiet { "It fetches the program from here, and joins." }
+            p.quiet { "This downloads the binary from this machine and joins the cluster." }
         }
         h2 { "On a machine that has nexus" }
         (copyable(&invite.command))
-        p { "If that does not find this machine (some networks carry no multicast):" }
+        p { "If that does not find this machine (some networks block multicast):" }
         (copyable(&invite.seed_command))
-        p.quiet { "The code lets one machine join, until " (ui::time(&invite.expires_at)) "." }
+        p.quiet { "The invite code works once, until " (ui::time(&invite.expires_at)) "." }
     }
 }
 

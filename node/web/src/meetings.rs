@@ -39,8 +39,12 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     ];
     let last = found.meetings.last().filter(|_| found.more);
     let body = html! {
-        div.head { h1 { "Meetings" } (ui::filter_links("Which", wanted, &choices)) }
-        @if found.meetings.is_empty() { p.empty { "No meetings." } }
+        div.head { h1 { "Meetings" } (ui::filter_links("Filter", wanted, &choices)) }
+        @if found.meetings.is_empty() {
+            p.empty {
+                "No meetings yet. Start one below to discuss a topic and agree on a draft."
+            }
+        }
         ul.cards {
             @for meeting in &found.meetings {
                 li id=(meeting.id) {
@@ -60,7 +64,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             p { a href=(query_link(&section, &earlier)) { "Earlier meetings" } }
         }
         form.say #start method="post" action="/meetings" {
-            (ui::line_field("topic", "Start a meeting about", true))
+            (ui::line_field("topic", "Topic of a new meeting", true))
             div.row { button.main name="do" value="start" { "Start" } }
         }
     };
@@ -94,7 +98,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let body = html! {
         h1 { bdi { (meeting.topic) } }
         p {
-            (status_badge(&meeting)) ", begun " (ui::time(&meeting.start_time))
+            (status_badge(&meeting)) ", started " (ui::time(&meeting.start_time))
             @if let Some(end) = &meeting.end_time { ", ended " (ui::time(end)) }
         }
         (members(&meeting))
@@ -107,7 +111,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
             form.say #say method="post" action=(to) {
                 (ui::text_field("text", "Message to the meeting", ""))
                 div.row {
-                    label.box { input type="checkbox" name="draft"; " as a draft to agree on" }
+                    label.box { input type="checkbox" name="draft"; " as a draft for approval" }
                     button.main name="do" value="say" { "Post" }
                 }
             }
@@ -146,10 +150,10 @@ async fn invite_form(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<M
     Ok(html! {
         @if !names.is_empty() {
             details #guests {
-                summary { "Ask somebody to join" }
+                summary { "Invite to the meeting" }
                 form.say method="post" action=(to) {
-                    (ui::name_field("who", "Whom", &names))
-                    div.row { button.main name="do" value="ask" { "Ask" } }
+                    (ui::name_field("who", "Agent or person", &names))
+                    div.row { button.main name="do" value="ask" { "Invite" } }
                 }
             }
         }
@@ -163,12 +167,12 @@ fn actions(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
             @match meeting.status {
                 MeetingStatus::Active => {
                     @if is_member { (ui::button(to, "leave", "Leave")) }
-                    @else { (ui::button(to, "join", "Join, to speak and to approve")) }
+                    @else { (ui::button(to, "join", "Join to post and approve")) }
                     details {
                         summary { "End the meeting" }
                         form.say method="post" action=(to) {
-                            (ui::text_field("summary", "What came out of it", ""))
-                            div.row { button name="do" value="end" { "End it for all" } }
+                            (ui::text_field("summary", "Outcome", ""))
+                            div.row { button name="do" value="end" { "End for everyone" } }
                         }
                     }
                 }
@@ -226,7 +230,7 @@ pub(crate) async fn draft(
                         form.say method="post" action=(to) {
                             input type="hidden" name="message" value=(draft.message_id);
                             @if with_topic { input type="hidden" name="stays" value="yes"; }
-                            (ui::text_field("note", "Why", ""))
+                            (ui::text_field("note", "Reason", ""))
                             div.row { button name="do" value="object" { "Object" } }
                         }
                     }
@@ -256,7 +260,7 @@ fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
             (remarks("objects", &approvals.objections))
             (remarks("has doubts", &approvals.reservations))
             @for id in &approvals.waiting {
-                li { (ui::name(id, &name(id))) " " (ui::badge("away", "has not said")) }
+                li { (ui::name(id, &name(id))) " " (ui::badge("away", "has not responded")) }
             }
         }
         // Otherwise the list says it.

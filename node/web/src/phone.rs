@@ -19,10 +19,10 @@ pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
     let side = code.width() + 2 * MARGIN;
     Ok(html! {
         h2 { "On your phone" }
-        svg.code viewBox=(format!("0 0 {side} {side}")) role="img" aria-label="The link" {
+        svg.code viewBox=(format!("0 0 {side} {side}")) role="img" aria-label="QR code" {
             path d=(svg_path(&code)) {}
         }
-        p { "Photograph this with a phone that is in the same network." }
+        p { "Scan this QR code with a phone on the same network." }
         (warning(link))
         p.quiet { "The link works once, until " (ui::time(&link.expires_at)) "." }
     })
@@ -32,12 +32,12 @@ pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
 fn warning(link: &BrowserLink) -> Markup {
     html! {
         p {
-            "It will warn once that it does not know this machine: your cluster vouches for it, "
-            "and no public authority. Choose “Advanced” or “Show details”, then go on."
+            "The phone warns once about the certificate, because your cluster signed it and not "
+            "a public authority. Choose “Advanced” or “Show details”, then continue."
         }
         @if let Some(certificate) = &link.certificate {
             details {
-                summary { "To be sure that it is this machine" }
+                summary { "Verify the certificate" }
                 p { "The certificate that the phone shows has this SHA-256 fingerprint:" }
                 p { code { (certificate) } }
             }

@@ -80,7 +80,8 @@ impl PhoneServer {
         let certificate = fingerprint(&self.handshaker.identity().await?);
         let address = interfaces::advertised()?;
         let ip = address.iter().find(|address| address.is_ipv4()).or(address.first());
-        let ip = ip.ok_or_else(|| io::Error::other("this machine is in no network"))?;
+        let ip =
+            ip.ok_or_else(|| io::Error::other("this machine is not connected to a network"))?;
         let port = self.serve(web).await?;
         Ok(PhoneEndpoint { url: format!("https://{}", SocketAddr::new(*ip, port)), certificate })
     }

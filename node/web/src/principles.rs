@@ -15,12 +15,15 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     Ok(html! {
         section #principles {
             h2 { "Principles" }
-            p.quiet { "What two accepted tasks have taught is shown to new conversations." }
+            p.quiet {
+                "Agents record lessons from their tasks, such as “Run the migrations first”. A "
+                "lesson that two approved tasks record becomes a principle, which new agents see."
+            }
             @for lesson in &lessons {
                 @let (class, word, action, label) = match lesson.rank {
                     Rank::Principle => ("good", "principle", "retire", "Retire"),
                     Rank::Lesson => ("fair", "lesson", "pin", "Make it a principle"),
-                    Rank::Retired => ("away", "retired", "pin", "Bring it back"),
+                    Rank::Retired => ("away", "retired", "pin", "Restore"),
                 };
                 form.card id={ "lesson-" (lesson.id) } method="post" action="/decisions" {
                     input type="hidden" name="lesson" value=(lesson.id);

@@ -31,7 +31,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if found.results.is_empty() {
             p.empty {
                 @if query.is_empty() {
-                    "No projects. Conversations add them with sync_project_assets."
+                    "No projects yet. Ask an agent to add one with the tool sync_project_assets."
                 } @else {
                     "No project has " b { bdi { (query) } } " in its id, name or description."
                 }
@@ -47,7 +47,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         @if is_full {
-            p.quiet { "These are the first " (limits::SEARCH_MAX) ": find the others by a word." }
+            p.quiet { "These are the first " (limits::SEARCH_MAX) ". Search to find the others." }
         }
     };
     Ok(View::new("Projects", body))
@@ -70,7 +70,7 @@ pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         }
         (facts(manifest))
         @if !edges.is_empty() {
-            h2 { "What it depends on" }
+            h2 { "Dependencies" }
             (graph::draw(id, &nodes, &edges))
         }
         (files(visit, id, &found.assets))

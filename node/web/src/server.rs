@@ -92,14 +92,13 @@ async fn check_request(
         Err(ApiError::new(ErrorCode::Stopping, text).with_retry_after(1))
     } else if uri_bytes(request.uri()) > URI_BYTES_MAX {
         let text = format!(
-            "path and query are over {URI_BYTES_MAX} bytes: put what is long into the body of a \
-             POST"
+            "path and query are over {URI_BYTES_MAX} bytes: put long values into the body of a POST"
         );
         Err(ApiError::new(ErrorCode::UriTooLong, text))
     } else if crate::is_page(request.uri().path()) {
         web.api.guard.check_page(request.headers(), client.is_phone)
     } else if client.is_phone {
-        Err(ApiError::new(ErrorCode::NotFound, "only the pages for people are served here"))
+        Err(ApiError::new(ErrorCode::NotFound, "only the web UI is served on this port"))
     } else {
         web.api.guard.check(request.method(), request.uri().path(), request.headers(), peer)
     };

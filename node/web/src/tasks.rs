@@ -50,7 +50,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let names = conversations::list_others(visit, false).await?;
     let names: Vec<&str> = names.iter().map(|peer| peer.name.as_str()).collect();
     let body = html! {
-        div.head { h1 { "Tasks" } (ui::filter_links("Which", wanted, &choices)) }
+        div.head { h1 { "Tasks" } (ui::filter_links("Filter", wanted, &choices)) }
         (forms::new_task(&names))
         (shown)
     };
@@ -64,8 +64,8 @@ pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     Ok(html! {
         @if !all.is_empty() {
             section #focus {
-                h2 { "In focus" }
-                p.quiet { "Only @name and direct messages reach them; the rest comes afterwards." }
+                h2 { "Tasks in progress" }
+                p.quiet { "Until they submit, agents get only @mentions and direct messages." }
                 (cards::list(visit, &all, "board"))
             }
         }
@@ -91,7 +91,7 @@ async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                 }
             }
         }
-        p.quiet { "Drag a card, or go to it with the arrow keys and move it with Shift and ← →." }
+        p.quiet { "Drag a card, or select it with the arrow keys and move it with Shift+← →." }
         (machines(&workers))
     })
 }
@@ -134,13 +134,14 @@ fn machines(workers: &WorkerList) -> Markup {
                     (offer.most) " at a time"
                 }
                 @if let Some(most) = worker.tokens_a_day { " · " (most) " tokens a day" }
-                @if worker.is_over_budget { " " (ui::badge("bad", "used up")) }
+                @if worker.is_over_budget { " " (ui::badge("bad", "limit reached")) }
             }
         }
         @if workers.machines.iter().all(|worker| worker.offers.is_empty()) {
             p.quiet {
-                "No machine starts agents for tasks. To allow it, type " code { "nexus task offer" }
-                " in a repository there."
+                "No machine starts agents for tasks. To make one a worker, run "
+                code { "nexus task offer" }
+                " in a repository on that machine."
             }
         }
     }

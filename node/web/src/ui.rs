@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::Participant;
 use nexus_contract::conversations::Status;
+use nexus_node_core::caller::shown_name;
 
 use crate::address::link;
 
@@ -35,7 +36,7 @@ pub(crate) fn time(at: &str) -> Markup {
 
 /// Renders a name: as a link for a conversation or person, otherwise as text.
 pub(crate) fn name(id: &str, name: &str) -> Markup {
-    let shown = if name.is_empty() { id } else { name };
+    let shown = shown_name(id, name);
     html! {
         @if id.contains(':') {
             a.who href=(link(&["conversations", id])) { bdi { (shown) } }
@@ -110,7 +111,7 @@ fn split_links(text: &str) -> Vec<(bool, &str)> {
 pub(crate) fn status(status: Status) -> Markup {
     let (class, word) = match status {
         Status::Working => ("good", "working"),
-        Status::Listening => ("good", "listening"),
+        Status::Listening => ("good", "available"),
         Status::Idle => ("fair", "idle"),
         Status::Asleep => ("away", "asleep"),
         Status::Offline => ("away", "offline"),

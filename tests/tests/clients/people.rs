@@ -97,7 +97,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     browser.open(&format!("{}/meetings", of_anna.http().url()));
     browser.wait_for("document.querySelector('.cards a')");
     browser.run("document.querySelector('.cards a').click()");
-    press(&mut browser, "Join, to speak and to approve");
+    press(&mut browser, "Join to post and approve");
     browser.wait_for("document.querySelector('#say')");
     third.kill();
     std::fs::write(folder.path().join("joined"), "").unwrap();

@@ -355,7 +355,7 @@ async fn phone_is_served_over_tls_until_revoked() {
     };
     let mut node = Node::bootstrap("desk").await;
     let made = node.nexus(&["open", "--phone", "--as", "anna", "--json"]).await;
-    if made.stdout.contains("is in no network") {
+    if made.stdout.contains("is not connected to a network") {
         return skip("a phone", "this machine has no network");
     }
     let made = made.success().json();

@@ -121,9 +121,7 @@ pub(crate) async fn submit_session(
             let input =
                 SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
             visit.call::<Send>(form.request_id("write"), &input).await?;
-            return Ok(Outcome::Notice(
-                html! { p { "The conversation in the terminal gets it." } },
-            ));
+            return Ok(Outcome::Notice(html! { p { "Sent to the agent in the terminal." } }));
         }
         (word @ ("send" | "take"), subject) => {
             let (agent, id) = session_of(visit, subject, &machine).await?;
@@ -155,8 +153,8 @@ fn moved_outcome(moved: &Moved) -> Outcome {
         return Outcome::Redirect(there);
     }
     Outcome::Notice(html! {
-        p { a href=(there) { (moved.device) " has it now." } }
-        @for what in &moved.left_out { p { "Left behind: " (what) } }
+        p { a href=(there) { (moved.device) " has the session now." } }
+        @for what in &moved.left_out { p { "Not moved: " (what) } }
         @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
         @if let Some(why) = &moved.trouble { p { "Not all work was resumed: " (why) } }
     })

@@ -60,7 +60,7 @@ pub(crate) fn resolved_approvals(visit: &Visit<'_>) -> Result<Markup, ApiError> 
     Ok(html! {
         @if !events.is_empty() {
             section #settled aria-labelledby="asked" {
-                h2 #asked { "Agents have asked" }
+                h2 #asked { "Recent approval requests" }
                 ul.plain {
                     @for event in &events {
                         li {
@@ -121,7 +121,7 @@ fn questions(input: &Value) -> Markup {
                     }
                 }
                 label {
-                    span { "Or in your words" }
+                    span { "Or your own answer" }
                     input name=(format!("q{at}-own")) dir="auto" autocomplete="off";
                 }
             }

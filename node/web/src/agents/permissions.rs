@@ -15,9 +15,9 @@ use crate::ui;
 const PERMISSIONS: [(Access, &str); 5] = [
     (Access::Read, "read sessions"),
     (Access::Send, "send messages"),
-    (Access::Stop, "stop the work of others"),
-    (Access::Full, "have agents do everything without asking"),
-    (Access::Approve, "let others in who ask"),
+    (Access::Stop, "stop other people's runs"),
+    (Access::Full, "run agents without approvals"),
+    (Access::Approve, "approve access requests"),
 ];
 
 /// Renders the grants for this machine's agents, and the form that changes them.
@@ -26,23 +26,23 @@ pub(super) fn grants(grants: &GrantList, found: &SessionList) -> Markup {
         found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
     html! {
         details #access {
-            summary { "Who may see and steer the agents of this machine" }
+            summary { "Permissions for this machine's agents" }
             p.quiet {
-                "Its own people may. To steer an agent is to run commands here, so nobody else may "
-                "unless you let them."
+                "People on this machine have full access. Steering an agent runs commands here, "
+                "so everyone else needs a permission from you."
             }
             @if !grants.grants.is_empty() {
                 ul.cards { @for grant in &grants.grants { (grant_row(grant)) } }
             }
             form.say method="post" action="/agents" {
-                (ui::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
-                (ui::line_field("for", "For how long (2h, 7d), if not for good", false))
+                (ui::name_field("who", "Grant to (machine, person:NAME@MACHINE or all)", &others))
+                (ui::line_field("for", "Duration, such as 2h or 7d (empty: no limit)", false))
                 div.row {
-                    button name="do" value="read" { "Let them see" }
-                    button name="do" value="steer" { "Let them steer" }
+                    button name="do" value="read" { "Grant read access" }
+                    button name="do" value="steer" { "Grant steering" }
                 }
                 details #single {
-                    summary { "Single rights, agents and folders" } (individual_permissions())
+                    summary { "Custom permissions" } (individual_permissions())
                 }
             }
         }
@@ -62,9 +62,9 @@ pub(super) fn remote_access(machine: &AgentMachine) -> Markup {
 pub(crate) fn access_request(question: &AccessRequestView, on: Option<&str>) -> Markup {
     let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
     let wanted = match question.access == Access::Read {
-        true => format!("see the coding agents of {machine}, and what was said to them"),
+        true => format!("see the agents of {machine} and read their sessions"),
         false => {
-            format!("give orders to the coding agents of {machine}: they run commands {there}")
+            format!("send prompts to the agents of {machine}, which run commands {there}")
         }
     };
     let by = question.by.strip_prefix(PERSON).unwrap_or(&question.by);
@@ -77,9 +77,9 @@ pub(crate) fn access_request(question: &AccessRequestView, on: Option<&str>) -> 
             input type="hidden" name="access" value=(question.access.as_str());
             @if let Some(on) = on { input type="hidden" name="on" value=(on); }
             div.row {
-                button name="do" value="once" { "For an hour" }
-                button name="do" value="always" { "Always from " (question.machine) }
-                button name="do" value="never" { "No" }
+                button name="do" value="once" { "Allow for an hour" }
+                button name="do" value="always" { "Always allow " (question.machine) }
+                button name="do" value="never" { "Deny" }
             }
         }
     }
@@ -102,7 +102,7 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
         return Err(ApiError::of_field(
             ErrorCode::InvalidArguments,
             "rights",
-            "choose one at least",
+            "choose at least one",
         ));
     }
     // Restrictions that were filled in apply, whichever button is pressed.
@@ -110,7 +110,7 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
         AgentKind::ALL.into_iter().filter(|agent| form.is_checked(agent.id())).collect();
     request.folders = form.lines("folders");
     let seconds = form.optional("for").map(|time| value::seconds(&time.trim().to_lowercase()));
-    let seconds = seconds.transpose().map_err(|right| invalid(format!("for how long: {right}")))?;
+    let seconds = seconds.transpose().map_err(|right| invalid(format!("duration: {right}")))?;
     request.seconds = seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX));
     Ok(Some(request))
 }
@@ -127,7 +127,7 @@ fn grant_row(grant: &Grant) -> Markup {
             } @else {
                 form.inline method="post" action="/agents" {
                     input type="hidden" name="who" value=(grant.who);
-                    button name="do" value="deny" { "Take it back" }
+                    button name="do" value="deny" { "Revoke" }
                 }
             }
         }
@@ -148,7 +148,7 @@ fn individual_permissions() -> Markup {
                 label.box { input type="checkbox" name=(agent.id()); " " (agent.name()) " " }
             }
         }
-        (ui::lines_field("folders", "Only in these folders, one in each line"))
-        div.row { button name="do" value="permit" { "Give these rights" } }
+        (ui::lines_field("folders", "Only in these folders (one per line)"))
+        div.row { button name="do" value="permit" { "Grant these permissions" } }
     }
 }

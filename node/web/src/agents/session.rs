@@ -27,12 +27,12 @@ pub(crate) async fn one(visit: &Visit<'_>, target: &str) -> Result<View, ApiErro
     };
     visit.follow(WatchTarget::Runs);
     let body = html! {
-        h1 { "Not to be seen now" }
+        h1 { "Session unavailable" }
         (crate::error::render(&refused, visit.address))
         (resume_from_copy(visit, target))
         p { a href=(super::link(&["agents"])) { "All agents" } }
     };
-    Ok(View::new("Not to be seen now", body))
+    Ok(View::new("Session unavailable", body))
 }
 
 /// Offers to resume from this machine's copy of the session, if there is one.
@@ -47,7 +47,7 @@ fn resume_from_copy(visit: &Visit<'_>, target: &str) -> Markup {
                 p { "A copy of " b { bdi { (title) } } " is here, from " (ui::time(&as_of)) }
                 input type="hidden" name="machine" value=(on);
                 (folder_field())
-                button.main name="do" value="move" { "Go on from the copy" }
+                button.main name="do" value="move" { "Resume from the copy" }
             }
         }
     }
@@ -154,8 +154,8 @@ fn actions(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
             details #move {
                 summary { "Move to another machine" }
                 p.quiet {
-                    "The session goes there with the branch and the changes of its folder, and "
-                    "nobody can write to it here any more."
+                    "The session moves with its branch and uncommitted changes. "
+                    "It becomes read-only on its current machine."
                 }
                 form.row method="post" action=(here) {
                     (machines(&others))
@@ -170,7 +170,9 @@ fn actions(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
 
 /// Renders the field for the destination folder.
 fn folder_field() -> Markup {
-    html! { label { span { "Folder, if not the same" } input name="folder" autocomplete="off"; } }
+    html! {
+        label { span { "Folder (empty: the same path)" } input name="folder" autocomplete="off"; }
+    }
 }
 
 /// Renders the choice of a machine.
@@ -213,7 +215,7 @@ pub(crate) async fn changes(visit: &Visit<'_>, target: &str) -> Result<View, Api
             }
         }
         @if !found.diff.is_empty() { pre.diff tabindex="0" { (coloured(&found.diff)) } }
-        @if found.truncated { p.quiet { "There is more: look at the folder itself." } }
+        @if found.truncated { p.quiet { "The diff is truncated. The folder has the rest." } }
     };
     Ok(View::new("Changes", body))
 }
@@ -276,7 +278,7 @@ fn run_status(run: &Run, found: &Transcript, target: &str) -> Markup {
             }
             RunStatus::Failed | RunStatus::Stopped if is_last => (run_message(run, target, false)),
             RunStatus::Done if is_last && !run.asked_session_id.is_empty() && !run.resumed => {
-                p.quiet { "This went on as a new session: the old one could not be continued." }
+                p.quiet { "A new session was started, because the old one could not be resumed." }
             }
             RunStatus::Done if is_last && has_prompt(run, found) => {
                 @if let Some(usage) = run.usage { p.quiet { (usage) } }
@@ -295,8 +297,8 @@ fn has_prompt(run: &Run, found: &Transcript) -> bool {
 fn run_message(run: &Run, target: &str, with_text: bool) -> Markup {
     let is_live = matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let word = match run.status {
-        RunStatus::Queued => ui::badge("fair", "waits until the session is free"),
-        RunStatus::Running => ui::badge("good", "at work"),
+        RunStatus::Queued => ui::badge("fair", "queued"),
+        RunStatus::Running => ui::badge("good", "working"),
         RunStatus::Done => ui::badge("good", "done"),
         RunStatus::Failed => ui::badge("bad", "failed"),
         RunStatus::Stopped => ui::badge("away", "stopped"),
@@ -330,13 +332,13 @@ fn direct_message_form(target: &str) -> Markup {
     html! {
         form.say #say method="post" action=(super::link(&["agents", target])) {
             p.quiet {
-                "It is open in a terminal. Your message reaches it there as one from you to the "
-                "agent, and wakes it. Or close it there, and go on here as its user."
+                "This session is open in a terminal. Your message wakes the agent, but arrives "
+                "as a note, not as a prompt. To send prompts from here, close it in the terminal."
             }
             (ui::text_field("text", "Message", ""))
             div.row {
                 button.main name="do" value="write" { "Send" }
-                button name="do" value="take" { "Close it there, and send" }
+                button name="do" value="take" { "Close it in the terminal and send" }
             }
         }
     }
@@ -345,7 +347,7 @@ fn direct_message_form(target: &str) -> Markup {
 fn composer(session: &Session, is_busy: bool, target: &str) -> Markup {
     if let Some(machine) = &session.moved_to {
         let there = Target::of_session(&Session { device: None, ..session.clone() }, machine);
-        return html! { p #say { "It has moved to " a href=(there) { (machine) } "." } };
+        return html! { p #say { "This session has moved to " a href=(there) { (machine) } "." } };
     }
     if session.open {
         return direct_message_form(target);
@@ -355,15 +357,15 @@ fn composer(session: &Session, is_busy: bool, target: &str) -> Markup {
         form.say #say method="post" action=(super::link(&["agents", target])) {
             @if !session.resumable {
                 p.quiet {
-                    "This session cannot be continued from here: your message begins a new one in "
-                    "the same folder, with the last words of this one."
+                    "This session cannot be resumed from here. Your message starts a new one in "
+                    "the same folder, with the last messages of this one."
                 }
             }
             (ui::text_field("text", label, ""))
             div.row {
-                label.box { input type="checkbox" name="full"; " may do everything without asking" }
+                label.box { input type="checkbox" name="full"; " run without approvals" }
                 @if is_busy {
-                    label.box { input type="checkbox" name="wait"; " only when it has finished" }
+                    label.box { input type="checkbox" name="wait"; " after the current run" }
                 }
                 button.main name="do" value="send" { "Send" }
             }

@@ -29,12 +29,12 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         div.head {
             h1 { "Usage" }
-            (ui::filter_links("A row for each", per.as_str(), &rows))
-            (ui::filter_links("Which days", &days, &spans))
+            (ui::filter_links("Group by", per.as_str(), &rows))
+            (ui::filter_links("Period", &days, &spans))
         }
-        p.quiet { "Tokens and time, as Claude Code and Codex write them down." }
+        p.quiet { "Tokens and time, as recorded by Claude Code and Codex." }
         @if report.rows.is_empty() {
-            p.empty { "No work of agents is written down for these days." }
+            p.empty { "No usage was recorded in this period." }
         } @else {
             div.wide tabindex="0" {
                 table {
@@ -79,7 +79,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
 
 fn heading(per: Grouping) -> &'static str {
     match per {
-        Grouping::Conversation => "Conversation",
+        Grouping::Conversation => "Session",
         Grouping::Machine => "Machine",
         Grouping::Day => "Day",
         Grouping::Task => "Task",

@@ -14,7 +14,7 @@ use crate::visit::Visit;
 /// Renders tasks as cards. `stays` selects the page that their buttons return to.
 pub(crate) fn list(visit: &Visit<'_>, all: &[Task], stays: &str) -> Markup {
     html! {
-        @if all.is_empty() { p.empty { "None." } }
+        @if all.is_empty() { p.empty { "No tasks." } }
         ul.cards {
             @for task in all {
                 @let to = link(&["tasks", &task.id]);
@@ -100,7 +100,7 @@ fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
     html! {
         @if stage == Stage::PendingApproval { (button("confirm", "running", "Approve start")) }
-        @if stage == Stage::Escalated { (button("assign", "running", "Assign again")) }
+        @if stage == Stage::Escalated { (button("assign", "running", "Reassign")) }
         @if can(Action::Claim) { (button("claim", "running", "Claim")) }
         @if can(Action::HandIn) {
             @if has_criteria { (form_link("review", "Submit")) }
@@ -109,7 +109,7 @@ fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
         @if can(Action::Release) { (button("release", "pending", "Release")) }
         @else if stage == Stage::InProgress { (form_link("pending", "Reassign")) }
         @if can(Action::Accept) {
-            (form_link("running", "Review")) (button("accept", "completed", "Accept"))
+            (form_link("running", "Review")) (button("accept", "completed", "Approve"))
         }
         @if can(Action::Reopen) {
             @if has_criteria { (form_link("running", "Reopen")) }

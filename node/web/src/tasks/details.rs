@@ -25,7 +25,7 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         @if let Some(reason) = task.reason() { div.card #reason { (ui::user_text(reason)) } }
         @if let Some(text) = &task.text { (ui::user_text(text)) }
         @if !work.criteria.is_empty() {
-            h2 { "Accepted when" }
+            h2 { "Acceptance criteria" }
             ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
         }
         @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::user_text(result)) }
@@ -78,12 +78,12 @@ fn facts(task: &Task, work: &Work) -> Markup {
             @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
             @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
             @if !work.depends_on.is_empty() {
-                dt { "After" }
+                dt { "Depends on" }
                 dd {
                     @for id in &work.depends_on { a href=(link(&["tasks", id])) { "#" (id) } " " }
                 }
             }
-            @if let Some(until) = &work.until { dt { "Has until" } dd { (ui::time(until)) } }
+            @if let Some(until) = &work.until { dt { "Deadline" } dd { (ui::time(until)) } }
             @if let Some(promise) = &work.promise {
                 dt { "Promise" }
                 dd {
@@ -91,8 +91,8 @@ fn facts(task: &Task, work: &Work) -> Markup {
                     (promise.state)
                 }
             }
-            @if work.seconds > 0 { dt { "Worked on" } dd { (work.seconds) " s" } }
-            @if let Some(most) = work.max_tokens { dt { "Limit" } dd { (most) " tokens" } }
+            @if work.seconds > 0 { dt { "Time spent" } dd { (work.seconds) " s" } }
+            @if let Some(most) = work.max_tokens { dt { "Token limit" } dd { (most) " tokens" } }
             @if let Some(meeting) = &task.source_meeting_id {
                 dt { "From" }
                 dd { a href=(link(&["meetings", meeting])) { "a meeting or room" } }
@@ -130,8 +130,8 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
     let comment = ui::lines_field("text", "Comment, or what is missing");
     let findings = html! { @if has_criteria { (ui::lines_field("text", "What is wrong")) } };
     let assignment = html! {
-        (ui::line_field("owner", "To whom (empty: to anybody)", false))
-        @if work.max_tokens.is_some() { (ui::line_field("tokens", "New limit", false)) }
+        (ui::line_field("owner", "Assignee (empty: anyone)", false))
+        @if work.max_tokens.is_some() { (ui::line_field("tokens", "New token limit", false)) }
     };
     let reason = ui::line_field("text", "Reason", false);
     html! {
@@ -146,7 +146,7 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
         }
         @if can(Action::HandIn) { (form(result, &endings)) }
         @if can(Action::Accept) {
-            (form(comment, &[("accept", "Accept"), ("return", "Request changes")]))
+            (form(comment, &[("accept", "Approve"), ("return", "Request changes")]))
         }
         @if can(Action::Reopen) { (form(findings, &[("reopen", "Reopen")])) }
         @if can(Action::Cancel) {

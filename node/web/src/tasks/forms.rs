@@ -11,27 +11,31 @@ use crate::visit::Visit;
 
 /// Shows the form for a new task.
 pub(super) fn new_task(names: &[&str]) -> Markup {
-    let criteria = "Accepted when (one per line; without any, no agent gets it automatically)";
+    let criteria = "Acceptance criteria (one per line; without any, no agent gets it \
+                    automatically)";
     html! {
         details #new {
             summary { "New task" }
             form.say method="post" action="/tasks" {
-                (ui::line_field("title", "What is to be done", true))
+                (ui::line_field("title", "Title", true))
                 (ui::lines_field("text", "Details"))
                 (ui::lines_field("criteria", criteria))
                 div.fields {
-                    (ui::name_field("assignee", "For whom (empty: for anybody)", names))
+                    (ui::name_field("assignee", "Assignee (empty: anyone)", names))
                     label {
-                        span { "Who accepts it (empty: you)" }
+                        span { "Approver (empty: you)" }
                         input name="approver" list="names" dir="auto" autocomplete="off";
                     }
                     (ui::line_field("project", "Project (the name of its folder)", false))
-                    (ui::line_field("room", "Only for members of the room", false))
-                    (ui::line_field("depends_on", "After the tasks, such as 3, 4", false))
-                    (ui::line_field("tokens", "Ask me after so many tokens", false))
+                    (ui::line_field("room", "Room (only its members get the task)", false))
+                    (ui::line_field("depends_on", "Depends on (task numbers, such as 3, 4)", false))
+                    (ui::line_field("tokens", "Token limit (then a person is asked)", false))
                 }
                 div.row {
-                    label.box { input type="checkbox" name="risk"; " high risk: confirm it first" }
+                    label.box {
+                        input type="checkbox" name="risk";
+                        " high risk: a person must approve the start"
+                    }
                     button.main name="do" value="create" { "Create" }
                 }
             }
@@ -55,7 +59,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     };
     if input.criteria.is_none() && input.needs_criteria() {
         let text = "an approver, project, dependency, token limit or high risk needs acceptance \
-                    criteria: fill in \"Accepted when\"";
+                    criteria: add at least one";
         return Err(ApiError::new(ErrorCode::BadRequest, text));
     }
     if let Some(name) = form.optional("assignee") {

@@ -189,7 +189,7 @@ async fn web_ui_resumes_a_copy_in_the_given_folder() {
     team.desk.kill();
     browser.open(&format!("{}/agents/claude:{SESSION}@desk", team.sofa.http().url()));
     let button = "document.querySelector('button[value=move]')";
-    browser.wait_for(&format!("{button}?.innerText === 'Go on from the copy'"));
+    browser.wait_for(&format!("{button}?.innerText === 'Resume from the copy'"));
     browser.run(&format!("{button}.form.folder.value = '~/oven'; {button}.click()"));
     browser.wait_for("document.querySelector('#say textarea')");
     let folder = team.sofa_home.path().join("oven");

@@ -127,7 +127,7 @@ async fn check_remote_control(program: Program) {
     phone.shows("answered at the keyboard");
     let id = text(&session(sofa, "desk", true).await["id"]);
     phone.open("/agents");
-    phone.shows("at work");
+    phone.shows("working");
     phone.tap(&format!("a.title[href*='{id}']"));
     phone.shows(WORK);
     phone.tap("button[value=interrupt]");
