@@ -16,10 +16,12 @@ use nexus_ops::bench::{
 pub(crate) const NODE_VERB: &str = "bench-node";
 
 const AFTER_HELP: &str = "\
-Runs three nodes on loopback, each a process of its own that flushes everything to disk as always;
-clients run inside them, in closed loops. Nothing else is touched: the folders are new, and removed
-afterwards. With --tools, this machine's running node is called over HTTP too. It then needs
-\"rateLimit\": 0 in its settings, or it refuses most calls; and it keeps the messages.
+Runs three temporary nodes on loopback, as separate processes that flush to disk as usual. Clients
+run inside the nodes, and each sends its next write when the last one is done. The nodes' folders
+are removed afterwards.
+
+With --tools, this machine's running node is also called over HTTP, and keeps the test messages. Set
+\"rateLimit\": 0 in its settings first, or it refuses most calls.
 
 Examples:
   nexus bench
@@ -27,13 +29,13 @@ Examples:
   nexus bench --clients \"\" --messages 100000 --idle 60    only start-up and memory
   nexus bench scale                                       reads on a full and a near-empty node
   nexus bench file                                        a large file during a chat
-  nexus bench wake --idle 0                               hooks, and messages that wake
+  nexus bench wake --idle 0                               hooks, and waking agents
   nexus bench failover                                    leader failures, and idle nodes";
 
 const SCALE_AFTER_HELP: &str = "\
-Runs two nodes on loopback: one holds a page of everything, the other 100,000 messages, 1,000
-meetings, 10,000 tasks and 1,000 projects. Each call goes to both in turn. The report says how long
-each takes, whether that meets the target, and how much memory the full node uses.
+Runs two nodes on loopback: a near-empty one with one page of each list, and a full one with 100,000
+messages, 1,000 meetings, 10,000 tasks and 1,000 projects. Each call goes to both in turn. The
+report shows each call's latency, whether it meets the target, and the full node's memory use.
 
 Examples:
   nexus bench scale --strict
@@ -45,30 +47,29 @@ Examples:
 pub(crate) struct BenchArgs {
     #[command(subcommand)]
     benchmark: Option<Benchmark>,
-    /// How many clients to measure with, one number after the other
+    /// Numbers of concurrent clients, each measured in turn
     #[arg(long, value_name = "N,N", value_delimiter = ',', default_value = "1,64,256")]
     clients: Vec<String>,
     /// Also measure with the clients spread over all three nodes
     #[arg(long)]
     spread: bool,
-    /// How often to repeat each measurement
+    /// Repetitions of each measurement
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value::count,
           allow_negative_numbers = true)]
     rounds: usize,
-    /// How many seconds each measurement lasts
+    /// Duration of each measurement, in seconds
     #[arg(long, value_name = "S", default_value_t = 5, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     seconds: u64,
-    /// Messages on the node whose start-up is measured; 0 skips that
+    /// Messages on the node whose start-up is measured (0 skips it)
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     messages: u64,
-    /// How many seconds that node is idle before its memory is measured
+    /// Idle time before that node's memory is measured, in seconds
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
-    /// Where to put the nodes' folders: it is this disk that is measured [default: the working
-    /// directory]
+    /// Folder for the nodes' data, on the disk to measure [default: the working directory]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
     /// Also call the tools of the running node
@@ -76,7 +77,7 @@ pub(crate) struct BenchArgs {
     tools: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
@@ -84,13 +85,13 @@ pub(crate) struct BenchArgs {
 /// The options of all benchmarks that have targets.
 #[derive(Debug, clap::Args)]
 struct TargetArgs {
-    /// Where to put the nodes' folders [default: the working directory]
+    /// Folder for the nodes' data [default: the working directory]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
     /// Exit with code 1 if a target is missed
     #[arg(long)]
     strict: bool,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
@@ -113,7 +114,7 @@ enum Benchmark {
     Scale(ScaleArgs),
     /// Measure how fast a large file is sent and fetched, and how much that slows a chat
     File(FileArgs),
-    /// Measure hooks, how soon a message wakes a conversation, and what idle ones cost
+    /// Measure hooks, how soon a message wakes an agent, and what idle agents cost
     Wake(WakeArgs),
     /// Measure how long writes pause when the leader fails, and what idle nodes use
     #[command(alias = "lids")]
@@ -138,13 +139,13 @@ pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure>
     tokio::select! {
         ended = measure(args, out) => ended,
         _ = tokio::signal::ctrl_c() => {
-            Err(anyhow::anyhow!("interrupted: the nodes that were measured are gone").into())
+            Err(anyhow::anyhow!("interrupted: the benchmark's nodes were removed").into())
         }
     }
 }
 
 async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
-    out.note("This takes a minute or more. Other work on this machine falsifies it.");
+    out.note("This takes a minute or more. Other load on this machine distorts the results.");
     match args.benchmark {
         Some(Benchmark::Scale(args)) => return scale(args, out).await,
         Some(Benchmark::File(args)) => return file(args, out).await,
@@ -164,7 +165,7 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
         let number = text.trim().parse().ok().filter(|number| *number > 0);
         clients.push(number.ok_or_else(|| {
             Failure::Usage(format!(
-                "--clients: {text:?} is not a number; give some, as in 1,64,256"
+                "--clients: {text:?} is not a number above 0: use a list such as 1,64,256"
             ))
         })?);
     }
@@ -189,13 +190,13 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
 fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
     match given {
         Some(folder) => Ok(folder.clone()),
-        None => std::env::current_dir().context("the working directory is gone"),
+        None => std::env::current_dir().context("the working directory does not exist"),
     }
 }
 
 /// Returns the command line that runs a command of this binary.
 fn program(verb: &str) -> anyhow::Result<Program> {
-    let path = std::env::current_exe().context("this program's own file cannot be found")?;
+    let path = std::env::current_exe().context("cannot find the nexus binary")?;
     Ok(Program { path, arguments: vec![verb.to_owned()] })
 }
 
@@ -217,15 +218,15 @@ pub(crate) struct ScaleArgs {
     #[arg(long, value_name = "N", default_value_t = Amounts::FULL.messages,
           value_parser = value::whole_number, allow_negative_numbers = true)]
     messages: u64,
-    /// How often to go through all calls
+    /// Number of rounds through all calls
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = value::count,
           allow_negative_numbers = true)]
     rounds: usize,
-    /// How often to make each call in a round
+    /// Repetitions of each call in a round
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = value::count,
           allow_negative_numbers = true)]
     calls: usize,
-    /// How many seconds both nodes are idle before that
+    /// Idle time before the calls, in seconds
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
@@ -250,14 +251,14 @@ async fn scale(args: ScaleArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Arguments of `nexus bench file`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct FileArgs {
-    /// The file's size in MiB
+    /// Size of the file, in MiB
     #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = value::count,
           allow_negative_numbers = true)]
     mib: usize,
     /// Use three nodes instead of one
     #[arg(long)]
     three: bool,
-    /// How many seconds the chat is measured without a file
+    /// Duration of the baseline chat without a file, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     seconds: u64,
@@ -281,11 +282,11 @@ async fn file(args: FileArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Arguments of `nexus bench wake`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct WakeArgs {
-    /// How often to measure each thing
+    /// Repetitions of each measurement
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = value::count,
           allow_negative_numbers = true)]
     rounds: usize,
-    /// How many seconds fifty conversations are idle; 0 skips that
+    /// Time to measure 50 idle agents, in seconds (0 skips it)
     #[arg(long, value_name = "S", default_value_t = 600, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
@@ -309,19 +310,19 @@ async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Arguments of `nexus bench failover`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct FailoverArgs {
-    /// How often to kill the leader
+    /// Number of times to kill the leader
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     kills: u64,
-    /// How often to stop it in order
+    /// Number of times to stop the leader cleanly
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     stops: u64,
-    /// How often to let another one sleep and wake
+    /// Number of times to suspend and resume a follower
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     sleeps: u64,
-    /// How many seconds the nodes are idle; 0 skips that
+    /// Time to measure the idle nodes, in seconds (0 skips it)
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
@@ -354,7 +355,7 @@ fn show<T: serde::Serialize + std::fmt::Display>(report: &T, out: &mut Out) {
 /// Arguments of the hidden verb.
 #[derive(Debug, clap::Args)]
 pub(crate) struct BenchNodeArgs {
-    /// What the benchmark gives its node
+    /// Start parameters of the node, as JSON
     start: String,
 }
 

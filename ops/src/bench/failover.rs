@@ -310,18 +310,18 @@ impl fmt::Display for FailoverReport {
             writeln!(f, "{name:<46} {median:>9} {most:>9}")?;
         }
         writeln!(f, "writes that failed during a stop: {}", self.failed)?;
-        writeln!(f, "changes of term by who woke: {}", self.elections)?;
+        writeln!(f, "elections caused by a waking node: {}", self.elections)?;
         if let Some(idle) = self.idle {
             writeln!(
                 f,
-                "idle for {} s: at most {}.{} % of a core a node, {} packets a minute",
+                "idle for {} s: at most {}.{} % of a core per node, {} packets per minute",
                 idle.seconds,
                 idle.millicores / 10,
                 idle.millicores % 10,
                 idle.packets_per_minute
             )?;
         }
-        let word = if self.meets_targets() { "hold" } else { "FAIL" };
+        let word = if self.meets_targets() { "passed" } else { "FAILED" };
         writeln!(
             f,
             "Targets (kill: 0.9 and 1.3 s; stop: 0.3 s, no failure; sleep: the same term; idle: \

@@ -256,10 +256,17 @@ impl fmt::Display for FileReport {
         let (before, after) = (load(self.load_before), load(self.load_after));
         let mebibytes = self.bytes >> 20;
         writeln!(f, "load average {before} before, {after} after")?;
-        writeln!(f, "A file of {mebibytes} MiB on {} nodes, send_message beside it:", self.nodes)?;
+        writeln!(
+            f,
+            "A file of {mebibytes} MiB on {} nodes, with concurrent send_message calls:",
+            self.nodes
+        )?;
         self.stretches.iter().try_for_each(|phase| writeln!(f, "{phase}"))?;
-        let word = if self.meets_targets() { "holds" } else { "FAILS" };
-        writeln!(f, "At most {SLOWDOWN_MAX} times the quiet p50 and p99, and 150 MB: {word}")
+        let word = if self.meets_targets() { "passed" } else { "FAILED" };
+        writeln!(
+            f,
+            "Targets (at most {SLOWDOWN_MAX} times the baseline p50 and p99, and 150 MB): {word}"
+        )
     }
 }
 
@@ -270,7 +277,7 @@ impl fmt::Display for Phase {
             self.resident_most.iter().map(|bytes| (bytes / 1_000_000).to_string()).collect();
         write!(
             f,
-            "{:<8} {:>6.2} s, {:>5} messages, p50 / p99 / most {} / {} / {} ms, at most {} MB",
+            "{:<8} {:>6.2} s, {:>5} messages, p50 / p99 / max {} / {} / {} ms, at most {} MB",
             self.name,
             self.seconds,
             self.messages,

@@ -84,7 +84,7 @@ impl Process {
     ) -> anyhow::Result<Response> {
         let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');
-        self.requests.write_all(&line).await.context("node: takes no order")?;
+        self.requests.write_all(&line).await.context("cannot send a request to the node")?;
         match self.answer(busy).await? {
             Response::Failed { text } => bail!("node: {text}"),
             answer => Ok(answer),
@@ -96,7 +96,7 @@ impl Process {
         let line = tokio::time::timeout(timeout, self.responses.next_line()).await;
         let line =
             line.with_context(|| format!("node: no answer within {} s", timeout.as_secs()))??;
-        let line = line.context("node: has ended; its standard error says why")?;
+        let line = line.context("the node has exited: see its standard error")?;
         Ok(serde_json::from_str(&line)?)
     }
 
@@ -116,7 +116,7 @@ impl Process {
         self.ask(&Request::Stop, Duration::ZERO).await?;
         drop(self.requests);
         let ended = tokio::time::timeout(RESPONSE_TIMEOUT, self.child.wait()).await;
-        ended.context("node: does not end")??;
+        ended.context("the node does not exit")??;
         Ok(())
     }
 }

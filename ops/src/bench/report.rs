@@ -139,10 +139,7 @@ impl fmt::Display for Report {
         let (before, after) = (load(self.load_before), load(self.load_after));
         writeln!(f, "{} processors, load average {before} before, {after} after", self.processors)?;
         if !self.writes.is_empty() {
-            writeln!(
-                f,
-                "\nWrites: three nodes on loopback, flushed to disk, median (least to most)"
-            )?;
+            writeln!(f, "\nWrites: three nodes on loopback, flushed to disk, median (min to max)")?;
             writeln!(f, "clients  at      writes/s  p50 / p99  for one write, leader first:")?;
             self.writes.iter().try_for_each(|write| writeln!(f, "{write}"))?;
         }

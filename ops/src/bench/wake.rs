@@ -140,7 +140,7 @@ pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     (options.progress)("hooks");
     let event = event_file(&root, "PostToolUse")?;
     (report.empty, report.hook) = bench.hooks(&event, options.rounds).await?;
-    (options.progress)("hooks beside writes");
+    (options.progress)("hooks during writes");
     let (busy, writes) = bench.busy_hooks(&event, options.rounds).await?;
     (report.empty_busy, report.hook_busy) = busy;
     report.writes = writes;
@@ -385,26 +385,26 @@ impl fmt::Display for WakeReport {
         for (name, spread) in [
             ("/bin/true", self.empty),
             ("nexus hook", self.hook),
-            ("/bin/true beside writes", self.empty_busy),
-            ("nexus hook beside writes", self.hook_busy),
+            ("/bin/true during writes", self.empty_busy),
+            ("nexus hook during writes", self.hook_busy),
             ("from send to the wake", self.wake),
         ] {
             let millis = |micros: u64| format!("{}.{:02} ms", micros / 1_000, micros % 1_000 / 10);
             let (median, most) = (millis(spread.p50_micros), millis(spread.p99_micros));
             writeln!(f, "{name:<28} {median:>9} {most:>9}")?;
         }
-        writeln!(f, "writes a second meanwhile: {:.0}", self.writes)?;
+        writeln!(f, "concurrent writes per second: {:.0}", self.writes)?;
         if let Some(idle) = self.idle {
             writeln!(
                 f,
-                "{} conversations, idle for {} s: told {} times, {} entries in the log",
+                "{} agents, idle for {} s: notified {} times, {} entries in the log",
                 idle.conversations, idle.seconds, idle.told, idle.entries
             )?;
         }
-        let word = if self.meets_targets() { "hold" } else { "FAIL" };
+        let word = if self.meets_targets() { "passed" } else { "FAILED" };
         writeln!(
             f,
-            "Targets (hook: p50 of /bin/true + 2 ms, p99 15 ms beside writes; wake: 9 and 20 ms; \
+            "Targets (hook: p50 of /bin/true + 2 ms, p99 15 ms during writes; wake: 9 and 20 ms; \
              idle: nothing): {word}"
         )
     }

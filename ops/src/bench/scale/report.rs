@@ -110,7 +110,7 @@ fn float(number: u64) -> f64 {
 }
 
 fn verdict(meets_targets: bool) -> &'static str {
-    if meets_targets { "holds" } else { "FAILS" }
+    if meets_targets { "passed" } else { "FAILED" }
 }
 
 impl fmt::Display for Amounts {
@@ -197,7 +197,7 @@ mod tests {
         ] {
             let call = call(target, near, full);
             assert_eq!(call.meets_targets(), meets_targets, "{call}");
-            assert_eq!(call.to_string().contains("FAILS"), !meets_targets, "{call}");
+            assert_eq!(call.to_string().contains("FAILED"), !meets_targets, "{call}");
         }
         let memory = |called| MemoryReport { filled: 1, idle: 2, called, near_empty_idle: 1 };
         assert!(
