@@ -63,13 +63,13 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
         Ok(plan) => plan,
         Err(error) => {
             let text = format!("{title}: {}", nexus_rt::error_chain(&error));
-            let fix = format!("see to that, then nexus install {}", client.id());
+            let fix = format!("fix that error, then run `nexus install {}`", client.id());
             return vec![Finding::bad(text, fix)];
         }
     };
     let mut found = Vec::new();
     if plan.steps.is_empty() {
-        found.push(Finding::good(format!("{title} is connected, in {}", folder.display())));
+        found.push(Finding::good(format!("{title} is connected to nexus in {}", folder.display())));
         found.push(server(title, setup));
     }
     let problems = client.installer().diagnose(folder, &setup.home).into_iter();
@@ -82,14 +82,16 @@ fn server(title: &str, setup: &Setup) -> Finding {
     let program = setup.program.display();
     match first_answer(setup) {
         Ok(answer) if answer.contains("serverInfo") => {
-            Finding::good(format!("the MCP server that {title} starts answers"))
+            Finding::good(format!("the MCP server for {title} works"))
         }
         Ok(answer) => Finding::bad(
-            format!("{program} mcp, which {title} starts, answers something else: {answer}"),
+            format!(
+                "the MCP server for {title} ({program} mcp) gave an unexpected answer: {answer}"
+            ),
             "nexus install",
         ),
         Err(error) => Finding::bad(
-            format!("{program} mcp, which {title} starts, does not answer: {error}"),
+            format!("the MCP server for {title} ({program} mcp) does not answer: {error}"),
             "nexus install",
         ),
     }

@@ -23,12 +23,12 @@ use crate::{Exit, Failure, LocalArgs, kill_hint};
 /// Arguments of `nexus doctor`.
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
-    /// The client to look at [default: those that are found here]
-    #[arg(value_name = "CLIENT", value_parser = agent_parser(|_| true))]
+    /// Agent to check [default: all that are installed]
+    #[arg(value_name = "AGENT", value_parser = agent_parser(|_| true))]
     client: Option<AgentKind>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -42,7 +42,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = local.node()?;
     let mut found = cluster(&node, &local).await;
     let running = std::env::current_exe()
-        .map_err(|error| anyhow::Error::new(error).context("the running program is not found"))?;
+        .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
     let path = nexus_node_config::search_path();
     let (program, _) = install::program(&running, &path);
     let setup =
@@ -78,12 +78,12 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
         Ok(health) => health,
         Err(error) => return vec![unreachable(error, local)],
     };
-    let mut found = vec![Finding::good(format!("the node {} answers", health.node))];
+    let mut found = vec![Finding::good(format!("nexus is running on {}", health.node))];
     let own = nexus_contract::CONTRACT_VERSION;
     if health.version != VERSION || health.contract_version != own {
         let text = format!(
-            "the node runs nexus {}, and this program is {VERSION}: it was upgraded and not \
-             started anew",
+            "the node runs nexus {}, but this binary is {VERSION}: the node was not restarted \
+             after an upgrade",
             health.version
         );
         found.push(Finding::warning(text, "nexus down, then nexus up"));
@@ -106,23 +106,30 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     let up = voters.filter(|member| member.state == MemberState::Up).count();
     let is_blocked = view.stale == Some(true) || up < usize::try_from(view.quorum).unwrap_or(0);
     if is_blocked {
-        let text = "no majority of the voters answers: reads are old, messages wait, and nothing \
-                    else can be written";
-        found.push(Finding::bad(text, "nexus status shows which machine is missing: wake it"));
+        let text = "no majority of the machines is reachable: reads may be outdated, messages are \
+                    queued, and other writes are blocked";
+        found.push(Finding::bad(
+            text,
+            "start or wake the machines that `nexus status` shows as offline",
+        ));
     }
     // Members that founded another cluster have their own warning.
     let is_gone = |name: &String| view.moved_on.contains(name);
     let down = view.members.iter().filter(|member| member.state == MemberState::Down);
     for member in down.filter(|member| !is_gone(&member.name)) {
-        let text = format!("the member {} does not answer", member.name);
+        let text = format!("{} is offline", member.name);
         let fix = if is_blocked && !view.moved_on.is_empty() {
-            "nexus up there".to_owned()
+            "run `nexus up` on that machine".to_owned()
         } else if is_blocked {
-            "nexus up there; if so many are gone for good that nobody can decide: nexus down here, \
-             then nexus recover"
+            "run `nexus up` on that machine. If the majority is permanently lost, run `nexus down` \
+             and then `nexus recover` here"
                 .to_owned()
         } else {
-            format!("nexus up there; if it is gone for good: nexus node remove {}", member.name)
+            format!(
+                "run `nexus up` on that machine, or `nexus node remove {}` if it is permanently \
+                 lost",
+                member.name
+            )
         };
         found.push(Finding::warning(text, fix));
     }
@@ -153,13 +160,16 @@ fn show(found: &[Finding], out: &mut Out) {
         return;
     }
     for finding in found {
-        out.line(&format!("{:<8} {}", word(finding.severity), finding.text));
+        let label =
+            if finding.severity == Severity::Bad { "error" } else { word(finding.severity) };
+        out.line(&format!("{label:<8} {}", finding.text));
         if let Some(fix) = &finding.fix {
             out.line(&format!("{:<8} -> {fix}", ""));
         }
     }
 }
 
+/// Returns the value of `grade` in JSON.
 fn word(severity: Severity) -> &'static str {
     match severity {
         Severity::Good => "ok",

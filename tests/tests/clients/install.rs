@@ -217,7 +217,7 @@ async fn installs_in_custom_folders_are_remembered() {
     std::fs::remove_dir_all(home.join("one/skills/nexus/hooks")).unwrap();
     let sick = nexus(home, &["doctor", "--endpoint", "127.0.0.1:1"]).await;
     let fix = format!("-> nexus install claude --claude-dir {one}\n");
-    assert!(sick.stdout.contains(&fix) && !sick.stdout.contains("have nexus yet"), "{sick}");
+    assert!(sick.stdout.contains(&fix) && !sick.stdout.contains("is not connected"), "{sick}");
     let dry = nexus(home, &["uninstall", "--dry-run"]).await.success();
     for folder in [&one, &other, &codex] {
         assert!(dry.stdout.contains(&format!("{folder}/skills/nexus is removed")), "{dry}");

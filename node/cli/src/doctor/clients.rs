@@ -76,11 +76,11 @@ fn missing(
     let text = if has_any(client, folder, setup) {
         let steps = plan.steps.iter().map(|step| format!("{} {}", step.path.display(), step.what));
         let steps = steps.collect::<Vec<_>>().join("; ");
-        format!("{title} has only a part of nexus, or an old one. What is to be done: {steps}")
+        format!("the nexus setup of {title} is incomplete or outdated. Pending changes: {steps}")
     } else {
         format!(
-            "{title} does not have nexus yet, in {}: its conversations have none of the tools, and \
-             nobody can write to them",
+            "{title} is not connected to nexus in {}: its agents have no nexus tools, and cannot \
+             receive messages",
             folder.display()
         )
     };
@@ -124,13 +124,13 @@ fn conversation(status: &ConversationHookStatus, peers: &[Profile], setup: &Setu
 /// Returns the fix for a conversation that nothing wakes.
 fn wake_fix(agent: AgentKind, setup: &Setup) -> String {
     let Some((client, hooks)) = nexus_vendors::of(agent).zip(nexus_vendors::hooks_of(agent)) else {
-        return "type something there".to_owned();
+        return "type a prompt in that agent".to_owned();
     };
     let lacks = |folder: &PathBuf| {
         install::install(client, folder, setup).is_ok_and(|plan| !plan.steps.is_empty())
     };
     match folders(client, setup).iter().find(|folder| lacks(folder)) {
-        Some(folder) => format!("{}, then start it anew", command(client, folder, setup)),
+        Some(folder) => format!("{}, then restart the agent", command(client, folder, setup)),
         None => hooks.info().wake_fix.to_owned(),
     }
 }

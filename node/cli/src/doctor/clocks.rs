@@ -45,11 +45,11 @@ fn skewed(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
     let span = span(ahead.unsigned_abs());
     let direction = if ahead < 0 { "behind" } else { "ahead of" };
     if member.name == view.node {
-        let text = format!("the clock of this machine is {span} {direction} those of the others");
+        let text = format!("the clock of this machine is {span} {direction} the other machines");
         return Finding::bad(text, SYNC_COMMAND);
     }
-    let text = format!("the clock of {} is {span} {direction} those of the others", member.name);
-    Finding::warning(text, format!("{SYNC_COMMAND} there"))
+    let text = format!("the clock of {} is {span} {direction} the other machines", member.name);
+    Finding::warning(text, format!("{SYNC_COMMAND} (on that machine)"))
 }
 
 /// Reports a skew when no majority of clocks agrees, as with two machines.
@@ -59,12 +59,12 @@ fn no_majority(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
         clocks.iter().max_by_key(|(_, ahead)| *ahead)?,
     );
     let text = format!(
-        "the clock of {} is {} ahead of that of {}, and one of them is wrong",
+        "the clock of {} is {} ahead of the clock of {}, so one of them is wrong",
         last.0.name,
         span(last.1.abs_diff(first.1)),
         first.0.name
     );
-    Some(Finding::bad(text, format!("{SYNC_COMMAND} on both")))
+    Some(Finding::bad(text, format!("{SYNC_COMMAND} (on both machines)")))
 }
 
 /// Reports if the cluster's time is ahead of this machine's clock, although the clocks agree.
@@ -72,12 +72,12 @@ fn behind(view: &ClusterView) -> Option<Finding> {
     let ahead = view.time_ahead_millis;
     (ahead > SKEW_MILLIS_MAX).then(|| {
         let text = format!(
-            "the clock of this machine is {} behind the times that the cluster shows, which never \
-             go back: it is wrong now, or a clock was wrong before",
+            "the clock of this machine is {} behind the cluster's time, which never goes back: \
+             this clock is wrong, or some clock was ahead earlier",
             span(ahead)
         );
         let fix =
-            format!("{SYNC_COMMAND}; if it is right, the times come closer by 6 minutes an hour");
+            format!("{SYNC_COMMAND} (if the clock is right, the gap closes by 6 minutes an hour)");
         Finding::warning(text, fix)
     })
 }
@@ -148,22 +148,22 @@ mod tests {
                 &[("desk", Some(0)), ("box", Some(-2 * HOUR)), ("lap", Some(-2 * HOUR - 9))],
                 0,
                 Severity::Bad,
-                "this machine is 2 hours ahead of those of the others",
+                "this machine is 2 hours ahead of the other machines",
             ),
             (
                 &[("desk", Some(0)), ("box", Some(-61_000)), ("lap", Some(-9))],
                 0,
                 Severity::Warning,
-                "box is 61 seconds behind those of the others",
+                "box is 61 seconds behind the other machines",
             ),
             (
                 &[("desk", Some(0)), ("box", Some(-72 * HOUR))],
                 0,
                 Severity::Bad,
-                "the clock of desk is 3 days ahead of that of box, and one of them is wrong",
+                "the clock of desk is 3 days ahead of the clock of box, so one of them is wrong",
             ),
             (&[("desk", Some(0)), ("down", Some(HOUR))], 0, Severity::Good, "agrees"),
-            (&all[..1], 59 * minute, Severity::Warning, "59 minutes behind the times"),
+            (&all[..1], 59 * minute, Severity::Warning, "59 minutes behind the cluster's time"),
         ] {
             let found = found(clocks, behind);
             let [only] = found.as_slice() else { panic!("{words}: {found:?}") };

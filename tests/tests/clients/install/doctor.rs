@@ -56,14 +56,14 @@ async fn doctor_suggests_a_fix_for_each_problem() {
 
     node.start(&[]).await;
     let ended = doctor().await;
-    assert_eq!(finding(&ended, "the node desk answers"), says("ok", ""));
+    assert_eq!(finding(&ended, "nexus is running on desk"), says("ok", ""));
     assert_eq!(finding(&ended, "the clock of this machine agrees"), says("ok", ""));
     let fix = says("wrong", "nexus install codex");
-    assert_eq!(finding(&ended, "Codex does not have nexus yet"), fix);
+    assert_eq!(finding(&ended, "Codex is not connected to nexus"), fix);
 
     let _installed = nexus(home, &["install", "codex", "--data", &data]).await.success();
     let ended = doctor().await;
-    assert_eq!(finding(&ended, "the MCP server that Codex starts answers"), says("ok", ""));
+    assert_eq!(finding(&ended, "the MCP server for Codex works"), says("ok", ""));
     let (grade, fix) = finding(&ended, "Codex runs 8 of the hooks of nexus only after");
     assert!(grade == "wrong" && fix.contains("Trust all and continue"), "{ended}");
     trust(&home.join(".codex"));
@@ -76,11 +76,11 @@ async fn doctor_suggests_a_fix_for_each_problem() {
     elsewhere.env("CLAUDE_CONFIG_DIR", home.join("office"));
     let ended = command::run(elsewhere).await;
     let fix = says("wrong", "nexus install claude");
-    assert_eq!(finding(&ended, "Claude Code does not have nexus yet, in "), fix);
+    assert_eq!(finding(&ended, "Claude Code is not connected to nexus in "), fix);
 
     std::fs::remove_dir_all(home.join(".claude/skills/nexus/hooks")).unwrap();
     let ended = doctor().await;
-    assert_eq!(finding(&ended, "Claude Code has only a part of nexus"), fix);
+    assert_eq!(finding(&ended, "setup of Claude Code is incomplete"), fix);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -165,7 +165,7 @@ async fn doctor_reports_clock_skew() {
     assert_eq!(own["clockAheadMillis"], 0, "{own}");
     for (name, ahead, grade, fix) in [
         ("desk", 7_200_000, "wrong", "timedatectl set-ntp true"),
-        ("lap", -7_200_000, "warning", "timedatectl set-ntp true there"),
+        ("lap", -7_200_000, "warning", "timedatectl set-ntp true (on that machine)"),
     ] {
         let members = ["desk", "box", "lap"].map(|member| {
             let mut row = own.clone();
@@ -196,7 +196,7 @@ async fn doctor_does_not_suggest_reinstalling_an_installed_client() {
         [("claude", "claude --continue"), ("codex", "codex app-server daemon start")]
     {
         let nothing = format!("messages cannot wake {client}:1");
-        let fix = format!("nexus install {client}, then start it anew");
+        let fix = format!("nexus install {client}, then restart the agent");
         assert_eq!(finding(&doctor().await, &nothing), says("warning", &fix));
         let _installed = nexus(home, &["install", client, "--endpoint", &endpoint]).await.success();
         let (grade, fix) = finding(&doctor().await, &nothing);
