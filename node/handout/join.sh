@@ -1,5 +1,5 @@
-# Puts nexus on this machine, and joins it to the cluster that handed this out.
-# Used as: sh FILE CODE [--mine]
+# Installs nexus on this machine, and joins the cluster that served this script.
+# Usage: sh FILE CODE [--mine]
 set -eu
 
 cluster="@NODE@" url="@URL@"
@@ -12,7 +12,7 @@ fail() {
 new=""
 clean() {
   [ -z "$new" ] || rm -rf "$new"
-  # The line has put this script into a file of its own.
+  # The pasted command saved this script in a temporary file.
   temporary=${TMPDIR:-/tmp}
   case "$0" in "$temporary"/tmp.* | "${temporary%/}"/tmp.*) rm -f "$0" ;; esac
 }
@@ -21,53 +21,53 @@ trap clean EXIT
 code=${1:-}
 mine=""
 [ "${2:-}" != --mine ] || mine=yes
-[ -n "$code" ] || fail "the code is missing: copy the whole line that \`nexus invite\` printed"
+[ -n "$code" ] || fail "the invite code is missing: copy the whole command from \`nexus invite\`"
 
 here="$(uname -s) $(uname -m)"
 case "$here" in
 @PROGRAMS@
   *)
-    fail "$cluster has the program for @SYSTEMS@, and this machine is $here:
-install nexus here as its README says, then type: nexus up --join CODE${mine:+ --mine}"
+    fail "$cluster has binaries for @SYSTEMS@, but this machine is $here.
+Install nexus here as its README describes, then run: nexus up --join CODE${mine:+ --mine}"
     ;;
 esac
 
 if [ -n "$glibc" ]; then
   have=$(getconf GNU_LIBC_VERSION 2>/dev/null | sed 's/.* //') || have=""
-  [ -n "$have" ] || fail "the program of $cluster needs glibc $glibc, and this system has none"
+  [ -n "$have" ] || fail "the binary of $cluster needs glibc $glibc, but this system has none"
   oldest=$(printf '%s\n%s\n' "$glibc" "$have" | sort -V | head -n 1)
-  [ "$oldest" = "$glibc" ] || fail "the program of $cluster needs glibc $glibc, and this system has
-$have: install a package of nexus that is built for older systems, then type:
+  [ "$oldest" = "$glibc" ] || fail "the binary of $cluster needs glibc $glibc, but this system has
+$have. Install a nexus package that is built for older systems, then run:
 nexus up --join CODE${mine:+ --mine}"
 fi
 
 if command -v nexus >/dev/null 2>&1; then
   runs=0
   nexus status >/dev/null 2>&1 || runs=$?
-  # 4: it runs, and has no majority.
-  [ "$runs" != 0 ] && [ "$runs" != 4 ] || fail "a node runs on this machine already. To
-bring it into the cluster of $cluster: nexus down, then
+  # Exit code 4: the node is running, but no majority is reachable.
+  [ "$runs" != 0 ] && [ "$runs" != 4 ] || fail "nexus is already running on this machine. To
+join the cluster of $cluster, run nexus down, then:
 nexus up --join CODE${mine:+ --mine} @SEEDS@"
 fi
 
 if [ "$(id -u)" = 0 ]; then to=/usr/local/bin; else to="$HOME/.local/bin"; fi
-mkdir -p "$to" || fail "$to cannot be made"
-new=$(mktemp -d "$to/.nexus.XXXXXX") || fail "$to cannot be written"
+mkdir -p "$to" || fail "cannot create $to"
+new=$(mktemp -d "$to/.nexus.XXXXXX") || fail "cannot write to $to"
 
-echo "Fetching nexus from $cluster ..." >&2
+echo "Downloading nexus from $cluster ..." >&2
 if command -v curl >/dev/null 2>&1; then
   curl -f --progress-bar -o "$new/program.gz" "$url/program/$program" || broken=yes
 else
   wget -O "$new/program.gz" "$url/program/$program" || broken=yes
 fi
-[ -z "${broken:-}" ] || fail "the program did not arrive whole: paste the line again. If that does
-not help, look whether the disk is full, and whether $cluster is awake"
-gzip -dc "$new/program.gz" >"$new/program.tar" || fail "$to has no room for the program"
+[ -z "${broken:-}" ] || fail "the download failed: run the command again. If it keeps failing,
+check that the disk has free space and that $cluster is online"
+gzip -dc "$new/program.gz" >"$new/program.tar" || fail "cannot unpack nexus: is $to full?"
 # Before version 15, macOS has only shasum.
 if command -v sha256sum >/dev/null 2>&1; then sum=sha256sum; else sum="shasum -a 256"; fi
 found=$($sum <"$new/program.tar") || fail "cannot verify the download: install sha256sum or shasum"
-[ "${found%% *}" = "$hash" ] || fail "what arrived is not what $cluster sent: paste the line again"
-tar -xf "$new/program.tar" -C "$new" || fail "$to has no room for the program"
+[ "${found%% *}" = "$hash" ] || fail "the download has the wrong checksum: run the command again"
+tar -xf "$new/program.tar" -C "$new" || fail "cannot unpack nexus: is $to full?"
 rm "$new/program.gz" "$new/program.tar"
 # macOS records the Local Network permission under the identifier. The linker's signature also runs.
 if [ "${here%% *}" = Darwin ]; then
@@ -80,12 +80,11 @@ case ":$PATH:" in
   *) nexus="$to/nexus" ;;
 esac
 "$to/nexus" up --detach --join "$code" ${mine:+--mine} @SEEDS@ ||
-  fail "nexus is in $to, and has not joined. To try
-again: $nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
+  fail "nexus is installed in $to, but the join failed. To try again:
+$nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
 
 echo "
-This machine is in the cluster of $cluster. What next:
-  $nexus install           connects Claude Code, Codex and Cursor
-  $nexus open              shows everything in a browser
-To start nexus at each login from now on:
+This machine has joined the cluster of $cluster. Next steps:
+  $nexus setup    connect Claude Code, Codex and Cursor, and open the web UI
+To start nexus at each login:
   $nexus down; $nexus service install" >&2

@@ -173,9 +173,9 @@ async fn invite_command_installs_nexus_and_joins() {
         (shim("uname", "FreeBSD"), line.clone(), "this machine is FreeBSD"),
         (shim("getconf", "glibc 2.17"), line.clone(), "this system has\n2.17"),
         (shim("getconf", ""), line.clone(), "this system has none"),
-        (String::new(), line.replace(&code, ""), "the code is missing"),
-        (shim("sha256sum", "no"), line.clone(), "is not what desk sent"),
-        (String::new(), line.replace(&code, "nexus1.voter.a.b.c"), "has not joined"),
+        (String::new(), line.replace(&code, ""), "the invite code is missing"),
+        (shim("sha256sum", "no"), line.clone(), "has the wrong checksum"),
+        (String::new(), line.replace(&code, "nexus1.voter.a.b.c"), "but the join failed"),
     ] {
         let home = home();
         let ended = paste(home.path(), &before, &line).await;
@@ -191,7 +191,7 @@ async fn invite_command_installs_nexus_and_joins() {
     let after = "\nnexus status && nexus down && ls /usr/local/bin";
     let ended = paste(home.path(), "", &format!("{line}{after}")).await;
     assert_eq!(ended.code(), 0, "{ended}");
-    assert!(ended.stderr.contains("This machine is in the cluster of desk"), "{ended}");
+    assert!(ended.stderr.contains("This machine has joined the cluster of desk"), "{ended}");
     assert!(ended.stdout.ends_with("nexus\nnexus-hook\n"), "{ended}");
 
     // Once the invite is used, the binary is no longer served.
