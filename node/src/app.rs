@@ -81,11 +81,11 @@ pub(crate) enum StartError {
     Port(#[from] PortError),
     #[error(transparent)]
     Entry(#[from] EntryError),
-    #[error("cannot listen on {0} (bus of the settings)")]
+    #[error("cannot listen on {0} (setting \"bus\")")]
     Bus(std::net::SocketAddr, #[source] std::io::Error),
-    #[error("metrics cannot be set up")]
+    #[error("cannot set up metrics")]
     Metrics(#[source] metrics_exporter_prometheus::BuildError),
-    #[error("local state cannot be read")]
+    #[error("cannot read this machine's data")]
     Read(#[source] nexus_raft::ReadError),
 }
 
@@ -94,14 +94,14 @@ impl StartError {
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::Folder(FolderError::Held { .. }) => Some(
-                "one node serves all clients of this machine; see it with `nexus status`, stop it \
-                 with `nexus down`, or give another --data DIR"
+                "nexus is already running, and one node serves all your agents. Check it with \
+                 `nexus status`, stop it with `nexus down`, or use another folder with --data DIR"
                     .to_owned(),
             ),
             Self::Port(error) => Some(error.hint()),
             Self::Entry(error) => error.hint(),
             Self::Bus(..) => Some(
-                "stop the registry of 0xAgent if it runs, or give a free port of this machine"
+                "stop the registry of 0xAgent if it is running, or set a free port of this machine"
                     .to_owned(),
             ),
             Self::Folder(_) | Self::Settings(_) | Self::Metrics(_) | Self::Read(_) => None,
@@ -398,7 +398,9 @@ impl Running {
     /// Stops in the order that the module documentation gives.
     async fn stop(self) {
         let Self { url: _, node, config, mut lock, jobs, mut served } = self;
-        tracing::info!("stopping: calls end, then the log is closed; a second signal ends at once");
+        tracing::info!(
+            "stopping after the running calls finish; a second signal stops immediately"
+        );
         if let Err(error) = lock.clear_http_address() {
             tracing::warn!("{}", nexus_rt::error_chain(&error));
         }

@@ -14,7 +14,7 @@ const CONSEQUENCES: [(&str, &str); 6] = [
     ("endpoints.json", "the models and API keys in it are not in use: add them again"),
     ("copies.json", "session copies are no longer updated: set them up again"),
     ("browsers.json", "browsers have to sign in again"),
-    ("arrivals.json", "sessions that were moved here may show their former folder"),
+    ("arrivals.json", "sessions that were moved here may show their previous folder"),
 ];
 
 /// Returns one warning for each such file.

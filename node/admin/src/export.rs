@@ -74,16 +74,16 @@ pub struct ExportCounts {
 }
 
 const README: &str = "\
-# What nexus held
+# nexus export
 
 - `chat.md`, `chat.json` — the global chat
 - `meetings/` — each meeting with its members, decisions and messages
-- `direct-messages.md`, `direct-messages.json` — messages between conversations
+- `direct-messages.md`, `direct-messages.json` — direct messages between agents and people
 - `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
-- `tasks.md`, `tasks.json` — tasks; `board.json` — what was done with them, and the evidence
+- `tasks.md`, `tasks.json` — tasks; `board.json` — their history and evidence
 - `decisions.json`, `principles.json`, `reminders.json`
-- `conversations.json`, `events.json` — who was there, and what happened
+- `conversations.json`, `events.json` — the agents, and the event log
 
 All times are in UTC.
 ";
@@ -324,7 +324,7 @@ fn write_tasks(
         for row in &page.tasks {
             let mut task = nexus_node_tools::work::tasks::to_task(state, row)?;
             task.text = tasks::text(state, row.id)?;
-            let title = task.title.as_deref().unwrap_or("Without a title");
+            let title = task.title.as_deref().unwrap_or("Untitled");
             let (status, at) = (json_name(&task.status), &task.updated_at);
             write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
             if let Some(what) = &task.text {
@@ -332,7 +332,7 @@ fn write_tasks(
             }
             if let Some(work) = &task.board {
                 write!(text, "{}\n\n", nexus_node_tools::work::tasks::view::describe(&task)).ok();
-                write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
+                write!(text, "Acceptance criteria:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) =
                     nexus_node_tools::work::tasks::view::history(state, row.id)?;
@@ -440,7 +440,7 @@ impl Folder {
             while at < body.size {
                 let part = bodies::read(state, body, at, PART_BYTES)?.unwrap_or_default();
                 if part.is_empty() {
-                    return Err(Fault::at(&[], format!("file {name} is not whole")).into());
+                    return Err(Fault::at(&[], format!("file {name} is incomplete")).into());
                 }
                 file.write_all(&part).map_err(failed)?;
                 at = at.saturating_add(to_u64(part.len()));

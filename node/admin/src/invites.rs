@@ -133,9 +133,8 @@ fn state(invite: &Invite, now: clock::Clock) -> InviteState {
 /// If there is no such invite, or no quorum answers.
 pub async fn withdraw(handle: &Cluster, id: &str) -> Result<Done, ApiError> {
     let withdrawn = handle.withdraw(id).await;
-    withdrawn
-        .map_err(|error| errors::admin_write_failed("invite withdraw", error, HOW_TO_CHECK))?;
-    Ok(Done::new(format!("Invite {id} is withdrawn.")))
+    withdrawn.map_err(|error| errors::admin_write_failed("invite revoke", error, HOW_TO_CHECK))?;
+    Ok(Done::new(format!("Revoked invite {id}.")))
 }
 
 /// Closes the LAN: the node listens on loopback only again.
@@ -145,7 +144,7 @@ pub async fn withdraw(handle: &Cluster, id: &str) -> Result<Done, ApiError> {
 pub async fn close_lan(handle: &Cluster, lan: &Lan) -> Result<Done, ApiError> {
     let members = handle.read_local(|view| cluster::members(view)).map_err(errors::read_failed)?;
     lan.close(members.len()).await.map_err(|error| lan_error(&error))?;
-    Ok(Done::new("The node listens on loopback only and is silent on the LAN."))
+    Ok(Done::new("The node listens on loopback only, and does not announce itself on the LAN."))
 }
 
 fn lan_error(error: &LanError) -> ApiError {

@@ -44,13 +44,14 @@ pub enum LanError {
     Settings(#[from] SettingsError),
     /// The cluster's address is set explicitly.
     #[error(
-        "cluster address {0} was given by --cluster or in the settings: remove it there and start \
-         again"
+        "cluster address {0} is set by --cluster or in the settings: remove it there, and restart \
+         the node"
     )]
     Given(SocketAddr),
     /// The cluster has other members.
     #[error(
-        "other machines belong to the cluster ({others}): remove them first (nexus node remove)"
+        "other machines belong to the cluster ({others}): remove them first with `nexus node \
+         remove NAME`"
     )]
     Shared {
         /// The number of other members.

@@ -10,7 +10,7 @@ use nexus_node_format::time;
 use nexus_raft::{Cluster, Request};
 
 /// The hint for a quota change with an unknown outcome. Repeating it is harmless.
-const HOW_TO_CHECK: &str = "look at `nexus quota`, and do it again";
+const HOW_TO_CHECK: &str = "check `nexus quota`, and repeat the command if needed";
 
 /// Returns the quota, and how much of it is used.
 ///
@@ -36,7 +36,9 @@ pub async fn set(handle: &Cluster, request: &QuotaRequest) -> Result<QuotaView, 
     let bytes_max = limits::ASSETS_QUOTA_MAX;
     if request.bytes > bytes_max {
         let given = request.bytes;
-        let text = format!("is {given}; give 0 to {bytes_max} (64 GiB): every node holds all");
+        let text = format!(
+            "is {given}; give 0 to {bytes_max} (64 GiB), because every machine stores all files"
+        );
         return Err(ApiError::invalid_arguments("quota", Violation::new("bytes", text)));
     }
     let command = Command::Project(ProjectCommand::SetQuota { bytes: request.bytes });

@@ -89,7 +89,7 @@ impl BinaryServer {
     pub(crate) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
         let cached = self.cached_archive().await?;
         if hash != cached.description.hash {
-            return Err("its program has just been replaced: try again".to_owned());
+            return Err("its binary has just been replaced: try again".to_owned());
         }
         let end = cached.bytes.len().min(from.saturating_add(PART_BYTES));
         Ok(if from < end { cached.bytes.slice(from..end) } else { Bytes::new() })
@@ -164,7 +164,7 @@ pub async fn archive(
     from: &str,
 ) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + 'static), ApiError> {
     let Some((node, offer)) = find_offer(context, Some(from)).await? else {
-        return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no program")));
+        return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no binary")));
     };
     let bytes = offer.bytes;
     let begin = (context.cluster.clone(), offer.hash, 0_usize);
@@ -206,13 +206,14 @@ async fn find_offer(
                 ));
             }
             Err(text) => {
-                last_error = Some(format!("{name} does not hand out its program: {text}"));
+                last_error = Some(format!("cannot get the binary of {name}: {text}"));
             }
         }
     }
     let Some(last_error) = last_error else { return Ok(None) };
     let text = format!(
-        "{last_error}; install the new version here as the README says, then type: nexus restart"
+        "{last_error}. Install the new version here as the README describes, then run `nexus \
+         restart`"
     );
     Err(ApiError::new(ErrorCode::Conflict, text))
 }
@@ -229,7 +230,7 @@ fn candidates<'a>(
             if member.state == MemberState::Up {
                 return Ok(vec![member]);
             }
-            let text = format!("{name} does not answer now: wake it, or start its node, first");
+            let text = format!("{name} is offline: wake it, or run `nexus up` there");
             return Err(ApiError::new(ErrorCode::Conflict, text));
         }
         let names: Vec<&str> = others().map(|member| member.name.as_str()).collect();
@@ -253,7 +254,7 @@ fn candidates<'a>(
 async fn fetch_description(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
     let text = peer::request(cluster, node, &UpgradeRequest::Program, REQUEST_TIMEOUT).await;
     let text = text.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
+    serde_json::from_slice(&text).map_err(|error| format!("cannot read its answer: {error}"))
 }
 
 #[cfg(test)]

@@ -17,10 +17,11 @@ use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, progress};
 
 const AFTER_HELP: &str = "\
-The node goes on serving meanwhile. The file holds all messages, meetings, projects, documents and
-tasks, and no key of the cluster. `nexus restore FILE` makes a new cluster of it.
+The node keeps running during the backup. The file contains all messages, meetings, projects,
+documents and tasks, but none of the cluster's keys. `nexus restore FILE` creates a new cluster
+from it.
 
-Each node also keeps a backup of every day in backups/ in its data folder (setting \"backups\").";
+Each machine also keeps daily backups in backups/ in its data folder (setting \"backups\").";
 
 /// The file name that means standard output.
 const STDOUT: &str = "-";
@@ -29,7 +30,7 @@ const STDOUT: &str = "-";
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct BackupArgs {
-    /// The file to write; a folder, for one with the date in its name; or - for standard output
+    /// File to write, a folder for a file named after the date, or - for standard output
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Replace the file if it exists
@@ -37,7 +38,7 @@ pub struct BackupArgs {
     force: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -64,7 +65,7 @@ pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
     crate::words::check_output_path("backup", &args.file)?;
     let to_stdout = args.file == Path::new(STDOUT);
     if to_stdout && out.is_json() {
-        let text = "standard output cannot take both the backup and JSON: leave out --json";
+        let text = "cannot write both the backup and JSON to standard output: remove --json";
         return Err(Failure::Usage(text.to_owned()));
     }
     let file = if !to_stdout && args.file.is_dir() {
@@ -74,14 +75,15 @@ pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     if !to_stdout && let Some(data) = data_folder_of(&file) {
         let text = format!(
-            "{} lies among the data of a node, {}: give another place",
+            "{} is inside the data folder {}: choose another location",
             file.display(),
             data.display()
         );
         return Err(Failure::Usage(text));
     }
     if !args.force && !to_stdout && file.exists() {
-        let text = format!("{} exists: give another name, or add --force", file.display());
+        let text =
+            format!("{} already exists: choose another name, or add --force", file.display());
         return Err(Failure::Usage(text));
     }
     let written = fetch(&args.local, &file, out).await?;
@@ -89,7 +91,7 @@ pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.value(&written);
     } else if !to_stdout {
         let size = ByteSize(written.bytes).display().iec();
-        out.line(&format!("{}: {size}", written.file.display()));
+        out.line(&format!("Saved the backup to {} ({size}).", written.file.display()));
     }
     Ok(Exit::Done)
 }
@@ -125,8 +127,8 @@ pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Back
     if written.stale == Some(true) {
         let as_of = written.as_of.as_deref().unwrap_or("an unknown time");
         out.warning(&format!(
-            "no majority of the cluster answers: this is what this machine has, complete up to \
-             {as_of}"
+            "no majority of the machines is reachable: the backup has this machine's data, \
+             complete up to {as_of}"
         ));
     }
     Ok(written)
@@ -141,10 +143,10 @@ async fn save(
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or_else(|| Path::new("."));
     if !folder.is_dir() {
-        let text = format!("{} is no folder: make it first", folder.display());
+        let text = format!("{} is not a folder: create it first", folder.display());
         return Err(Failure::Usage(text));
     }
-    let failed = || format!("{} cannot be written", file.display());
+    let failed = || format!("cannot write {}", file.display());
     let mut part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
     let bytes = copy_download(download, &mut part, progress_bytes).await?;
     part.as_file().sync_all().with_context(failed)?;
@@ -160,10 +162,10 @@ async fn copy_download(
     let total = download.bytes().unwrap_or(0);
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
-        to.write_all(&part).context("the backup cannot be written")?;
+        to.write_all(&part).context("cannot write the backup")?;
         bytes = bytes.saturating_add(to_u64(part.len()));
         progress_bytes.send_replace((bytes, total));
     }
-    to.flush().context("the backup cannot be written")?;
+    to.flush().context("cannot write the backup")?;
     Ok(bytes)
 }

@@ -50,11 +50,13 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     if !line.is_empty() {
         show(&mut log, out);
         out.line(line.trim_end());
-        out.note(&format!("It runs in the background, and logs to {}.", path.display()));
+        out.note(&format!("The node runs in the background, and logs to {}.", path.display()));
         let is_default = Folder::find(None).is_ok_and(|usual| usual == *folder);
         let data = folder.path().display();
         let data = if is_default { String::new() } else { format!(" --data '{data}'") };
-        out.hint(&format!("to stop it: nexus down{data}"));
+        out.hint(&format!(
+            "`nexus logs{data}` shows the log, and `nexus down{data}` stops the node"
+        ));
         return Ok(Exit::Done);
     }
     // The node has exited, and its log says why.
@@ -67,17 +69,17 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
 fn start(path: &Path) -> Result<(Child, File), Failure> {
     let cannot = |what: &'static str| move |error| anyhow::Error::new(error).context(what);
     if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).map_err(cannot("the folder of the log cannot be made"))?;
+        std::fs::create_dir_all(parent).map_err(cannot("cannot create the log's folder"))?;
     }
-    let log = File::create(path).map_err(cannot("the log cannot be written"))?;
-    let reader = File::open(path).map_err(cannot("the log cannot be read"))?;
-    let program = std::env::current_exe().map_err(cannot("this program cannot be found"))?;
+    let log = File::create(path).map_err(cannot("cannot write the log"))?;
+    let reader = File::open(path).map_err(cannot("cannot read the log"))?;
+    let program = std::env::current_exe().map_err(cannot("cannot find the nexus binary"))?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).filter(|it| it != FLAG).collect();
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
     // Ctrl-C and closing the terminal must not reach the node.
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let child = command.spawn().map_err(cannot("the node cannot be started"))?;
+    let child = command.spawn().map_err(cannot("cannot start the node"))?;
     Ok((child, reader))
 }
 

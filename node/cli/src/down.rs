@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct DownArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -49,18 +49,18 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Err(error) = &response
         && let Some(holder) = args.local.unresponsive_holder(error)
     {
-        let text = format!("{holder} does not answer; {}", kill_hint(&holder));
+        let text = format!("{holder} does not answer: {}", kill_hint(&holder));
         return Err(ApiError::new(ErrorCode::Stopping, text).into());
     }
     let warning = response?.warning();
     if args.local.given_endpoint().is_some() {
-        return Ok(done(out, "the node was told to stop"));
+        return Ok(done(out, "Asked the node to stop."));
     }
     let since = Instant::now();
     while let Some(holder) = folder.holder() {
         if since.elapsed() >= STOP_TIMEOUT {
             let text = format!(
-                "{holder} was told to stop, but still runs after {} s: look at its log, or {}",
+                "{holder} did not stop within {} s: check `nexus logs`, or {}",
                 STOP_TIMEOUT.as_secs(),
                 kill_hint(&holder)
             );
@@ -68,7 +68,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let exit = done(out, "the node has stopped");
+    let exit = done(out, "Stopped the node.");
     if let Some(warning) = warning.filter(|_| !out.is_json()) {
         out.warning(&warning);
     }

@@ -10,16 +10,16 @@ use crate::install::options::agent_parser;
 /// Arguments of `nexus hook`.
 #[derive(Debug, clap::Args)]
 pub struct HookArgs {
-    /// The client whose hook this is
+    /// Agent that runs the hook
     #[arg(value_parser = agent_parser(|vendor| vendor.hooks().is_some()))]
     client: AgentKind,
-    /// Wait for news after the end of a turn, and open the next one with it
+    /// Wait for messages after a turn ends, and start the next turn with them
     #[arg(long)]
     wait: bool,
-    /// Print news for as long as the client runs
+    /// Print new messages for as long as the agent runs
     #[arg(long, conflicts_with = "wait")]
     monitor: bool,
-    /// Wait for an answer to the dialog that the client shows
+    /// Wait for a remote answer to the agent's permission prompt or question
     #[arg(long, conflicts_with_all = ["wait", "monitor"])]
     ask: bool,
     #[command(flatten)]

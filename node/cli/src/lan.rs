@@ -14,7 +14,7 @@ pub struct LanArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum LanVerb {
-    /// Listen on loopback only, and announce nothing, until the next invite or join
+    /// Stop listening and announcing on the LAN until the next invite or join
     Off(OffArgs),
 }
 
@@ -22,7 +22,7 @@ enum LanVerb {
 struct OffArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -13,8 +13,8 @@ use crate::{Exit, Failure, LocalArgs};
 /// Arguments of `nexus mcp`.
 #[derive(Debug, clap::Args)]
 pub struct McpArgs {
-    /// The instance id [env: `NEXUS_INSTANCE_ID`] [default: made from host, working directory and
-    /// client]
+    /// Id of this agent [env: `NEXUS_INSTANCE_ID`] [default: derived from the host, the working
+    /// directory and the client]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     id: Option<String>,
     /// The tool set to serve: all, or core for messaging and shared work [default: core in the
@@ -32,8 +32,8 @@ pub struct McpArgs {
 pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
     if std::io::stdin().is_terminal() {
         out.note(
-            "This is for MCP clients, which start it themselves: it waits for JSON-RPC now. To \
-             connect them: nexus install. Ctrl-D ends it.",
+            "This MCP server is waiting for JSON-RPC on standard input. Agents start it \
+             themselves: connect them with `nexus setup`. Press Ctrl-D to exit.",
         );
     }
     // An empty variable means none, an empty flag is a mistake; so the variable is read here.
@@ -58,7 +58,7 @@ pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
         set,
         nexus_adapter::environment::current(),
     )
-    .map_err(|error| anyhow::Error::new(error).context("the working directory is gone"))?;
+    .map_err(|error| anyhow::Error::new(error).context("the working directory does not exist"))?;
     stdio::serve(options).await.map_err(anyhow::Error::new)?;
     Ok(Exit::Done)
 }

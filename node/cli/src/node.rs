@@ -15,21 +15,21 @@ pub struct NodeArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum NodeVerb {
-    /// Remove a machine that is gone for good; its id is never used again
+    /// Remove a machine from the cluster permanently
     Remove(RemoveArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct RemoveArgs {
-    /// The member's name or id, as `nexus status` shows it
+    /// Name of the machine, or its id from `nexus status --verbose`
     #[arg(value_parser = value::member)]
     name: String,
-    /// Remove even the first machine, which holds the key that lets machines join
+    /// Remove the machine even if it has the only copy of the key that lets machines join
     #[arg(long)]
     force: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -11,14 +11,15 @@ use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
-The link works once, within ten minutes. The browser that opens it is signed in for 30 days and can
-do what you can: start agents, grant permissions and invite machines. Phones cannot grant or invite.
+The login link works once, within ten minutes. The browser stays signed in for 30 days, and can do
+everything that you can: start agents, grant permissions and invite machines. Phones cannot grant
+or invite.
 
 Examples:
-  nexus open                    as your account is called
-  nexus open --as anna
-  nexus open --phone            on your phone
-  nexus open list               which browsers were let in here
+  nexus open                    sign in under your account's name
+  nexus open --as anna          sign in as anna
+  nexus open --phone            show a QR code for your phone
+  nexus open list               list the browsers that are signed in
   nexus open revoke 1f3a09c2    sign one out, with its phones and invites";
 
 /// Arguments of `nexus open`.
@@ -27,25 +28,25 @@ Examples:
 pub struct OpenArgs {
     #[command(subcommand)]
     verb: Option<OpenVerb>,
-    /// Only print the link
+    /// Print the login link without opening a browser
     #[arg(long)]
     print: bool,
-    /// Show a code for a phone in the same network; the pages are then served there, too, over TLS,
-    /// until the last phone is shut out
+    /// Show a QR code for a phone, and serve the web UI on the local network over HTTPS until the
+    /// last phone is signed out
     #[arg(long, conflicts_with = "print")]
     phone: bool,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum OpenVerb {
-    /// List the browsers that were let in on this machine
+    /// List the browsers that are signed in to this machine
     List(LocalArgs),
     /// Sign a browser out, and revoke the phones, login links and invites that it created
     #[command(alias = "shut")]
@@ -54,7 +55,7 @@ enum OpenVerb {
 
 #[derive(Debug, clap::Args)]
 struct RevokeArgs {
-    /// The browser's id, as `nexus open list` shows it
+    /// Id of the browser, from `nexus open list`
     id: String,
     #[command(flatten)]
     local: LocalArgs,
@@ -100,13 +101,13 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     let is_opened =
         !args.print && nexus_node_config::has_display() && open::that_detached(&link.url).is_ok();
     if is_opened {
-        out.note("A browser opens this page. If none does, open it yourself:");
+        out.note("Opening the web UI. If no browser appears, open this link:");
     } else if !args.print {
-        out.note("Open this in a browser on this machine:");
+        out.note("Open this link in a browser on this machine:");
     }
     out.line(&link.url);
     if !args.print {
-        out.note(&format!("You are {} there; the link works once.", args.person.name()));
+        out.note(&format!("The link signs you in as {}, and works once.", args.person.name()));
     }
     Ok(Exit::Done)
 }
@@ -114,18 +115,19 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Prints the link for a phone as a QR code.
 fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
-        let text = "the node runs an older nexus, which does not serve phones: nexus restart";
+        let text = "the node runs an older nexus, which does not support phones: run `nexus \
+                    restart`";
         return Err(anyhow::anyhow!(text).into());
     };
     let code = QrCode::new(&link.url).map_err(|error| anyhow::anyhow!("{error}"))?;
     out.qr_code(&code.render::<Dense1x2>().build());
     out.line(&link.url);
     out.note(&format!(
-        "Photograph the code with a phone in the same network. You are {} there; the link works \
+        "Scan the QR code with a phone on the same network. The link signs you in as {}, and works \
          once, within ten minutes.\n\
-         The phone will warn once that it does not know this machine, since your cluster vouches \
-         for it and no public authority: choose \"Advanced\" or \"Show details\", then go on.\n\
-         To be sure that it is this machine, compare the certificate's SHA-256 fingerprint:\n\
+         The phone warns once about the certificate, because your cluster issued it and not a \
+         public authority. Choose \"Advanced\" or \"Show details\", then continue.\n\
+         To verify that it is this machine, compare the certificate's SHA-256 fingerprint:\n\
          {certificate}",
         person.name()
     ));
@@ -139,14 +141,14 @@ async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if list.browsers.is_empty() {
-        out.line("no browser was let in");
-        out.hint("let one in: nexus open");
+        out.line("No browser is signed in.");
+        out.hint("sign in with `nexus open`");
         return Ok(Exit::Done);
     }
     let rows = list.browsers.into_iter().map(|browser| {
         let (since, seen) = (local_text(&browser.since), local_text(&browser.last_seen_at));
         vec![browser.id, browser.person, browser.device, since, seen]
     });
-    out.table(&["ID", "PERSON", "BROWSER", "SINCE", "SEEN"], rows.collect());
+    out.table(&["ID", "PERSON", "BROWSER", "SINCE", "LAST SEEN"], rows.collect());
     Ok(Exit::Done)
 }

@@ -30,7 +30,7 @@ pub async fn follow<T>(
         tokio::select! {
             done = &mut work => return Ok(done),
             _ = tokio::signal::ctrl_c() => {
-                return Err(anyhow::anyhow!("{what}: interrupted, nothing was written").into());
+                return Err(anyhow::anyhow!("{what} interrupted: nothing was written").into());
             }
             () = tokio::time::sleep(PROGRESS_INTERVAL) => {}
         }

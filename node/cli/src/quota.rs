@@ -15,7 +15,7 @@ pub struct QuotaArgs {
     size: Option<ByteSize>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -50,16 +50,16 @@ pub async fn run(args: QuotaArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 fn text(view: &QuotaView) -> String {
     let shown = |bytes| ByteSize(bytes).display().iec();
-    let mut text = format!("project files: {} of {}", shown(view.used), shown(view.bytes));
+    let mut text = format!("Project files: {} of {}", shown(view.used), shown(view.bytes));
     if view.coming > 0 {
         text.push_str(&format!(", {} being uploaded", shown(view.coming)));
     }
     if view.used > view.bytes {
-        text.push_str("; no new files are taken until there is room");
+        text.push_str(". New files are refused until space is free");
     }
     if view.stale == Some(true) {
         let as_of = view.as_of.as_deref().unwrap_or("an unknown time");
-        text.push_str(&format!(" (the last that this node knew, as of {as_of})"));
+        text.push_str(&format!(" (this machine's data as of {as_of})"));
     }
     text
 }
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn the_quota_is_shown_in_words() {
         let view = QuotaView { bytes: 1 << 30, used: 3 << 20, coming: 0, stale: None, as_of: None };
-        assert_eq!(text(&view), "project files: 3.0 MiB of 1.0 GiB");
+        assert_eq!(text(&view), "Project files: 3.0 MiB of 1.0 GiB");
         let view = QuotaView {
             bytes: 1 << 20,
             coming: 2_048,
@@ -81,8 +81,8 @@ mod tests {
         };
         assert_eq!(
             text(&view),
-            "project files: 3.0 MiB of 1.0 MiB, 2.0 KiB being uploaded; no new files are taken \
-             until there is room (the last that this node knew, as of 2026-12-01T10:00:00.000Z)"
+            "Project files: 3.0 MiB of 1.0 MiB, 2.0 KiB being uploaded. New files are refused \
+             until space is free (this machine's data as of 2026-12-01T10:00:00.000Z)"
         );
     }
 }

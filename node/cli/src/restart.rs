@@ -17,8 +17,8 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const AFTER_HELP: &str = "\
-The node goes on as the same process, with the same arguments, whoever started it. Use it after a
-newer program has taken the place of this one; `nexus upgrade` does it by itself.";
+The node keeps its process id and its arguments, however it was started. Run this after you install
+a newer binary. `nexus upgrade` restarts the node automatically.";
 
 /// Arguments of `nexus restart`.
 #[derive(Debug, clap::Args)]
@@ -26,7 +26,7 @@ newer program has taken the place of this one; `nexus upgrade` does it by itself
 pub struct RestartArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -37,7 +37,7 @@ pub struct RestartArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(health) = restart(&args.local).await? else {
-        let done = Done::new("the node was told to start again");
+        let done = Done::new("Asked the node to restart.");
         if out.is_json() {
             out.value(&done);
         } else {
@@ -48,7 +48,7 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         out.value(&json!({"ok": true, "version": health.version}));
     } else {
-        out.line(&format!("the node serves again, as nexus {}", health.version));
+        out.line(&format!("Restarted the node with nexus {}.", health.version));
     }
     Ok(Exit::Done)
 }
@@ -65,7 +65,9 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
             return Err(error.into());
         }
         let outdated = error.wrap("the node runs an older nexus, which cannot restart itself");
-        return Err(outdated.with_hint(Hint::text(format!("nexus down, then {up}"))).into());
+        return Err(outdated
+            .with_hint(Hint::text(format!("run `nexus down`, then `{up}`")))
+            .into());
     }
     if local.given_endpoint().is_some() {
         return Ok(None);
@@ -83,11 +85,11 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
         if since.elapsed() >= RESTART_TIMEOUT {
             let what = match folder.holder() {
                 Some(holder) => {
-                    format!("does not serve yet: look at its log, or {}", kill_hint(&holder))
+                    format!("is not ready yet: check `nexus logs`, or {}", kill_hint(&holder))
                 }
-                None => format!("has ended: its log says why; to start it: {up}"),
+                None => format!("has exited: check `nexus logs`, and start it with `{up}`"),
             };
-            let text = format!("the node was told to start again, and {what}");
+            let text = format!("the node was asked to restart, but {what}");
             return Err(anyhow::anyhow!(text).into());
         }
         tokio::time::sleep(POLL_INTERVAL).await;

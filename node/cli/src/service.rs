@@ -24,14 +24,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const AFTER_HELP: &str = "\
-A crash starts the node again, `nexus down` does not: it stays down until the next login or start of
-the machine, or until `nexus service install`. The settings are those of the data folder.
+The service restarts the node after a crash. After `nexus down`, the node stays stopped until the
+next login or boot, or until `nexus service install`. Settings come from the data folder.
 
 Examples:
   nexus service install         start the node now, and at each login
-  sudo nexus service install    the same with the machine, under your account
+  sudo nexus service install    start it at boot instead, under your account
   nexus logs -f                 follow its log
-  nexus service uninstall       stop it, and forget the service; the data stays";
+  nexus service uninstall       stop the node and remove the service, but keep the data";
 
 /// Arguments of `nexus service`.
 #[derive(Debug, clap::Args)]
@@ -43,20 +43,20 @@ pub struct ServiceArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Start the node now, and whenever the machine or your session starts
+    /// Start the node now, and at each login or boot
     Install(Install),
-    /// Stop the node, and start it by hand from now on
+    /// Stop the node and remove the service, but keep the data
     Uninstall(ScopeArgs),
-    /// Show whether the service is installed, and runs
+    /// Show whether the service is installed and running
     Status(ScopeArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct Install {
-    /// The data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default: n2n-nexus in the platform's data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
-    /// Print the service's file, and do nothing
+    /// Print the service file without installing it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -66,13 +66,13 @@ struct Install {
 /// The options that select the system or the user service.
 #[derive(Debug, Clone, clap::Args)]
 struct ScopeArgs {
-    /// That of the whole machine [default for root]
+    /// Use the system-wide service [default for root]
     #[arg(long, conflicts_with = "user")]
     system: bool,
-    /// That of the user [default for others]
+    /// Use your account's service [default for other users]
     #[arg(long)]
     user: bool,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
@@ -147,8 +147,8 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     let other = folder.holder().filter(|_| !manager.is_running());
     if let Some(other) = other {
         out.warning(&format!(
-            "{other} was started by hand and goes on; to have the service take its place now: \
-             nexus down, then nexus service install"
+            "{other} was started manually and keeps running. To switch to the service now, run \
+             `nexus down`, then `nexus service install`"
         ));
     } else {
         manager.start()?;
@@ -161,7 +161,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         out.value(&json!({"ok": true, "file": file, "starts": starts}));
     } else {
-        out.line(&format!("{file} is written: the node starts {starts}"));
+        out.line(&format!("Installed {file}. The node starts {starts}."));
     }
     Ok(Exit::Done)
 }
@@ -171,7 +171,7 @@ async fn await_node(folder: &Folder) -> Result<(), Failure> {
     let since = Instant::now();
     while folder.holder().is_none_or(|holder| holder.http.is_none()) {
         if since.elapsed() >= START_TIMEOUT {
-            let text = "the service was started, and its node does not serve yet: nexus logs";
+            let text = "the service has started, but the node is not ready yet: check `nexus logs`";
             return Err(anyhow::anyhow!(text).into());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -186,9 +186,9 @@ fn uninstall(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         out.value(&json!({"ok": true, "removed": was_there}));
     } else if was_there {
-        out.line(&format!("{file} is removed, and its node has stopped; the data stays"));
+        out.line(&format!("Stopped the node and removed {file}. The data is kept."));
     } else {
-        out.line(&format!("there is no service: {file} does not exist"));
+        out.line(&format!("No service is installed: {file} does not exist."));
     }
     Ok(Exit::Done)
 }
@@ -201,12 +201,12 @@ fn status(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
         let file = is_installed.then_some(file);
         out.value(&json!({"installed": is_installed, "running": is_running, "file": file}));
     } else if !is_installed {
-        out.line("there is no service; to make one: nexus service install");
+        out.line("No service is installed. Install it with `nexus service install`.");
     } else if is_running {
-        out.line(&format!("the service runs, as {file} says"));
+        out.line(&format!("The service is running ({file})."));
     } else {
-        out.line(&format!("the service of {file} does not run"));
-        out.hint("why it ended: nexus logs; to start it: nexus service install");
+        out.line(&format!("The service is installed but not running ({file})."));
+        out.hint("`nexus logs` shows why it stopped, and `nexus service install` starts it");
     }
     Ok(if is_running { Exit::Done } else { Exit::NotReachable })
 }
@@ -235,7 +235,7 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
         manager.log(args.lines, args.follow, &manager.log_file()?)
     };
     let ended = command.status().map_err(|error| {
-        let what = format!("{} cannot be run", command.get_program().display());
+        let what = format!("cannot run {}", command.get_program().display());
         anyhow::Error::new(error).context(what)
     })?;
     Ok(if ended.success() { Exit::Done } else { Exit::Failed })

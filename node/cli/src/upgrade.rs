@@ -33,31 +33,31 @@ const RECENTLY_STOPPED_MILLIS: u64 = 2 * 60 * 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const AFTER_HELP: &str = "\
-Each machine upgrades itself: type this on one after the other, or on all at once, since each waits
-for those that are just starting again. Machines of different versions work together meanwhile.
-`nexus status` shows who has which version.
+Run this on each machine, one after another or all at once: each waits for machines that are
+restarting. Machines with different versions keep working together. `nexus status` shows the
+version of each machine.
 
-Any member can offer a binary, and that binary then runs with your permissions. So nexus shows the
-machine, the version and the hashes, and runs nothing until you accept them. Scripts accept with
---sha256 or --yes.
+Any machine in the cluster can offer a binary, and that binary then runs with your permissions. So
+nexus shows the machine, the version and the hashes, and runs nothing until you accept them.
+Scripts accept with --sha256 or --yes.
 
 Examples:
-  nexus upgrade                 take the newest program of any machine that is awake
-  nexus upgrade --check         only say whether there is a newer one
-  nexus upgrade --from desk     take that of desk, even if it is older
-  nexus upgrade --from desk --yes       do not ask";
+  nexus upgrade                      install the newest binary of any online machine
+  nexus upgrade --check              only check for a newer version
+  nexus upgrade --from desk          install the binary of desk, even if it is older
+  nexus upgrade --from desk --yes    the same, without asking";
 
 /// Arguments of `nexus upgrade`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct UpgradeArgs {
-    /// Take the program of this machine, whatever its version
+    /// Install the binary of the named machine, even if it is older
     #[arg(long, value_name = "NAME")]
     from: Option<String>,
-    /// Only say what there is
+    /// Check for a newer version without installing it
     #[arg(long)]
     check: bool,
-    /// Install without asking; combine it with --from to choose the machine that you trust
+    /// Install without asking (add --from to choose a machine that you trust)
     #[arg(long, short)]
     yes: bool,
     /// Install without asking, but only the archive with this hash, which --check shows
@@ -65,7 +65,7 @@ pub struct UpgradeArgs {
     sha256: Option<String>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -76,7 +76,7 @@ pub struct UpgradeArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.local.given_endpoint().is_some() {
-        let text = "upgrade replaces the program of this machine's node: leave out --endpoint and \
+        let text = "only the local node can be upgraded: remove --endpoint, and unset \
                     NEXUS_ENDPOINT";
         return Err(Failure::Usage(text.to_owned()));
     }
@@ -85,7 +85,10 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
         if out.is_json() {
             out.value(&json!({"ok": true, "version": view.version}));
         } else {
-            out.line(&format!("nexus {} is the newest on any machine that is awake", view.version));
+            out.line(&format!(
+                "Already up to date: no online machine has a newer version than nexus {}.",
+                view.version
+            ));
         }
         return Ok(Exit::Done);
     };
@@ -94,7 +97,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.value(&json!({"ok": true, "version": view.version, "offer": offer}));
         } else {
             out.line(&format!(
-                "{} has nexus {}, and this machine {}",
+                "{} has nexus {}. This machine has {}.",
                 offer.from, offer.version, view.version
             ));
             out.note(&format!("archive SHA-256: {}", offer.hash));
@@ -126,7 +129,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
             "hash": offer.hash, "binaries": binaries,
         }));
     } else {
-        out.line(&format!("this machine runs nexus {now} now, from {}", offer.from));
+        out.line(&format!("Installed nexus {now} from {}.", offer.from));
     }
     Ok(Exit::Done)
 }
@@ -142,7 +145,7 @@ async fn query(args: &UpgradeArgs) -> Result<BinaryView, Failure> {
         }
         let outdated =
             error.wrap("the node runs an older nexus, which cannot be upgraded this way");
-        outdated.with_hint(Hint::text("nexus down, then nexus up")).into()
+        outdated.with_hint(Hint::text("run `nexus down`, then `nexus up`")).into()
     })
 }
 
@@ -176,7 +179,9 @@ fn confirm(
             offer.hash
         )));
     }
-    out.note("They will run with your permissions. Trust that machine and install them? [y/N]");
+    out.note(
+        "These binaries will run with your permissions. Trust that machine and install? [y/N]",
+    );
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
     if ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
@@ -197,7 +202,7 @@ async fn fetch(
     let what = format!("nexus {} from {}", offer.version, offer.from);
     let node = local.node()?;
     let work = async {
-        let failed = || format!("{} cannot be written", path.display());
+        let failed = || format!("cannot write {}", path.display());
         let mut file = File::create(&path).with_context(failed)?;
         let from = format!("{PATH_ARCHIVE}?from={}", encoded(&offer.from));
         let mut download = node.download(&from).await?;
@@ -225,7 +230,7 @@ async fn wait_for_restarting_voters(local: &LocalArgs, out: &mut Out) -> Result<
         }
         if !std::mem::replace(&mut was_announced, true) {
             out.note(&format!(
-                "{} has just stopped: waiting up to {} s, to go one after the other",
+                "Waiting for {} to restart (up to {} s), so that machines restart one at a time.",
                 join_names(&gone, "and"),
                 PEER_RESTART_TIMEOUT.as_secs()
             ));

@@ -9,7 +9,7 @@ use crate::out::Out;
 /// Arguments of `nexus version`.
 #[derive(Debug, clap::Args)]
 pub struct VersionArgs {
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }

@@ -20,10 +20,12 @@ const TOKEN_BYTES: usize = 32;
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     /// The platform has no data folder.
-    #[error("this system has no known data folder: give --data DIR or set NEXUS_ROOT")]
+    #[error("cannot find a default data folder: pass --data DIR, or set NEXUS_ROOT")]
     Unknown,
     /// The user has no home folder.
-    #[error("HOME is not set to a folder: set it to the home of the user whose clients are meant")]
+    #[error(
+        "HOME is not set to a folder: set it to the home folder of the user who runs the agents"
+    )]
     NoHome,
     /// A file operation failed.
     #[error("{} cannot be {verb}{}", path.display(), advice(source))]
@@ -44,7 +46,7 @@ pub enum FolderError {
         holder: Box<Holder>,
     },
     /// The token file is damaged.
-    #[error("token file {} is empty: delete it, and the next start makes a token", .0.display())]
+    #[error("token file {} is empty: delete it, and the next start creates one", .0.display())]
     Token(PathBuf),
 }
 

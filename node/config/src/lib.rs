@@ -43,31 +43,31 @@ const BACKUPS_DEFAULT: u32 = 7;
 /// The command-line flags of `nexus up`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Flags {
-    /// The node's name [default: the host's]; a name that is taken gets a number, and a member that
-    /// is given a new one is renamed
+    /// Set or change this machine's name, which gets a number if it is taken [default: the host
+    /// name]
     #[arg(long, value_name = "NAME", value_parser = value::node_name)]
     pub name: Option<String>,
-    /// Where to serve HTTP [default: 127.0.0.1:5688]; port 0 picks a free one
+    /// Address of the API and the web UI, where port 0 picks a free port [default: 127.0.0.1:5688]
     #[arg(long, value_name = "ADDR:PORT", value_parser = value::http)]
     pub http: Option<SocketAddr>,
-    /// Where other nodes reach this one (UDP); the address is bound and advertised as given, and
-    /// opens this machine to the LAN without an invite [default: loopback until invite or --join,
-    /// then port 5689 on all interfaces]
+    /// UDP address to bind and advertise to other machines, which opens this machine to the LAN
+    /// without an invite [default: loopback until an invite or a join, then port 5689 on all
+    /// interfaces]
     #[arg(long, value_name = "ADDR:PORT", value_parser = value::cluster)]
     pub cluster: Option<SocketAddr>,
-    /// Join the cluster that printed this code (`nexus invite` there)
+    /// Join a cluster with an invite code from `nexus invite`
     #[arg(long, value_name = "CODE")]
     pub join: Option<String>,
-    /// Where to look for a member, if the LAN carries no multicast; can be given several times
+    /// Address of a machine in the cluster, for networks without multicast (repeatable)
     #[arg(long = "seed", value_name = "HOST:PORT")]
     pub seeds: Vec<Seed>,
-    /// Do not use multicast DNS, neither to announce this node nor to find others
+    /// Do not announce this machine or search for others with multicast DNS
     #[arg(long)]
     pub no_mdns: bool,
     /// Create a new cluster even if the settings name another
     #[arg(long, conflicts_with = "join")]
     pub new: bool,
-    /// With --join: leave the current cluster; its data is kept next to the data folder
+    /// Leave the current cluster for --join, and keep its data next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
     /// With a code from `nexus invite --mine`: grant steer to your other machines, which lets them

@@ -371,7 +371,7 @@ impl Keys<'_> {
         let is_plain =
             |token: &&str| !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic());
         let token = self.get("busToken").map(|given| {
-            let expected = "a text of ASCII letters, digits and signs, without spaces";
+            let expected = "a string of printable ASCII characters, without spaces";
             let invalid = || self.invalid("busToken", &Value::from("…"), expected);
             given.as_str().filter(is_plain).map(str::to_owned).ok_or_else(invalid)
         });
@@ -379,7 +379,7 @@ impl Keys<'_> {
         let expected = "\"ADDRESS:PORT\", such as \"127.0.0.1:9876\"";
         let Some(address) = self.parsed::<SocketAddr>("bus", expected)? else { return Ok(None) };
         if token.is_none() && !address.ip().is_loopback() {
-            let expected = "anybody on the network could call it; set busToken, or give 127.0.0.1";
+            let expected = "anyone on the network could call it. Set busToken, or use 127.0.0.1";
             return Err(self.rejected("bus", &Value::from(address.to_string()), expected));
         }
         Ok(Some(Bus { address, token }))
@@ -411,8 +411,8 @@ impl Keys<'_> {
             let shown = Value::from(host.as_str());
             if host.contains('*') {
                 let expected = format!(
-                    "every name would be let in, and so would any web page that points a name of \
-                     its own at this machine (DNS rebinding); give {EXPECTED}"
+                    "a wildcard would admit any web page that points its own name at this machine \
+                     (DNS rebinding): give {EXPECTED}"
                 );
                 return Err(self.rejected(&key, &shown, expected));
             }
@@ -457,7 +457,7 @@ impl Keys<'_> {
         let Some(value) = self.get(key) else { return Ok(None) };
         match value.as_str().filter(|text| !text.trim().is_empty()) {
             Some(text) => Ok(Some(text.to_owned())),
-            None => Err(self.invalid(key, value, "a text")),
+            None => Err(self.invalid(key, value, "a non-empty string")),
         }
     }
 
@@ -555,7 +555,8 @@ impl Keys<'_> {
             let shown = || Value::from(text.as_str());
             let parsed = parse(text).ok_or_else(|| self.invalid(&key, &shown(), EXPECTED))?;
             if parsed.ip.is_unspecified() || parsed.ip.is_multicast() || parsed.port == Some(0) {
-                let expected = "nobody can be reached there; give an address of this machine";
+                let expected = "other machines cannot connect to that: give an address of this \
+                                machine";
                 return Err(self.rejected(&key, &shown(), expected));
             }
             advertised.push(parsed);

@@ -137,12 +137,12 @@ fn invalid_setting_error_names_valid_values() {
         (r#"{"stanceReminderMinutes": "ten"}"#, "stanceReminderMinutes is \"ten\": give a whole"),
         (r#"{"advertise": "desk"}"#, "advertise is \"desk\": give a list of \"ADDRESS\" or"),
         (r#"{"advertise": ["::1", "desk"]}"#, "advertise[1] is \"desk\": give \"ADDRESS\" or"),
-        (r#"{"advertise": ["0.0.0.0"]}"#, "advertise[0] is \"0.0.0.0\": nobody can be reached"),
+        (r#"{"advertise": ["0.0.0.0"]}"#, "advertise[0] is \"0.0.0.0\": other machines cannot"),
         (r#"{"seeds": "a"}"#, "seeds is \"a\": give a list of \"HOST:PORT\""),
         (r#"{"seeds": ["desk", "a:b:c"]}"#, "seeds[1] is \"a:b:c\": give \"HOST\", \"HOST:PORT\""),
         (r#"{"seeds": [""]}"#, "seeds[0] is \"\": give \"HOST\""),
-        (r#"{"allowedHosts": ["*"]}"#, "allowedHosts[0] is \"*\": every name would be let in"),
-        (r#"{"allowedHosts": ["a", "*.lan"]}"#, "allowedHosts[1] is \"*.lan\": every name would"),
+        (r#"{"allowedHosts": ["*"]}"#, "allowedHosts[0] is \"*\": a wildcard would admit any"),
+        (r#"{"allowedHosts": ["a", "*.lan"]}"#, "allowedHosts[1] is \"*.lan\": a wildcard would"),
         (r#"{"allowedHosts": ["desk:80"]}"#, "allowedHosts[0] is \"desk:80\": give a list of host"),
         (r#"{"allowedHosts": ["http://desk"]}"#, "names without a port, such as [\"desk.lan\"]"),
         (r#"{"allowedHosts": [""]}"#, "allowedHosts[0] is \"\": give a list of host names"),
@@ -275,9 +275,9 @@ fn agent_settings_are_validated() {
         (r#""rights": ["steer"]"#, "nexus agents allow"),
         (r#""rights": ["full"]"#, "grant send"),
         (r#""rights": []"#, "give who and rights"),
-        (r#""rights": ["read"], "seconds": 5"#, "besides only"),
+        (r#""rights": ["read"], "seconds": 5"#, "and optionally"),
         (r#""rights": ["read"], "folder": "/srv""#, "unknown field"),
-        (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "whole path"),
+        (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "absolute path"),
     ] {
         let error = load_error(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));
         assert!(error.contains("agentRights[0]") && error.contains(remedy), "{error}");

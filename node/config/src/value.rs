@@ -55,7 +55,7 @@ pub fn seconds(text: &str) -> Result<u64, String> {
 /// # Errors
 /// A message that says which values are valid.
 pub fn size(text: &str) -> Result<ByteSize, String> {
-    text.parse().map_err(|_not_one| "give an amount of bytes, such as 2GiB or 500MB".to_owned())
+    text.parse().map_err(|_not_one| "give a size, such as 2GiB or 500MB".to_owned())
 }
 
 /// Reads an address to serve HTTP on.
@@ -123,7 +123,7 @@ pub fn request_id(text: &str) -> Result<String, String> {
 /// A message that says which values are valid.
 pub fn member(text: &str) -> Result<String, String> {
     if text.trim().is_empty() {
-        return Err("give a member's name or id, as `nexus status` shows it".to_owned());
+        return Err("give a machine's name or id, as `nexus status` shows it".to_owned());
     }
     Ok(text.to_owned())
 }

@@ -31,9 +31,9 @@ pub(super) async fn carry_over(
         // Finished messages are copied too: their senders may not have been notified yet.
         match outbox::copy(aside, data) {
             Ok(()) if count == 0 => {}
-            Ok(()) => out.note("Messages that waited on this machine are sent now."),
+            Ok(()) => out.note("Sending the messages that were queued on this machine."),
             Err(error) => {
-                out.warning(&format!("messages that waited stay in the old data: {error}"));
+                out.warning(&format!("queued messages remain in the old data folder: {error}"));
             }
         }
         return;
@@ -42,8 +42,7 @@ pub(super) async fn carry_over(
         return;
     }
     out.warning(&format!(
-        "{count} messages that waited on this machine were meant for the old cluster, and are not \
-         sent; their texts are in {}",
+        "{count} messages queued for the old cluster will not be sent: their texts are in {}",
         outbox::folder(aside).display()
     ));
 }

@@ -43,7 +43,7 @@ const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
 /// The poll interval during those waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The note for a join that was undone.
-const UNDONE_HINT: &str = "this attempt was undone; `nexus up` works as before";
+const UNDONE_HINT: &str = "this attempt was undone, so `nexus up` works as before";
 
 /// An error in creating, resuming or joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -58,29 +58,29 @@ pub(crate) enum EntryError {
         path.display()
     )]
     WrongCluster { path: PathBuf, found: String, expected: String },
-    #[error("data folder {} has a restore that was not finished", .0.display())]
+    #[error("data folder {} contains an unfinished restore", .0.display())]
     UnfinishedRestore(PathBuf),
     #[error("data folder {} already belongs to another cluster: {why}", path.display())]
     AlreadyMember { path: PathBuf, why: String, command: String },
     #[error("the node in {} cannot start", path.display())]
     Open { path: PathBuf, address: SocketAddr, source: Box<OpenError> },
-    #[error("the cluster cannot be joined")]
+    #[error("cannot join the cluster")]
     Join {
         /// Set if the folder was restored to its earlier state.
         was_undone: bool,
         source: OpenError,
     },
-    #[error("the cluster was not joined: told to stop before this machine was let in")]
+    #[error("the join was cancelled before this machine was admitted")]
     Stopped {
         /// Set if the folder was restored to its earlier state.
         was_undone: bool,
     },
     #[error(
-        "--join has nowhere to look for a member: multicast DNS is off ({off}), and no --seed is \
+        "--join cannot search for the cluster: multicast DNS is off ({off}), and no --seed is \
          given"
     )]
     NoDiscovery { off: &'static str },
-    #[error("local state cannot be read")]
+    #[error("cannot read this machine's data")]
     Read(#[source] nexus_raft::ReadError),
     #[error(transparent)]
     Folder(#[from] FolderError),
@@ -92,17 +92,17 @@ impl EntryError {
     /// Returns a hint on how to fix the error, if there is one.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
-            Self::MissingData { cluster, .. } => Some(format!(
-                "if it was moved: say where it is with --data, or move it back; to join cluster \
-                 {cluster} again without it: `nexus invite` on a member, then `nexus up --join \
-                 CODE` here; to create a new cluster: `nexus up --new`"
+            Self::MissingData { .. } => Some(String::from(
+                "if the data was moved, pass its folder with --data, or move it back. To rejoin \
+                 without it, run `nexus invite` on another machine, then `nexus up --join CODE` \
+                 here. To create a new cluster, run `nexus up --new`"
             )),
             Self::UnfinishedRestore(path) => Some(format!(
-                "run `nexus restore FILE` again; or, to start without it, delete {}",
+                "run `nexus restore FILE` again, or delete {} to start without the backup",
                 path.join(REBUILD_FOLDER).display()
             )),
             Self::WrongCluster { .. } => Some(
-                "give that cluster's folder with --data; or, if this folder is the right one, \
+                "pass the expected cluster's folder with --data. If this folder is the right one, \
                  remove clusterId from settings.json"
                     .to_owned(),
             ),
@@ -113,17 +113,18 @@ impl EntryError {
                 let then = if *was_undone {
                     UNDONE_HINT
                 } else {
-                    "this join is still open: go on with `nexus up --join` and the new code"
+                    "the join is still pending: continue it with `nexus up --join` and the new \
+                     code"
                 };
                 Some(format!(
-                    "a code works only once, and for a limited time: make a new one with `nexus \
-                     invite` on a member; {then}"
+                    "an invite code works only once, and expires: create a new one with `nexus \
+                     invite` on a machine of the cluster ({then})"
                 ))
             }
             Self::Stopped { was_undone: true } => Some(UNDONE_HINT.to_owned()),
             Self::Stopped { was_undone: false } => Some(
-                "a member was asked, and may have let this machine in: to go on, run the same \
-                 command again"
+                "the cluster may already have admitted this machine: run the same command again to \
+                 continue"
                     .to_owned(),
             ),
             Self::NoDiscovery { .. } => Some(
@@ -172,19 +173,19 @@ fn open_error(path: &Path, address: SocketAddr, source: OpenError) -> EntryError
 fn port_hint(address: SocketAddr, kind: ErrorKind) -> String {
     if kind == ErrorKind::AddrNotAvailable {
         return format!(
-            "{}; give one of them with --cluster ADDRESS:PORT, or [::]:{} for all of them",
+            "{}. Choose one with --cluster ADDRESS:PORT, or [::]:{} for all of them",
             port::not_local(address),
             address.port()
         );
     }
     if kind == ErrorKind::PermissionDenied {
-        return "only root may use ports below 1024: give another one with --cluster ADDRESS:PORT, \
-                such as 5689"
+        return "only root may use ports below 1024: choose another port with --cluster \
+                ADDRESS:PORT, such as 5689"
             .to_owned();
     }
     format!(
-        "find out what uses it with `ss -lunp 'sport = :{}'`, or give another port with --cluster \
-         ADDRESS:PORT (port 0 picks a free one)",
+        "find out what uses it with `ss -lunp 'sport = :{}'`, or choose another port with \
+         --cluster ADDRESS:PORT (port 0 picks a free one)",
         address.port()
     )
 }
@@ -200,8 +201,7 @@ fn full_hint(error: &(dyn std::error::Error + 'static)) -> Option<String> {
             || cause.to_string().contains("No space left on device")
         {
             return Some(
-                "the disk is full: free some space and start again; nothing that was answered is \
-                 lost"
+                "the disk is full: free some space and start again. No acknowledged write is lost"
                     .to_owned(),
             );
         }
@@ -287,8 +287,8 @@ pub(super) async fn enter(
             }
             if config.seeds.iter().any(|given| given.field == "--seed") {
                 out.warning(
-                    "--seed was given without --join: this node starts a cluster of its own, and \
-                     contacts nobody at that address; to join another cluster, stop it and add \
+                    "--seed was given without --join: this machine starts its own cluster, and \
+                     does not contact that address. To join another cluster, stop the node and add \
                      --join CODE",
                 );
             }
@@ -331,7 +331,7 @@ impl Parts<'_> {
             tracing::debug!(%error, "invite id cannot be searched for");
         });
         check_discovery(self.config)?;
-        out.note("Looking for a member of the cluster that lets this machine in ...");
+        out.note("Searching for the cluster ...");
         let mut search = target.ok().map(|target| self.discovery.search(target));
         let since = Instant::now();
         let mut throttle = NoteThrottle::default();
@@ -408,21 +408,21 @@ impl Parts<'_> {
         let mut text = if !tried.is_empty() {
             let tried: Vec<String> = tried.iter().map(ToString::to_string).collect();
             format!(
-                "No member answers at {} yet, after {seconds} s; still trying. Is the node running \
-                 there, and does its firewall let UDP in on that port?",
+                "No answer from {} after {seconds} s, still trying. Check that nexus is running \
+                 there, and that the firewall allows incoming UDP on that port.",
                 tried.join(", ")
             )
         } else if self.config.mdns {
             format!(
-                "No member that accepts this code was found on the LAN after {seconds} s; still \
-                 looking. The code may have expired (`nexus invite` makes a new one), or the LAN \
-                 carries no multicast: then stop this with Ctrl-C, and add --seed ADDRESS:PORT as \
-                 `nexus invite` printed it."
+                "No machine on the LAN accepts this invite code after {seconds} s, still \
+                 searching. If the code has expired, create a new one with `nexus invite`. If the \
+                 LAN blocks multicast, press Ctrl-C and add the --seed ADDRESS:PORT that `nexus \
+                 invite` printed."
             )
         } else {
             format!(
-                "No seed could be resolved to an address after {seconds} s; still trying. Check \
-                 the seeds, or give the address that `nexus invite` printed."
+                "Cannot resolve any seed address after {seconds} s, still trying. Check the seeds, \
+                 or use the address that `nexus invite` printed."
             )
         };
         let troubles = status.seed_errors.iter().chain(&status.problem);
@@ -471,10 +471,10 @@ impl Parts<'_> {
         let is_own = code_is_from_this_cluster()?;
         let was_removed = refusal.is_some_and(|status| is_own || status.is_removed);
         if was_removed {
-            out.note("This node was removed from its cluster, and joins with the code.");
+            out.note("This machine was removed from its cluster. Joining with the invite code.");
         } else if is_own {
             out.note(
-                "This node is already a member of that cluster; the code is ignored. If it was \
+                "This machine is already in that cluster, so the invite code is ignored. If it was \
                  removed, add --discard to join again.",
             );
             self.remember(&cluster)?;
@@ -488,7 +488,7 @@ impl Parts<'_> {
         // A removed member holds no data that the cluster lacks.
         if !is_lone && !self.config.discard && !was_removed {
             let why = if members > 1 {
-                format!("this node is one of the {members} members of cluster {id}")
+                format!("this is one of the {members} machines of cluster {id}")
             } else {
                 format!("cluster {id} has {messages} messages")
             };
@@ -531,9 +531,9 @@ impl Parts<'_> {
             return;
         }
         match folder.put_back(aside) {
-            Ok(()) => out.note("The old cluster's data was put back."),
+            Ok(()) => out.note("Restored the old cluster's data."),
             Err(error) => out.warning(&format!(
-                "the old cluster's data could not be put back ({}): move it back by hand",
+                "cannot restore the old cluster's data ({}): move it back manually",
                 nexus_rt::error_chain(&error)
             )),
         }

@@ -47,31 +47,31 @@ impl PortError {
     pub(crate) fn hint(&self) -> String {
         match self {
             Self::Taken { holder: Holder::Nexus, .. } => {
-                "one node serves all clients of an account: see it with `nexus status`. If that \
-                 finds none, it is another account's, and yours needs ports of its own: --http \
-                 127.0.0.1:0 --cluster 0.0.0.0:0. A second one of your own needs --data DIR, too"
+                "one node serves all your agents: check it with `nexus status`. If that finds \
+                 none, the node belongs to another account, and yours needs its own ports: --http \
+                 127.0.0.1:0 --cluster 0.0.0.0:0. A second node of your own also needs --data DIR"
                     .to_owned()
             }
             Self::Taken { holder: Holder::N2nNexus, .. } => {
-                "nexus replaces n2n-nexus on this port: stop n2n-nexus (quit it in the tray, end \
-                 `n2n-nexus-host serve`, or run `n2n-nexus-host service uninstall`), then start \
-                 nexus again; clients find the same tools at the same address. To try nexus next \
-                 to it, give --http 127.0.0.1:0"
+                "nexus replaces n2n-nexus, and serves the same tools at this address. Stop \
+                 n2n-nexus (quit it in the tray, end `n2n-nexus-host serve`, or run \
+                 `n2n-nexus-host service uninstall`), then start nexus again. To run both, add \
+                 --http 127.0.0.1:0"
                     .to_owned()
             }
             Self::Taken { address, .. } => format!(
-                "find out which with `ss -ltnp 'sport = :{}'`, or give --http 127.0.0.1:0 for a \
+                "find the program with `ss -ltnp 'sport = :{}'`, or add --http 127.0.0.1:0 for a \
                  free port",
                 address.port()
             ),
             Self::Failed { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
-                "only root may use ports below 1024: give --http 127.0.0.1:5688".to_owned()
+                "only root may use ports below 1024: use --http 127.0.0.1:5688".to_owned()
             }
             Self::Failed { address, source } if source.kind() == ErrorKind::AddrNotAvailable => {
-                format!("{}; for clients of this machine give 127.0.0.1:5688", not_local(*address))
+                format!("{}. For local agents, use 127.0.0.1:5688", not_local(*address))
             }
             Self::Failed { .. } => {
-                "give an address of this machine, such as --http 127.0.0.1:5688".to_owned()
+                "use an address of this machine, such as --http 127.0.0.1:5688".to_owned()
             }
         }
     }

@@ -11,26 +11,26 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 const AFTER_HELP: &str = "\
-Writes Markdown for people, JSON for programs, and the files of projects as they are. README.md in
-the folder says what is where.
+Writes Markdown for reading, JSON for scripts, and project files unchanged. A README.md in the
+folder describes its contents.
 
 Examples:
-  nexus export everything              what the cluster has now
-  nexus export then --from FILE        what a backup has; no node is needed";
+  nexus export data                export the cluster's current data to ./data
+  nexus export old --from FILE     export a backup to ./old, without a running node";
 
 /// Arguments of `nexus export`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct ExportArgs {
-    /// The folder to write to, new or empty
+    /// Folder to write to, which must be new or empty
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Take it from this backup instead of the cluster
+    /// Export this backup instead of the cluster's current data
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -61,22 +61,22 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
     let folder = &args.folder;
     nexus_node_cli::words::check_output_path("export", folder)?;
     if folder == Path::new("-") {
-        let text = "an export is a folder: give its name; nexus backup - writes to standard output";
+        let text = "cannot export to standard output: name a folder, or use `nexus backup -`";
         return Err(Failure::Usage(text.to_owned()));
     }
     let has_entries = match std::fs::read_dir(folder) {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
         Err(error) => {
-            let text = format!("{} cannot be used", folder.display());
+            let text = format!("cannot use {}", folder.display());
             return Err(anyhow::Error::new(error).context(text).into());
         }
     };
     if has_entries {
-        let text = format!("{} is not empty: give a new folder", folder.display());
+        let text = format!("{} is not empty: choose a new or empty folder", folder.display());
         return Err(Failure::Usage(text));
     }
-    let failed = || format!("{} cannot be written", folder.display());
+    let failed = || format!("cannot write {}", folder.display());
     make_private(folder).with_context(failed)?;
     // The temporary folder is next to the destination, on the same disk.
     let whole = std::path::absolute(folder).with_context(failed)?;
@@ -101,7 +101,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         anyhow::Ok(export::write(&state, &target)?)
     });
     let exported = progress::follow(out, "export", &seen, work).await?;
-    let exported = exported.context("the export broke off")??;
+    let exported = exported.context("the export was aborted")??;
     if out.is_json() {
         out.value(&ExportResult { folder: folder.clone(), exported, stale, as_of });
         return Ok(Exit::Done);
@@ -116,6 +116,6 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         (exported.tasks, "tasks"),
     ];
     let counts = counts.map(|(count, what)| format!("{count} {what}")).join(", ");
-    out.line(&format!("{}: {counts}", folder.display()));
+    out.line(&format!("Exported to {}: {counts}.", folder.display()));
     Ok(Exit::Done)
 }

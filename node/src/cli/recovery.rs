@@ -24,27 +24,27 @@ const TAIL_FILE: &str = "recovered-tail.txt";
 /// The options that `restore` and `recover` share.
 #[derive(Debug, clap::Args)]
 struct FolderArgs {
-    /// The data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default: n2n-nexus in the platform's data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
-    /// The node's name [default: the host's]
+    /// Name of this machine [default: the host name]
     #[arg(long, value_name = "NAME", value_parser = value::node_name)]
     name: Option<String>,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
 
 const RESTORE_HELP: &str = "\
-No cluster may be in the data folder yet. The new one has everything that the backup holds, and this
-machine as its only member; start it with `nexus up`, and invite the others with `nexus invite`. A
+The data folder must not contain a cluster yet. The new cluster has all data of the backup, and
+consists of this machine only. Start it with `nexus up`, then add machines with `nexus invite`. A
 machine of the old cluster joins with `nexus up --join CODE --discard`.";
 
 /// Arguments of `nexus restore`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = RESTORE_HELP)]
 pub(crate) struct RestoreArgs {
-    /// The file that `nexus backup` wrote
+    /// Backup file, from `nexus backup`
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -52,18 +52,18 @@ pub(crate) struct RestoreArgs {
 }
 
 const RECOVER_HELP: &str = "\
-For when so many machines are lost for good that the others no longer decide anything. If enough of
-them can be started again, start them instead: then nothing is lost.
+Use this only if so many machines are permanently lost that writes stay blocked. If you can start
+enough of them again, do that instead, and no data is lost.
 
-The new cluster goes on with everything that this machine has, and this machine is its only member.
-The old data folder is kept next to the new one. The other machines cannot take part as they are:
-each joins with `nexus up --join CODE --discard`.";
+This creates a new cluster from this machine's data, with no other machines in it. The old data
+folder is kept next to the new one. Every other machine must join again with
+`nexus up --join CODE --discard`.";
 
 /// Arguments of `nexus recover`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = RECOVER_HELP)]
 pub(crate) struct RecoverArgs {
-    /// Do it; without this, it only says what would happen
+    /// Perform the recovery instead of only describing it
     #[arg(long)]
     yes: bool,
     /// Discard the last writes that this machine never saw confirmed, although some of them may
@@ -156,7 +156,7 @@ impl LockedFolder {
             error.into()
         })?;
         let flags = Flags { name: target.name.clone(), ..Flags::default() };
-        let config = Config::load(folder.clone(), flags).context("the settings cannot be used")?;
+        let config = Config::load(folder.clone(), flags).context("invalid settings")?;
         let name_given = config.name_given;
         Ok(Self { folder, lock, name: config.name, name_given, host: config.host })
     }
@@ -166,7 +166,7 @@ impl LockedFolder {
     fn staging(&self) -> Result<RebuildTarget, Failure> {
         let data = self.folder.path().join(REBUILD_FOLDER);
         self.clear()?;
-        std::fs::create_dir(&data).with_context(|| format!("{} cannot be made", data.display()))?;
+        std::fs::create_dir(&data).with_context(|| format!("cannot create {}", data.display()))?;
         Ok(RebuildTarget {
             data,
             name: self.name.clone(),
@@ -181,7 +181,7 @@ impl LockedFolder {
         let data = self.folder.path().join(REBUILD_FOLDER);
         match std::fs::remove_dir_all(&data) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                let text = format!("{} cannot be deleted", data.display());
+                let text = format!("cannot delete {}", data.display());
                 Err(anyhow::Error::new(error).context(text).into())
             }
             Ok(()) | Err(_) => Ok(()),
@@ -227,16 +227,16 @@ impl LockedFolder {
 pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Failure> {
     // Checked first, so that a mistyped name creates no folder.
     std::fs::metadata(&args.file)
-        .with_context(|| format!("{} cannot be read", args.file.display()))?;
-    let running = "a backup becomes a cluster of its own: give another --data DIR";
+        .with_context(|| format!("cannot read {}", args.file.display()))?;
+    let running = "a restore creates a new cluster, so choose another folder with --data DIR";
     let locked = LockedFolder::open(&args.target, running)?;
     let path = locked.folder.path();
     let state = nexus_raft::inspect(path).map_err(anyhow::Error::new)?;
     if state != FolderState::Empty {
         let path = path.display();
         return Err(Failure::Usage(format!(
-            "data folder {path} is in use by a cluster, and a backup becomes one of its own: give \
-             another --data DIR, or move the folder away"
+            "data folder {path} already contains a cluster, and a restore creates a new one: \
+             choose another folder with --data DIR, or move this one away"
         )));
     }
     let staging = locked.staging()?;
@@ -254,27 +254,21 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         out.value(&NewCluster::new(&made));
         return Ok(Exit::Done);
     }
-    out.line(&format!(
-        "cluster {} has everything that cluster {} had on {}",
-        made.cluster,
-        made.before,
-        local_time(made.at_millis)
-    ));
+    out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
     print_next_steps(out, &up, &made.members);
     Ok(Exit::Done)
 }
 
 /// Runs `nexus recover`.
 pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let mut locked = LockedFolder::open(&args.target, "stop it first, with nexus down")?;
+    let mut locked = LockedFolder::open(&args.target, "stop it first with `nexus down`")?;
     let survey =
         nexus_raft::summarize_folder(locked.folder.path()).await.map_err(anyhow::Error::new)?;
     let up = locked.up(&args.target);
     if survey.is_sole_voter() {
         return Err(Failure::Usage(format!(
-            "this machine alone decides in cluster {}, so there is nothing to recover: start it \
-             with {up}; machines that are gone are removed with nexus node remove NAME",
-            survey.cluster
+            "there is nothing to recover, because this machine can write without the others. Start \
+             it with `{up}`, and remove lost machines with `nexus node remove NAME`"
         )));
     }
     if !args.yes {
@@ -300,7 +294,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let recovered = locked.build(out, "recover", &seen, work).await?;
     write_tail(&staging.data.join(TAIL_FILE), &recovered)?;
     // Queued messages are sent in the new cluster.
-    outbox::copy(locked.folder.path(), &staging.data).context("queued messages are not kept")?;
+    outbox::copy(locked.folder.path(), &staging.data).context("cannot copy the queued messages")?;
     let stamp = file_timestamp(SystemClock.wall_millis());
     let aside = locked.folder.set_aside("recover", &stamp)?;
     let made = &recovered.cluster;
@@ -316,7 +310,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         return Ok(Exit::Done);
     }
     print_recovered(out, &recovered, (!args.drop_tail).then_some(locked.folder.path()));
-    out.line(&format!("the old folder is kept: {}", aside.display()));
+    out.line(&format!("The old data folder is kept as {}.", aside.display()));
     let others = made.members.iter().filter(|name| **name != survey.name);
     print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
     Ok(Exit::Done)
@@ -325,28 +319,24 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
 /// Reports how much of the old cluster was recovered. `folder` holds the list of entries that may
 /// never have been acknowledged.
 fn print_recovered(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
-    let made = &recovered.cluster;
-    out.line(&format!(
-        "cluster {} goes on with everything that this machine had of cluster {}, up to {}",
-        made.cluster,
-        made.before,
-        local_time(made.at_millis)
-    ));
+    let until = local_time(recovered.cluster.at_millis);
+    out.line(&format!("Created a new cluster from this machine's data, up to {until}."));
     if !recovered.is_complete {
         out.line(&match recovered.complete_until {
             Some(until) => format!(
-                "complete up to {}; what the others answered after that without this machine is \
-                 missing",
+                "The data is complete up to {}. Later writes that reached only other machines are \
+                 missing.",
                 local_time(until)
             ),
-            None => "what the others answered without this machine is missing".to_owned(),
+            None => "Writes that reached only other machines are missing.".to_owned(),
         });
     }
     let count = recovered.unconfirmed.len();
     if let Some(folder) = folder.filter(|_| count > 0) {
         let tail = folder.join(TAIL_FILE);
         out.line(&format!(
-            "{count} of the last entries may never have been answered, and count now: {}",
+            "Kept {count} recent writes that may never have been acknowledged. They are listed in \
+             {}.",
             tail.display()
         ));
     }
@@ -354,21 +344,20 @@ fn print_recovered(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) 
 
 /// Describes what a recovery would do.
 fn plan(survey: &FolderSummary) -> String {
-    let FolderSummary { cluster, voters, .. } = survey;
+    let voters = survey.voters.join(", ");
     let others = survey.others().join(", ");
     let until = match survey.complete_until {
-        Some(until) => format!("complete up to {}", local_time(until)),
-        None => format!("the last of it from {}", local_time(survey.at_millis)),
+        Some(until) => format!("which is complete up to {}", local_time(until)),
+        None => format!("last changed at {}", local_time(survey.at_millis)),
     };
-    let decide = if voters.len() > 1 { "decide together" } else { "decides alone" };
+    let needed = if survey.voters.len() > 1 { "a majority of " } else { "" };
     format!(
         "Nothing was done yet.\n\
-         In cluster {cluster}, {} {decide}. If enough of them can be started, start them instead: \
-         then nothing is lost.\n\
-         If they are gone for good, add --yes: this machine goes on in a new cluster with \
-         everything that it has, {until}. The old folder is kept, and the others \
-         ({others}) can only join again.",
-        voters.join(", ")
+         Writes need {needed}{voters}. If you can start enough machines, do that instead, and no \
+         data is lost.\n\
+         If they are permanently lost, add --yes. That creates a new cluster from this machine's \
+         data, {until}. The old data folder is kept, and the other machines ({others}) must join \
+         again."
     )
 }
 
@@ -381,16 +370,16 @@ fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
         .iter()
         .map(|entry| format!("{} {} {}\n", entry.index, time::text(entry.at_millis), entry.kind));
     std::fs::write(path, lines.collect::<String>())
-        .with_context(|| format!("{} cannot be written", path.display()))?;
+        .with_context(|| format!("cannot write {}", path.display()))?;
     Ok(())
 }
 
 fn print_next_steps(out: &mut Out, up: &str, others: &[String]) {
-    out.hint(&format!("start it with: {up}"));
+    out.hint(&format!("start the node with `{up}`"));
     if !others.is_empty() {
         out.hint(&format!(
-            "then let the others ({}) in: `nexus invite` here, and on each of them `nexus up \
-             --join CODE --discard`",
+            "then add the other machines ({}): run `nexus invite` here, and `nexus up --join CODE \
+             --discard` on each of them",
             others.join(", ")
         ));
     }

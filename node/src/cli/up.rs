@@ -15,29 +15,33 @@ use crate::app::{App, Signals, StopReason, exit_immediately};
 use crate::telemetry::LogFormat;
 
 const AFTER_HELP: &str = "\
-Prints one line to standard output once it serves:
+Prints one line to standard output when the node is ready:
   nexus ready http=http://127.0.0.1:5688 node=NAME cluster=ID
-Logs go to standard error. Ctrl-C, SIGTERM or the end of the terminal stops the node: it finishes
-running calls and hands leadership over first, which takes at most about 15 seconds. A second signal
-stops it at once. With --detach it outlives the terminal. A join that is still waiting is cancelled,
-and the folder is left as it was unless a member has already been asked.
+
+Logs go to standard error. Ctrl-C, SIGTERM or closing the terminal stops the node. It first finishes
+running calls and hands over to another machine, which takes up to about 15 seconds. A second
+signal stops it immediately. With --detach, it keeps running after the terminal closes.
+
+Stopping cancels a pending join. The data folder is then unchanged, unless another machine has
+already received the request.
 
 Examples:
-  nexus up                                      a node on this machine alone
-  nexus up --join CODE                          join the cluster that printed CODE
+  nexus up                                      start this machine's node
+  nexus up --detach                             start it in the background
+  nexus up --join CODE                          join a cluster with a code from `nexus invite`
   nexus up --join CODE --seed 192.168.1.5:5689  the same, on a LAN without multicast
-  nexus up --data /tmp/a --http 127.0.0.1:0 --cluster 127.0.0.1:0   a second node, to try things";
+  nexus up --data /tmp/a --http 127.0.0.1:0 --cluster 127.0.0.1:0   a second node, for testing";
 
 /// Arguments of `nexus up`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct UpArgs {
-    /// The data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default: n2n-nexus in the platform's data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<std::path::PathBuf>,
     #[command(flatten)]
     flags: Flags,
-    /// Go on in the background once the node serves
+    /// Run the node in the background
     #[arg(long)]
     detach: bool,
     /// Format of log lines (`NEXUS_LOG` sets the log level)
@@ -121,7 +125,7 @@ fn restart() -> Result<anyhow::Error, Failure> {
     console::stdout().finish();
     console::stderr().finish();
     let error = std::os::unix::process::CommandExt::exec(&mut command);
-    let text = format!("{} cannot be started", program.display());
+    let text = format!("cannot start {}", program.display());
     Ok(anyhow::Error::new(error).context(text))
 }
 

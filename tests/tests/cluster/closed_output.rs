@@ -73,7 +73,7 @@ async fn node_survives_a_closed_output_pipe() {
         works(&node).await;
     }
     let down = node.nexus(&["down"]).await.success();
-    assert!(down.stdout.contains("has stopped"), "{down}");
+    assert!(down.stdout.contains("Stopped the node"), "{down}");
     assert!(started.wait(EXIT_TIMEOUT).await.success());
 }
 

@@ -69,7 +69,7 @@ async fn node_shuts_down_cleanly_and_commands_report_it() {
     say(&node, "kept").await;
     let address = node.http().url().to_owned();
     let down = node.nexus(&["down"]).await.success();
-    assert_eq!(down.stdout.trim(), "the node has stopped");
+    assert_eq!(down.stdout.trim(), "Stopped the node.");
     assert!(node.wait_for_exit().await.success(), "{}", node.log());
     assert!(!node.data().join("endpoint.json").exists());
     let client = nexus_rt::http::plain_client().build().unwrap();

@@ -56,7 +56,7 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     assert!(again.stderr.contains("add --force"), "{again:?}");
     let token = nodes[2].data().join("token");
     let astray = nodes[2].nexus(&["backup", token.to_str().unwrap(), "--force"]).await;
-    assert!(astray.stderr.contains("lies among the data of a node"), "{astray:?}");
+    assert!(astray.stderr.contains("is inside the data folder"), "{astray:?}");
     let used = nodes[2].nexus(&["restore", path]).await;
     assert!(used.stderr.contains("is in use by the node") && used.code() == 2, "{used:?}");
 
@@ -66,12 +66,12 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     say(&nodes[1], "waited".to_owned()).await;
     nodes[1].kill();
     let used = nodes[1].nexus(&["restore", path]).await;
-    assert!(used.stderr.contains("is in use by a cluster") && used.code() == 2, "{used:?}");
+    assert!(used.stderr.contains("already contains a cluster") && used.code() == 2, "{used:?}");
     let mut new = Node::new("new");
     let missing = new.nexus(&["restore", "/nowhere.tar"]).await;
-    assert!(missing.stderr.contains("/nowhere.tar cannot be read"), "{missing:?}");
+    assert!(missing.stderr.contains("cannot read /nowhere.tar"), "{missing:?}");
     let restored = new.nexus(&["restore", path]).await.success();
-    assert!(restored.stdout.contains("has everything that cluster"), "{restored:?}");
+    assert!(restored.stdout.contains("Restored the backup of"), "{restored:?}");
     new.start(&[]).await;
     let there = message_texts(&new).await;
     assert!(before.is_subset(&there), "missing: {:?}", before.difference(&there));
@@ -206,7 +206,7 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
     // The disk of the machine with the vote is lost.
     one.kill();
     let running = two.nexus(&["recover", "--yes"]).await;
-    assert!(running.stderr.contains("stop it first, with nexus down"), "{running:?}");
+    assert!(running.stderr.contains("stop it first with `nexus down`"), "{running:?}");
     two.terminate().await;
     let asked = two.nexus(&["recover"]).await;
     assert!(asked.stdout.contains("Nothing was done yet"), "{asked:?}");

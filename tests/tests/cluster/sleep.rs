@@ -312,7 +312,7 @@ async fn two_machines_lose_nothing_to_sleep_or_a_lost_disk() {
     lost.0.kill();
     left.0.terminate().await;
     let recovered = left.0.nexus(&["recover", "--yes"]).await.success();
-    assert!(recovered.stdout.contains("goes on with everything"), "{recovered}");
+    assert!(recovered.stdout.contains("Created a new cluster from"), "{recovered}");
     left.0.start(&[]).await;
     let answered = written.answered.into_inner().unwrap();
     let queued = written.queued.into_inner().unwrap();

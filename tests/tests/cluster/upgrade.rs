@@ -58,14 +58,14 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     })
     .await;
     let offered = desk_node.nexus(&["upgrade", "--check"]).await.success();
-    assert_eq!(offered.stdout, format!("lap has nexus {after}, and this machine {before}\n"));
+    assert_eq!(offered.stdout, format!("lap has nexus {after}. This machine has {before}.\n"));
     let unknown = desk_node.nexus(&["upgrade", "--from", "box"]).await;
     assert!(unknown.code() == 1 && unknown.stderr.contains("the others are lap"), "{unknown}");
     assert_eq!(version(&desk).await, before, "nothing was changed");
 
     let process = desk_node.pid();
     let done = desk_node.nexus(&["upgrade", "--yes"]).await.success();
-    assert_eq!(done.stdout, format!("this machine runs nexus {after} now, from lap\n"));
+    assert_eq!(done.stdout, format!("Installed nexus {after} from lap.\n"));
     assert_eq!((version(&desk).await, desk_node.pid()), (after.clone(), process));
     assert!(old.join("nexus-hook").is_file());
     let left: Vec<_> = std::fs::read_dir(&old).unwrap().map(|it| it.unwrap().file_name()).collect();
@@ -79,13 +79,13 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     })
     .await;
     let again = desk_node.nexus(&["upgrade"]).await.success();
-    assert!(again.stdout.contains("is the newest"), "{again}");
+    assert!(again.stdout.contains("Already up to date"), "{again}");
 
     // A plain restart picks up a binary that was replaced by hand.
     std::fs::copy(command::binary(), old.join("next")).unwrap();
     std::fs::rename(old.join("next"), &desk).unwrap();
     let back = desk_node.nexus(&["restart"]).await.success();
-    assert_eq!(back.stdout, format!("the node serves again, as nexus {before}\n"));
+    assert_eq!(back.stdout, format!("Restarted the node with nexus {before}.\n"));
     assert_eq!(desk_node.pid(), process);
 }
 

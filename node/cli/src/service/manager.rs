@@ -205,11 +205,14 @@ fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let mut command = Command::new(program);
     let ended = command.args(arguments).stdin(Stdio::null()).output();
     let ended = ended.with_context(|| {
-        format!("{program} cannot be run: have whatever starts programs here run `nexus up`")
+        format!(
+            "cannot run {program}: use `nexus up --detach`, or add `nexus up` to this system's \
+             service manager"
+        )
     })?;
     if !ended.status.success() {
         let why = String::from_utf8_lossy(&ended.stderr);
-        let why = why.trim().lines().next().unwrap_or("it says nothing");
+        let why = why.trim().lines().next().unwrap_or("failed without a message");
         bail!("{program} {}: {why}", arguments.join(" "));
     }
     Ok(String::from_utf8_lossy(&ended.stdout).into_owned())

@@ -47,8 +47,8 @@ impl Staging {
         let folder = folder.map_err(|error| {
             let data = local.folder().map(|folder| folder.path().display().to_string());
             anyhow::anyhow!(
-                "{} cannot be replaced ({error}): upgrade the package that it came with, then \
-                 type: nexus restart; or type: sudo nexus upgrade --data '{}'",
+                "cannot replace {} ({error}). Upgrade the package that installed it and run `nexus \
+                 restart`, or run `sudo nexus upgrade --data '{}'`",
                 program.display(),
                 data.unwrap_or_default()
             )
@@ -132,7 +132,7 @@ impl Staging {
     pub(super) fn install(&self, binaries: &[Binary]) -> anyhow::Result<()> {
         let replace = |from: &str, to: &Path| {
             fs::rename(self.path(from), to)
-                .with_context(|| format!("{} cannot be replaced", to.display()))
+                .with_context(|| format!("cannot replace {}", to.display()))
         };
         if !binaries.iter().any(|binary| binary.name == HOOK) {
             return replace(PROGRAM, &self.program);

@@ -31,7 +31,7 @@ impl Keys<'_> {
     fn agent_rights(&self) -> Result<Vec<(String, Terms)>, SettingsError> {
         const KEY: &str = "agentRights";
         let Some(value) = self.get(KEY) else { return Ok(Vec::new()) };
-        let expected = format!("a list of such as {}", RightsRequest::EXAMPLE);
+        let expected = format!("a list of entries such as {}", RightsRequest::EXAMPLE);
         let all = value.as_array().ok_or_else(|| self.invalid(KEY, value, &expected))?;
         let read = |(at, one)| {
             rights(one).map_err(|expected| self.rejected(&format!("{KEY}[{at}]"), one, expected))
@@ -47,16 +47,16 @@ fn rights(entry: &Value) -> Result<(String, Terms), String> {
     terms.check()?;
     let is_extra = request.seconds.is_some() || request.device.is_some() || request.by.is_some();
     if is_extra || terms.rights.is_empty() {
-        return Err("give who and rights, and besides only agents and folders".to_owned());
+        return Err("give who and rights, and optionally agents and folders".to_owned());
     }
     if terms.has(Access::Steer) {
         // Every node checks answers to approvals, and other nodes see only the log.
-        return Err("steer is given by `nexus agents allow`: give read, send, stop, full".into());
+        return Err("only `nexus agents allow` grants steer: give read, send, stop or full".into());
     }
     for folder in &mut terms.folders {
         let path = Path::new(folder);
         if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-            return Err(format!("give {folder:?} as a whole path, without .."));
+            return Err(format!("give {folder:?} as an absolute path, without .."));
         }
         // A folder that does not exist yet is kept as written.
         if let Ok(real) = path.canonicalize() {

@@ -130,7 +130,7 @@ async fn join_reports_missing_and_unresolvable_seeds() {
     let mut joiner = Node::new("joiner");
     joiner.launch(&["--join", &code]);
     let ended = joiner.wait_for_failure().await;
-    let nowhere = ["--join has nowhere to look", "--no-mdns", "--seed ADDRESS:PORT"];
+    let nowhere = ["--join cannot search", "--no-mdns", "--seed ADDRESS:PORT"];
     refused(&ended, 2, &nowhere);
     // A folder of another cluster is not set aside for nothing.
     let mut other = Node::bootstrap("other").await;
@@ -152,7 +152,7 @@ async fn join_reports_missing_and_unresolvable_seeds() {
     // A member that restarts with its code needs no seed.
     joiner.terminate().await;
     joiner.start(&["--join", &code]).await;
-    assert!(joiner.log().contains("the code is ignored"), "{}", joiner.log());
+    assert!(joiner.log().contains("the invite code is ignored"), "{}", joiner.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,7 +256,7 @@ async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) ->
     .await;
     joiner.interrupt();
     let ended = joiner.wait_for_failure().await;
-    refused(&ended, 1, &["told to stop before this machine was let in"]);
+    refused(&ended, 1, &["cancelled before this machine was admitted"]);
     ended
 }
 
@@ -271,7 +271,7 @@ async fn interrupted_join_restores_the_data_folder() {
     for (nowhere, words) in [(nobody.as_str(), ""), ("nobody.invalid", "still trying")] {
         alone.terminate().await;
         let ended = stopped_join(&mut alone, &code, nowhere, words).await;
-        for words in ["data was put back", "this attempt was undone"] {
+        for words in ["Restored the old cluster's data", "this attempt was undone"] {
             assert!(ended.stderr.contains(words), "{words}: {ended}");
         }
         assert_eq!(sibling_folders(&alone), [""; 0], "{nowhere}");
@@ -301,7 +301,7 @@ async fn interrupted_join_stays_pending_once_a_member_saw_it() {
     let ended =
         stopped_join(&mut alone, &code, &seed, "not joined yet: join: temporarily unavailable")
             .await;
-    for words in ["may have let this machine in", "run the same command again"] {
+    for words in ["may already have admitted this machine", "run the same command again"] {
         assert!(ended.stderr.contains(words), "{words}: {ended}");
     }
     assert!(alone.data().join("joining").exists(), "{ended}");
@@ -322,7 +322,7 @@ async fn a_refused_code_takes_no_node_out_of_service() {
     let mut alone = Node::bootstrap("alone").await;
     let cluster = text(&alone.status().await["cluster"]);
     alone.terminate().await;
-    let words = ["revoked", "data was put back", "this attempt was undone"];
+    let words = ["revoked", "Restored the old cluster's data", "this attempt was undone"];
     assert_join_refused(&mut alone, &code, &seed, &words).await;
     assert_eq!(sibling_folders(&alone), [""; 0]);
     alone.start(&[]).await;
@@ -417,7 +417,7 @@ async fn ports_that_are_taken_are_named() {
     let foreign = "hint: 203.0.113.1 is not an address of this machine, which has ";
     for (http, cluster, flag) in [
         ("127.0.0.1:0", "203.0.113.1:5689", "with --cluster ADDRESS:PORT, or [::]:5689"),
-        ("203.0.113.1:5688", "127.0.0.1:0", "give 127.0.0.1:5688"),
+        ("203.0.113.1:5688", "127.0.0.1:0", "use 127.0.0.1:5688"),
     ] {
         let ended = nexus_tests::command::run(up(http, cluster)).await;
         refused(&ended, 1, &["203.0.113.1:56", foreign, "127.0.0.1 (lo)", flag]);

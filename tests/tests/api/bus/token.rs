@@ -17,9 +17,9 @@ async fn without_a_token_only_programs_of_this_machine_are_served() {
         assert_eq!(answer(request().header(name, value)).await.0, 403, "{name}");
     }
     for (address, token, says) in [
-        ("0.0.0.0:0", None, "set busToken"),
+        ("0.0.0.0:0", None, "Set busToken"),
         ("127.0.0.1:0", Some("my secret"), "without spaces"),
-        (bus.url.trim_start_matches("http://"), None, "(bus of the settings)"),
+        (bus.url.trim_start_matches("http://"), None, "(setting \"bus\")"),
     ] {
         let mut wrong = node("wrong", address, token);
         wrong.launch(&[]);

@@ -15,14 +15,14 @@ async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
     assert_eq!(set.json(), json!({"bytes": 1 << 20, "used": 700_000, "coming": 0}));
     for node in &nodes {
         let shown = node.nexus(&["quota"]).await;
-        assert_eq!(shown.stdout.trim(), "project files: 683.6 KiB of 1.0 MiB", "{shown}");
+        assert_eq!(shown.stdout.trim(), "Project files: 683.6 KiB of 1.0 MiB", "{shown}");
     }
     let full = put(three, ("web_shop", "b"), file.clone(), None).await.unwrap_err();
     assert_eq!(full.code(), "full", "{full}");
     assert!(full.to_string().contains("`nexus quota`"), "{full}");
     // A quota below the usage deletes nothing, and blocks new files.
     let low = one.nexus(&["quota", "0"]).await;
-    assert!(low.stdout.contains("no new files are taken until there is room"), "{low}");
+    assert!(low.stdout.contains("New files are refused until space is free"), "{low}");
     assert_eq!(one.nexus(&["quota", "2MB"]).await.code(), 0);
     put(three, ("web_shop", "b"), file, None).await.unwrap();
     let used = two.http().get("/api/quota").await.unwrap();
@@ -34,7 +34,7 @@ async fn invalid_quota_is_rejected() {
     let one = Node::bootstrap("one").await;
     let before = one.http().get("/api/quota").await.unwrap();
     for (size, code, words) in [
-        ("lots", 2, "give an amount of bytes, such as 2GiB"),
+        ("lots", 2, "give a size, such as 2GiB"),
         ("-1", 2, ""),
         ("65GiB", 1, "bytes: is 69793218560; give 0 to 68719476736 (64 GiB)"),
     ] {
