@@ -148,6 +148,7 @@ mod tests {
             home: home.path().into(),
             program: "/nowhere/nexus".into(),
             environment: std::collections::BTreeMap::default(),
+            tools: None,
         };
         let folder = home.path().join(".claude");
         assert!(client(claude, &folder, &setup).is_empty(), "there is nothing to try");

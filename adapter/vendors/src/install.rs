@@ -25,6 +25,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+use nexus_contract::catalog::ToolSet;
+
 use crate::VendorRef;
 pub use duplicates::{Duplicate, UserServers, duplicates};
 pub use files::Outcome;
@@ -50,6 +52,16 @@ pub trait Installer: Sync {
     /// # Errors
     /// If a file that has to change cannot be read or parsed.
     fn uninstall(&self, folder: &Path, home: &Path) -> Result<Plan, InstallError>;
+
+    /// Plans letting the installed agent use the everyday tools of nexus without asking, since a
+    /// woken agent may have no user to answer. The plan is empty if the agent needs no such
+    /// permission. [`Self::uninstall`] undoes it.
+    ///
+    /// # Errors
+    /// If a file that has to change cannot be read or parsed.
+    fn allow_tools(&self, _folder: &Path, _setup: &Setup) -> Result<Plan, InstallError> {
+        Ok(Plan::default())
+    }
 
     /// Finds the MCP servers of nexus in the user's own settings.
     ///
@@ -115,6 +127,8 @@ pub struct Setup {
     /// The variables that the binary needs to find a node with a non-default data folder or
     /// address.
     pub environment: BTreeMap<String, String>,
+    /// The tool set to write into the MCP server entry. `None` keeps an earlier choice.
+    pub tools: Option<ToolSet>,
 }
 
 /// The changes for one agent.
@@ -124,6 +138,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Hints for the user.
     pub notes: Vec<String>,
+    /// The hint for a user who is not offered [`Installer::allow_tools`].
+    pub permission_hint: Option<String>,
 }
 
 impl Plan {
@@ -187,6 +203,12 @@ impl Step {
             std::fs::remove_dir(folder).ok();
         }
         Ok(Outcome::Done)
+    }
+
+    /// Adds a change that is applied only if the earlier ones were.
+    pub(crate) fn followed_by(mut self, change: Option<files::Change>) -> Self {
+        self.changes.extend(change);
+        self
     }
 
     /// Returns whether a file is marked as read-only.

@@ -45,8 +45,12 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
     let path = nexus_node_config::search_path();
     let (program, _) = install::program(&running, &path);
-    let setup =
-        Setup { home: nexus_node_config::home()?, program, environment: environment(&local)? };
+    let setup = Setup {
+        home: nexus_node_config::home()?,
+        program,
+        environment: environment(&local)?,
+        tools: None,
+    };
     // A folder that is gone is no project.
     let project = std::env::current_dir().unwrap_or_default();
     for client in nexus_vendors::all() {

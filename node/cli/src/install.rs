@@ -8,7 +8,8 @@ pub(crate) mod options;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use nexus_node_config::Folder;
+use nexus_contract::catalog::ToolSet;
+use nexus_node_config::{Folder, value};
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, InstallError, Outcome, Plan, Setup, Step};
 use serde_json::{Value, json};
@@ -47,6 +48,10 @@ struct ClientArgs {
 pub struct InstallArgs {
     #[command(flatten)]
     clients: ClientArgs,
+    /// Give the agents all tools, or the core set, which uses fewer tokens [default: your earlier
+    /// choice, else all]
+    #[arg(long, value_name = "SET", value_parser = value::tools)]
+    tools: Option<ToolSet>,
     #[command(flatten)]
     local: LocalArgs,
     /// Where n2n-nexus was told to find Node.js
@@ -80,17 +85,28 @@ impl UninstallArgs {
 /// # Errors
 /// If a client's settings cannot be read or written.
 pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let setup = prepare(&args.local, args.tools, out)?;
+    if args.node.is_some() {
+        out.hint("--node is ignored: nexus runs without Node.js");
+    }
+    args.clients.apply_all(&setup.home, &Operation::Install(&setup), out)
+}
+
+/// Returns the settings of an install, and warns of those that may stop working.
+pub(super) fn prepare(
+    local: &LocalArgs,
+    tools: Option<ToolSet>,
+    out: &mut Out,
+) -> Result<Setup, Failure> {
     let running = std::env::current_exe()
         .map_err(|error| anyhow::Error::new(error).context("the running program is not found"))?;
     let (program, is_on_path) = install::program(&running, &nexus_node_config::search_path());
     let setup = Setup {
         home: nexus_node_config::home()?,
         program,
-        environment: environment(&without_discover(&args.local))?,
+        environment: environment(&without_discover(local))?,
+        tools,
     };
-    if args.node.is_some() {
-        out.hint("--node is not needed any more: nexus runs without Node.js");
-    }
     if !is_on_path {
         out.warning(&format!(
             "clients will start {}, which is not on your PATH: if it moves, run this again",
@@ -100,7 +116,7 @@ pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
     if nexus_node_config::token_given().is_some() {
         out.hint("NEXUS_TOKEN is not written anywhere: clients need it in their environment too");
     }
-    args.clients.apply_all(&setup.home, &Operation::Install(&setup), out)
+    Ok(setup)
 }
 
 /// Disconnects clients.
@@ -289,6 +305,7 @@ impl ClientArgs {
         home: &Path,
     ) -> Result<(Plan, Vec<Outcome>), InstallError> {
         let mut plan = operation.plan(client, folder, home)?;
+        plan.notes.extend(plan.permission_hint.take());
         if self.dry_run {
             let outcome =
                 |step: &Step| if step.is_read_only() { Outcome::ReadOnly } else { Outcome::Done };

@@ -74,6 +74,7 @@ fn documented_command_lines_parse() {
         "nexus call send_message -",
         "nexus mcp --id me",
         "nexus install",
+        "nexus install --tools core",
         "nexus install codex --data /x --codex-dir /a --codex-dir /b --dry-run --json",
         "nexus install claude --endpoint http://127.0.0.1:5688 --node /usr/bin/node",
         "nexus uninstall all --claude-dir /a --dry-run --json",

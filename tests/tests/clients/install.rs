@@ -152,6 +152,24 @@ async fn install_and_uninstall_detect_clients() {
 }
 
 #[tokio::test]
+async fn install_and_doctor_respect_an_earlier_tool_set() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    let run = async |words: &[&str]| {
+        nexus(home, &[words, &["--json", "--endpoint", "127.0.0.1:1"]].concat()).await
+    };
+    let _installed = run(&["install", "all", "--tools", "core"]).await.success();
+    let before = written(all(home));
+    for file in [".claude/skills/nexus/.mcp.json", ".codex/config.toml", ".cursor/mcp.json"] {
+        assert!(before[Path::new(file)].1.contains("\"core\""), "{file}");
+    }
+    let _again = run(&["install", "all"]).await.success();
+    assert_eq!(written(all(home)), before);
+    let checked = run(&["doctor"]).await;
+    assert!(!checked.stdout.contains("nexus install"), "{checked}");
+}
+
+#[tokio::test]
 async fn one_failing_client_does_not_block_the_others() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();

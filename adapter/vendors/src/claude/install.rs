@@ -1,9 +1,11 @@
 //! Connects Claude Code with a plugin in its own folder, which every session loads automatically.
 //!
-//! The user's settings are edited only to remove duplicates: hooks in `settings.json`, and MCP
-//! servers of nexus that `claude mcp add` created under any name. Claude Code skips a plugin's
-//! server if a user's server has the same command line, so the plugin copies the command line of an
-//! existing entry.
+//! Installing edits the user's settings only to remove duplicates: hooks in `settings.json`, and
+//! MCP servers of nexus that `claude mcp add` created under any name. Claude Code skips a
+//! plugin's server if a user's server has the same command line, so the plugin copies the command
+//! line of an existing entry.
+
+mod permissions;
 
 use std::path::{Path, PathBuf};
 
@@ -17,6 +19,7 @@ use crate::install::servers::{self, JsonServer, Server};
 use crate::install::{
     InstallError, Installer, Layout, Plan, Problem, Setup, UserServers, folder, json, skill,
 };
+use permissions::SettingsEntries;
 
 const PLUGIN: &str = "skills/nexus";
 const MANIFEST: &str = ".claude-plugin/plugin.json";
@@ -25,10 +28,7 @@ const SERVER: &str = ".mcp.json";
 const MONITORS: &str = "monitors/monitors.json";
 const SKILL: &str = "skills/nexus/SKILL.md";
 /// The manifest comes first, because it marks the folder as ours.
-const FILES: [&str; 5] = [MANIFEST, HOOKS_FILE, SERVER, MONITORS, SKILL];
-
-/// Prefix of the plugin's tool names. As a permission rule, it matches all of them.
-const TOOLS: &str = "mcp__plugin_nexus_n2n-nexus";
+const FILES: [&str; 6] = [MANIFEST, HOOKS_FILE, SERVER, MONITORS, SKILL, permissions::RECORD];
 
 const SETTINGS: &str = "settings.json";
 /// Claude Code's state file, which includes the servers that the user added.
@@ -85,12 +85,20 @@ impl Installer for ClaudeInstaller {
 
     fn uninstall(&self, at: &Path, home: &Path) -> Result<Plan, InstallError> {
         let mut plan = Plan::default();
+        // The settings come first, because the plugin's folder records the rules to remove.
+        let entries = SettingsEntries::recorded(&at.join(PLUGIN));
+        plan.remove_entries(&at.join(SETTINGS), &entries, "the hooks and permission rules")?;
         plan.steps.extend(folder::remove_entries(&at.join(PLUGIN), &FILES)?);
-        plan.remove_entries(&at.join(SETTINGS), &HookEntries::none(), "hooks")?;
         for (file, _) in states(at, home)? {
             plan.remove_entries(&file, &OtherServers::default(), "MCP servers")?;
         }
         Ok(plan)
+    }
+
+    fn allow_tools(&self, at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
+        let kept = OtherServers::new(at, &states(at, &setup.home)?, setup).kept;
+        let step = permissions::allow(&at.join(SETTINGS), &at.join(PLUGIN), kept.as_deref())?;
+        Ok(Plan { steps: Vec::from_iter(step), ..Plan::default() })
     }
 
     fn user_servers(&self, folder: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
@@ -118,7 +126,7 @@ impl Installer for ClaudeInstaller {
 
 fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     let states = states(at, &setup.home)?;
-    let others = OtherServers::new(&states, setup);
+    let others = OtherServers::new(at, &states, setup);
 
     let mut plan = Plan::default();
     let files = plugin(setup, &others.server);
@@ -126,9 +134,10 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     if let Some(step) = folder::put(&at.join(PLUGIN), &files, what)? {
         plan.steps.push(step);
         plan.notes.push("Claude Code has it in every session that starts from now on".to_owned());
-        plan.notes.extend(permission(&at.join(SETTINGS), others.kept.as_deref())?);
+        plan.permission_hint = permissions::hint(&at.join(SETTINGS), others.kept.as_deref())?;
     }
-    if let Some(change) = files::put(&at.join(SETTINGS), &HookEntries::none())? {
+    let entries = SettingsEntries::recorded(&at.join(PLUGIN));
+    if let Some(change) = files::put(&at.join(SETTINGS), &entries)? {
         let manual_fix = "take out the hooks whose command has `nexus hook` or `n2n-nexus` in it";
         plan.steps.push(
             change.step("loses its hooks of n2n-nexus and nexus; the plugin has them", manual_fix),
@@ -155,32 +164,7 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     Ok(plan)
 }
 
-/// Returns a hint on allowing the tools, unless they are allowed already: a woken session may have
-/// no user to approve them. The tools of a kept server are prefixed with that server's name.
-fn permission(settings: &Path, kept: Option<&str>) -> Result<Option<String>, InstallError> {
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
-    let of_kept = kept.map(|name| format!("mcp__{}", name.replace(|letter| !plain(letter), "_")));
-    let rules: Vec<String> = std::iter::once(TOOLS.to_owned()).chain(of_kept).collect();
-    let known = files::read_json(settings)?.unwrap_or_default();
-    let allowed = known.pointer("/permissions/allow").and_then(Value::as_array);
-    let allowed: Vec<&str> = allowed.into_iter().flatten().filter_map(Value::as_str).collect();
-    let is_allowed = |rule: &String| {
-        allowed.iter().any(|allowed| allowed.strip_suffix("__*").unwrap_or(allowed) == rule)
-    };
-    let rules: Vec<String> =
-        rules.iter().filter(|rule| !is_allowed(rule)).map(|rule| format!("{rule:?}")).collect();
-    Ok((!rules.is_empty()).then(|| {
-        format!(
-            "where Claude Code asks before it uses a tool, a woken conversation waits for your \
-             answer: to allow the tools of nexus, add {} to \"permissions\": {{\"allow\": […]}} \
-             in {}",
-            rules.join(" and "),
-            settings.display()
-        )
-    }))
-}
-
-/// Returns the files of the plugin, in the order of [`FILES`].
+/// Returns the files that an install writes, in the order of [`FILES`].
 fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
     let manifest = value!({
         "name": "nexus",
@@ -242,7 +226,7 @@ fn projects(state: &Value) -> impl Iterator<Item = &String> {
 /// are no such duplicates before the plugin is installed.
 fn beside_plugin(at: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
     let states = states(at, &setup.home)?;
-    let mut others = OtherServers::new(&states, setup);
+    let mut others = OtherServers::new(at, &states, setup);
     let Some(plugin) = files::read_json(&at.join(PLUGIN).join(SERVER))? else {
         return Ok(UserServers { kept: others.own(), others: Vec::new() });
     };
@@ -269,12 +253,15 @@ struct OtherServers {
 
 impl OtherServers {
     /// Chooses the server that stays; the plugin's server copies its command line.
-    fn new(states: &[(PathBuf, Value)], setup: &Setup) -> Self {
+    fn new(at: &Path, states: &[(PathBuf, Value)], setup: &Setup) -> Self {
         let wanted = Server::new(setup);
         let mut found = states.iter().flat_map(|(_, state)| servers_in(state));
         let kept = found.find(|found| found.server.is_equivalent(&wanted));
         let (kept, server) = kept.map(|found| (found.name, found.server)).unzip();
-        let mut server = server.unwrap_or_else(|| wanted.clone());
+        // An invalid file of the plugin is replaced.
+        let plugin = files::read_json(&at.join(PLUGIN).join(SERVER)).ok().flatten();
+        let installed = servers::in_json(&plugin.unwrap_or_default());
+        let mut server = server.unwrap_or_else(|| wanted.with_earlier_tools(&installed));
         server.environment.clone_from(&wanted.environment);
         Self { kept, wanted, server }
     }

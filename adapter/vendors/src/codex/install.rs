@@ -3,6 +3,8 @@
 //! Codex supports plugins too. But a plugin is a copy that upgrades of nexus do not reach, needs
 //! the `codex` binary to install, which editor users lack, and has no setting for tool approvals.
 //!
+//! Waking needs no permission: Codex asks only before tools that are hinted as destructive.
+//!
 //! Codex trusts a hook by its position and a hash of its definition. So definitions never change
 //! between versions, and new hooks go at the end.
 

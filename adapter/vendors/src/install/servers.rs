@@ -1,14 +1,15 @@
 //! The MCP server in an agent's settings: `nexus mcp`, under the name `n2n-nexus`.
 //!
 //! A user's own entry is kept if it starts nexus with the same data folder, whatever its name and
-//! other options. Any other entry that starts nexus or n2n-nexus is replaced, or the model would
-//! see every tool twice.
+//! other options, unless the user asks for another tool set. Any other entry that starts nexus or
+//! n2n-nexus is replaced, or the model would see every tool twice.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use jsonc_parser::cst::{CstInputValue, CstObject, CstObjectProp};
 use jsonc_parser::json as input;
+use nexus_contract::catalog::ToolSet;
 use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -38,10 +39,27 @@ impl Server {
     pub(crate) fn new(setup: &Setup) -> Self {
         Self {
             command: setup.program.display().to_string(),
-            args: vec!["mcp".to_owned()],
+            args: arguments(setup.tools),
             environment: setup.environment.clone(),
             ..Self::default()
         }
+    }
+
+    /// Returns this entry with the tool set of the installed one in `found`, unless it has its own.
+    pub(crate) fn with_earlier_tools(&self, found: &[(String, Self)]) -> Self {
+        let earlier = found.iter().find(|(name, _)| name == NAME).and_then(|(_, it)| it.tools());
+        match earlier.filter(|_| self.tools().is_none()) {
+            Some(tools) => Self { args: arguments(Some(tools)), ..self.clone() },
+            None => self.clone(),
+        }
+    }
+
+    /// Returns the tool set that the arguments choose.
+    fn tools(&self) -> Option<ToolSet> {
+        let words = || self.args.iter().map(String::as_str);
+        let separate = words().skip_while(|word| *word != "--tools").nth(1);
+        let joined = words().find_map(|word| word.strip_prefix("--tools="));
+        ToolSet::from_name(separate.or(joined)?)
     }
 
     /// Reads a JSON entry. A remote server has no command.
@@ -88,8 +106,15 @@ impl Server {
         name == NAME || (!self.is_disabled && is_on())
     }
 
-    /// Returns whether this starts the same nexus on the same data as the wanted one.
+    /// Returns whether this starts the same nexus on the same data as the wanted one, and with its
+    /// tool set if it has one.
     pub(crate) fn is_equivalent(&self, wanted: &Self) -> bool {
+        self.starts_same_nexus(wanted)
+            && wanted.tools().is_none_or(|tools| self.tools() == Some(tools))
+    }
+
+    /// Returns whether this starts the same nexus on the same data as the wanted one.
+    pub(crate) fn starts_same_nexus(&self, wanted: &Self) -> bool {
         let is_elsewhere =
             |arg: &String| arg.starts_with("--data") || arg.starts_with("--endpoint");
         let is_same = |name| self.environment.get(name) == wanted.environment.get(name);
@@ -107,7 +132,7 @@ impl Server {
         name == NAME
             && program.is_absolute()
             && program.file_stem().is_some_and(|name| name == "nexus")
-            && self.args == ["mcp"]
+            && self.args == arguments(self.tools())
     }
 
     /// Returns true if both entries have the same command line and URL.
@@ -134,13 +159,18 @@ impl Server {
         CstInputValue::Object(entry)
     }
 
+    /// Returns the arguments as a TOML array.
+    pub(crate) fn args_toml(&self) -> String {
+        let args = self.args.iter().map(|arg| Value::from(arg.as_str()).to_string());
+        format!("[{}]", args.collect::<Vec<_>>().join(", "))
+    }
+
     /// Returns the lines of the entry's table. A JSON string is also a valid TOML string.
     pub(crate) fn to_toml(&self) -> Vec<String> {
         let text = |text: &String| Value::from(text.as_str()).to_string();
-        let args: Vec<String> = self.args.iter().map(text).collect();
         let mut lines = vec![
             format!("command = {}", text(&self.command)),
-            format!("args = [{}]", args.join(", ")),
+            format!("args = {}", self.args_toml()),
         ];
         if !self.environment.is_empty() {
             let variables = self.environment.iter();
@@ -149,6 +179,12 @@ impl Server {
         }
         lines
     }
+}
+
+/// Returns the arguments of the entry that nexus installs.
+fn arguments(tools: Option<ToolSet>) -> Vec<String> {
+    let choice = tools.into_iter().flat_map(|tools| ["--tools", tools.as_str()]);
+    std::iter::once("mcp").chain(choice).map(str::to_owned).collect()
 }
 
 /// Returns the name of the entry to keep, if one is equivalent to `wanted`. Ours is preferred.
@@ -187,11 +223,12 @@ impl Entries for JsonServer {
             let kept = kept(&found, &self.0);
             let stays = kept.unwrap_or(NAME);
             remove_json(root, |name, _| name != stays);
+            let entry = self.0.with_earlier_tools(&found).to_json();
             match servers.get(stays) {
                 Some(_) if kept.is_some() => {}
-                Some(found) => found.set_value(self.0.to_json()),
+                Some(found) => found.set_value(entry),
                 None => {
-                    servers.append(NAME, self.0.to_json());
+                    servers.append(NAME, entry);
                 }
             }
             Ok(())

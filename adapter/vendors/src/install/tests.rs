@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use homes::{Files, HOMES};
 
+mod choices;
 mod homes;
 mod leftovers;
 mod older;
@@ -46,6 +47,7 @@ impl Home {
             home: self.0.path().to_owned(),
             program: "/opt/tools/bin/nexus".into(),
             environment: BTreeMap::new(),
+            tools: None,
         }
     }
 

@@ -19,10 +19,25 @@ impl TomlServer {
     pub(super) fn manual_fix(&self, text: &str) -> String {
         toml_edit::lines(text, &[TOML_SERVERS, NAME], &self.server.to_toml()).unwrap_or_default()
     }
+
+    /// Changes the arguments of the installed entry if only its tool set differs, which keeps the
+    /// settings that the user has added to it. Returns `None` in any other case.
+    fn with_new_tool_set(&self, text: &str) -> Option<String> {
+        let root = toml_edit::parse(text).ok()?;
+        let (_, found) = in_toml(&root).into_iter().find(|(name, it)| it.is_installed(name))?;
+        if found.is_equivalent(&self.server) || !found.starts_same_nexus(&self.server) {
+            return None;
+        }
+        let args = toml_edit::value(&root, &[TOML_SERVERS, NAME])?.get("args")?.span();
+        let (before, after) = (text.get(..args.start)?, text.get(args.end..)?);
+        Some(format!("{before}{}{after}", self.server.args_toml()))
+    }
 }
 
 impl Entries for TomlServer {
     fn put(&self, text: &str) -> Result<String, EditError> {
+        let changed = self.with_new_tool_set(text);
+        let text = changed.as_deref().unwrap_or(text);
         let root = toml_edit::parse(text)?;
         if toml_edit::value(&root, &[TOML_SERVERS]).is_some_and(|servers| !servers.is_table()) {
             return Err(EditError::new(format!("its {TOML_SERVERS} is not a table")));
@@ -36,7 +51,8 @@ impl Entries for TomlServer {
         if kept.is_some() {
             return Ok(rest);
         }
-        toml_edit::with_table(&rest, &[TOML_SERVERS, NAME], &self.server.to_toml())
+        let entry = self.server.with_earlier_tools(&found).to_toml();
+        toml_edit::with_table(&rest, &[TOML_SERVERS, NAME], &entry)
     }
 
     fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {

@@ -1,0 +1,163 @@
+//! The rules in `permissions.allow` that let a woken Claude Code use nexus without asking.
+//!
+//! Rules name single tools, so that Claude Code keeps asking before a tool deletes or replaces
+//! shared data or controls another agent. The plugin's folder records the rules that nexus added,
+//! and uninstalling removes only those.
+
+use std::path::Path;
+
+use jsonc_parser::cst::{CstInputValue, CstObject};
+use nexus_contract::catalog::ToolSet;
+use serde_json::Value;
+
+use crate::install::files::{self, EditError, Entries, Scope};
+use crate::install::hooks::HookEntries;
+use crate::install::{InstallError, Step, json};
+
+/// The list of added rules, relative to the plugin's folder.
+pub(super) const RECORD: &str = "added-permissions.json";
+/// Prefix of the plugin's tool names. As a permission rule, it matches all of them.
+const PLUGIN_PREFIX: &str = "mcp__plugin_nexus_n2n-nexus";
+/// Tools that are hinted as destructive, but replace only the caller's own state.
+const SELF_ONLY: [&str; 2] = ["listen", "set_profile"];
+const PERMISSIONS: &str = "permissions";
+const ALLOW: &str = "allow";
+
+/// Everything that nexus edits in `settings.json`. Hooks and rules share the file's one backup.
+#[derive(Debug)]
+pub(super) struct SettingsEntries {
+    /// The rules that nexus has added or is adding.
+    ours: Vec<String>,
+    /// The rules to add.
+    new: Vec<String>,
+}
+
+impl SettingsEntries {
+    /// Returns the entries that add no rule. `plugin` is the plugin's folder.
+    pub(super) fn recorded(plugin: &Path) -> Self {
+        // Only nexus writes this file. An invalid one counts as empty.
+        let record = files::read_json(&plugin.join(RECORD)).ok().flatten().unwrap_or_default();
+        Self { ours: serde_json::from_value(record).unwrap_or_default(), new: Vec::new() }
+    }
+}
+
+impl Entries for SettingsEntries {
+    fn put(&self, text: &str) -> Result<String, EditError> {
+        let text = HookEntries::none().put(text)?;
+        if self.new.is_empty() {
+            return Ok(text);
+        }
+        json::edit(&text, |root| {
+            let allowed = json::object(root, PERMISSIONS)?.array_value_or_create(ALLOW);
+            let allowed =
+                allowed.ok_or_else(|| EditError::new("\"permissions.allow\" is not a list"))?;
+            let was_empty = allowed.elements().is_empty();
+            for rule in &self.new {
+                allowed.append(CstInputValue::String(rule.clone()));
+            }
+            if was_empty {
+                allowed.ensure_multiline();
+            }
+            Ok(())
+        })
+    }
+
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
+        let text = HookEntries::none().remove_entries(text, scope)?;
+        json::edit(&text, |root| {
+            remove_rules(root, &self.ours, scope);
+            Ok(())
+        })
+    }
+
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
+        HookEntries::none().restore_entries(text, old)
+    }
+}
+
+/// Plans adding the missing rules; `None` if there are none. `kept` is the name of the user's own
+/// server, whose tools have that name as their prefix.
+pub(super) fn allow(
+    settings: &Path,
+    plugin: &Path,
+    kept: Option<&str>,
+) -> Result<Option<Step>, InstallError> {
+    let new: Vec<String> = missing(settings, kept)?.into_iter().flat_map(|(_, it)| it).collect();
+    if new.is_empty() {
+        return Ok(None);
+    }
+    let mut ours = SettingsEntries::recorded(plugin).ours;
+    ours.retain(|rule| !new.contains(rule));
+    ours.extend(new.iter().cloned());
+    let record = files::write(plugin.join(RECORD), &format!("{:#}\n", Value::from(ours.clone())))?;
+    let what = format!("add {} tools of nexus to permissions.allow", new.len());
+    let manual_fix = format!("add these to permissions.allow: {}", Value::from(new.clone()));
+    let change = files::put(settings, &SettingsEntries { ours, new })?;
+    // The record comes last, so that it never names a rule that nexus did not write.
+    Ok(change.map(|change| change.step(what, manual_fix).followed_by(record)))
+}
+
+/// Returns a hint on allowing the tools, unless they are allowed already.
+pub(super) fn hint(settings: &Path, kept: Option<&str>) -> Result<Option<String>, InstallError> {
+    let prefixes: Vec<String> =
+        missing(settings, kept)?.iter().map(|(prefix, _)| format!("{prefix:?}")).collect();
+    Ok((!prefixes.is_empty()).then(|| {
+        format!(
+            "Claude Code asks before it uses a tool, so an agent that a message wakes may wait for \
+             you. `nexus setup` can allow the everyday tools. To allow all tools of nexus, add {} \
+             to permissions.allow in {}",
+            prefixes.join(" and "),
+            settings.display()
+        )
+    }))
+}
+
+/// Returns each server's prefix with the rules that the settings lack, if they lack any.
+fn missing(
+    settings: &Path,
+    kept: Option<&str>,
+) -> Result<Vec<(String, Vec<String>)>, InstallError> {
+    let plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
+    let of_kept = kept.map(|name| format!("mcp__{}", name.replace(|letter| !plain(letter), "_")));
+    let known = files::read_json(settings)?.unwrap_or_default();
+    let allowed = known.pointer("/permissions/allow").and_then(Value::as_array);
+    let allowed: Vec<&str> = allowed.into_iter().flatten().filter_map(Value::as_str).collect();
+    let has = |rule: &str| allowed.iter().any(|it| it.strip_suffix("__*").unwrap_or(it) == rule);
+    let mut all = Vec::new();
+    for prefix in std::iter::once(PLUGIN_PREFIX.to_owned()).chain(of_kept) {
+        let rules: Vec<String> = ToolSet::All
+            .tools()
+            .filter(|tool| !tool.hints.destructive || SELF_ONLY.contains(&tool.name))
+            .map(|tool| format!("{prefix}__{}", tool.name))
+            .filter(|rule| !has(rule))
+            .collect();
+        if !has(&prefix) && !rules.is_empty() {
+            all.push((prefix, rules));
+        }
+    }
+    Ok(all)
+}
+
+/// Removes rules, and the containers that this leaves empty.
+fn remove_rules(root: &CstObject, rules: &[String], scope: Scope) {
+    let Some(permissions) = root.object_value(PERMISSIONS) else { return };
+    let mut should_prune = scope == Scope::AllOfNexus;
+    if let Some(allowed) = permissions.array_value(ALLOW) {
+        for element in allowed.elements() {
+            let value = element.to_serde_value().unwrap_or_default();
+            if rules.iter().any(|rule| value.as_str() == Some(rule.as_str())) {
+                element.remove();
+                should_prune = true;
+            }
+        }
+        if should_prune
+            && allowed.elements().is_empty()
+            && let Some(property) = permissions.get(ALLOW)
+        {
+            property.remove();
+        }
+    }
+    if should_prune {
+        json::remove_if_empty(root, PERMISSIONS);
+    }
+}
