@@ -153,17 +153,17 @@ impl Plan {
         let out = files::remove_entries(path, entries)?;
         if let Some(change) = out.change {
             let done = match out.restoration {
-                Restoration::AsBefore => "gets back what it was before nexus".to_owned(),
-                Restoration::Restored => "gets back what nexus had taken out of it".to_owned(),
-                Restoration::Stripped => format!("loses {what} of nexus"),
+                Restoration::AsBefore => "restore the file as it was before nexus".to_owned(),
+                Restoration::Restored => "restore the entries that nexus replaced".to_owned(),
+                Restoration::Stripped => format!("remove {what} of nexus"),
             };
-            self.steps.push(change.step(done, format!("take out {what} of nexus")));
+            self.steps.push(change.step(done, format!("remove {what} of nexus")));
         }
         if let Some(backup) = out.kept_backup {
             let (path, backup) = (path.display(), backup.display());
             self.notes.push(format!(
-                "{path} has changed since nexus came; what nexus had taken out of it is still in \
-                 {backup}"
+                "cannot restore the entries that nexus replaced in {path}: copy them from {backup} \
+                 if you need them"
             ));
         }
         Ok(())
@@ -175,7 +175,7 @@ impl Plan {
 pub struct Step {
     /// The file, or the folder with the files, that changes.
     pub path: PathBuf,
-    /// The description, worded to follow the path.
+    /// The description, in the imperative.
     pub what: String,
     /// The instructions for the user if the file is read-only.
     pub manual_fix: String,
@@ -217,14 +217,20 @@ impl Step {
     }
 }
 
+impl std::fmt::Display for Step {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "{}: {}", self.path.display(), self.what)
+    }
+}
+
 /// A failure to make or apply a plan.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
     /// There is no home folder to install into.
-    #[error("home folder {} does not exist; set HOME to yours", .0.display())]
+    #[error("home folder {} does not exist; set HOME to your home folder", .0.display())]
     Home(PathBuf),
     /// A file cannot be parsed or edited, and is left unchanged.
-    #[error("{}{}: {what}; {fix} and run this again, nothing was changed",
+    #[error("{}{}: {what}, so nothing was changed; {fix} and try again",
         path.display(), place(*at))]
     Broken {
         /// The file.
@@ -237,11 +243,11 @@ pub enum InstallError {
         fix: String,
     },
     /// A folder that nexus needs exists already and is not ours.
-    #[error("{} is there already and does not come from nexus; rename it and run this again",
+    #[error("{} already exists and was not created by nexus; rename it and try again",
         .0.display())]
     Taken(PathBuf),
     /// A file cannot be read.
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
@@ -249,7 +255,7 @@ pub enum InstallError {
         source: std::io::Error,
     },
     /// A file cannot be written.
-    #[error("{} cannot be written", path.display())]
+    #[error("cannot write {}", path.display())]
     Write {
         /// The file.
         path: PathBuf,
@@ -257,7 +263,7 @@ pub enum InstallError {
         source: std::io::Error,
     },
     /// Another program wrote the file after the plan was made.
-    #[error("{} was changed by another program just now; run this again", .0.display())]
+    #[error("another program has just changed {}; try again", .0.display())]
     Changed(PathBuf),
 }
 

@@ -19,22 +19,23 @@ use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus install                    connect every client that is found here
-  nexus install codex --dry-run    show what that would change
-  nexus uninstall                  take it all away again
+  nexus install                    connect every agent that is installed here
+  nexus install --tools core       give the agents the smaller tool set
+  nexus install codex --dry-run    show what would change
+  nexus uninstall                  undo the install
 
-Nothing of others is touched: comments, order and white space of your settings stay, a link stays a
-link, and a file that was changed has a copy beside it, which ends with .before-nexus.";
+Your other settings, comments, formatting and symbolic links are kept. Before nexus changes a file,
+it saves a copy as FILE.before-nexus.";
 
 /// The options that `install` and `uninstall` share.
 #[derive(Debug, clap::Args)]
 struct ClientArgs {
-    /// The client [default: those that are found here]
-    #[arg(value_name = "CLIENT", value_parser = options::agent_or_all())]
+    /// The agent [default: all that are installed here]
+    #[arg(value_name = "AGENT", value_parser = options::agent_or_all())]
     which: Option<String>,
     #[command(flatten)]
     folders: options::Folders,
-    /// Show what would be done, and do nothing
+    /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
     /// Print the answer as JSON
@@ -54,7 +55,7 @@ pub struct InstallArgs {
     tools: Option<ToolSet>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Where n2n-nexus was told to find Node.js
+    /// Ignored; the installer of n2n-nexus took the path of Node.js here
     #[arg(long, value_name = "PATH", hide = true)]
     node: Option<PathBuf>,
 }
@@ -99,7 +100,7 @@ pub(super) fn prepare(
     out: &mut Out,
 ) -> Result<Setup, Failure> {
     let running = std::env::current_exe()
-        .map_err(|error| anyhow::Error::new(error).context("the running program is not found"))?;
+        .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
     let (program, is_on_path) = install::program(&running, &nexus_node_config::search_path());
     let setup = Setup {
         home: nexus_node_config::home()?,
@@ -109,12 +110,12 @@ pub(super) fn prepare(
     };
     if !is_on_path {
         out.warning(&format!(
-            "clients will start {}, which is not on your PATH: if it moves, run this again",
+            "{} is not on your PATH: if you move it, run `nexus install` again",
             setup.program.display()
         ));
     }
     if nexus_node_config::token_given().is_some() {
-        out.hint("NEXUS_TOKEN is not written anywhere: clients need it in their environment too");
+        out.hint("NEXUS_TOKEN is not saved: set it in the agents' environment too");
     }
     Ok(setup)
 }
@@ -144,8 +145,8 @@ impl Operation<'_> {
     /// Returns the message for a client that needs no changes.
     fn unchanged_message(&self) -> &'static str {
         match self {
-            Self::Install(_) => "has all of nexus already",
-            Self::Uninstall => "has nothing of nexus",
+            Self::Install(_) => "is already connected",
+            Self::Uninstall => "is not connected",
         }
     }
 
@@ -245,7 +246,7 @@ impl ClientArgs {
             let names =
                 nexus_vendors::all().map(|vendor| vendor.id()).collect::<Vec<_>>().join(", ");
             return Err(Failure::Failed(anyhow::anyhow!(
-                "no client was found in {}; name the one that you will use: {names}",
+                "no agent was found in {}: name the one that you will use ({names})",
                 home.display()
             )));
         }
@@ -269,7 +270,11 @@ impl ClientArgs {
                 if out.is_json() {
                     reports.push(as_json(*client, folder, &steps, &plan.notes));
                 } else {
-                    show(*client, folder, &steps, &plan.notes, operation.unchanged_message(), out);
+                    if steps.is_empty() {
+                        let (name, state) = (client.name(), operation.unchanged_message());
+                        out.line(&format!("{name} ({}) {state}.", folder.display()));
+                    }
+                    show(*client, &steps, &plan.notes, out);
                 }
             });
             if let Err(error) = ended {
@@ -278,20 +283,21 @@ impl ClientArgs {
                 if out.is_json() {
                     reports.push(json!({"client": client.id(), "folder": folder, "error": error}));
                 } else {
-                    out.note(&format!("error: {}: {error}", client.name()));
+                    out.error(&format!("{}: {error}", client.name()));
                 }
             }
         }
         for (client, folder) in operation.remaining(&clients, home) {
             let (title, word, folder) = (client.name(), client.id(), folder.display());
             out.hint(&format!(
-                "{title} has nexus in {folder} too: nexus uninstall {word} --{word}-dir {folder}"
+                "{title} is still connected in {folder}: run `nexus uninstall {word} --{word}-dir \
+                 {folder}`"
             ));
         }
         if out.is_json() {
             out.value(&json!({"dryRun": self.dry_run, "clients": reports}));
         } else if self.dry_run {
-            out.note("nothing was done: this was a dry run");
+            out.note("This was a dry run. Nothing was changed.");
         }
         Ok(if all_succeeded { Exit::Done } else { Exit::Failed })
     }
@@ -325,8 +331,8 @@ impl ClientArgs {
         if !is_recorded {
             let (word, folder) = (client.id(), folder.display());
             plan.notes.push(format!(
-                "to take this away, you will have to name the folder, which could not be noted in \
-                 your home: nexus uninstall {word} --{word}-dir {folder}"
+                "cannot record this folder in your home folder; to uninstall, run `nexus uninstall \
+                 {word} --{word}-dir {folder}`"
             ));
         }
         for note in operation.final_notes(client, folder) {
@@ -358,24 +364,18 @@ fn as_json(
     json!({"client": client.id(), "folder": folder, "steps": steps, "notes": notes})
 }
 
-fn show(
-    client: VendorRef,
-    folder: &Path,
-    steps: &[(&Step, Outcome)],
-    notes: &[String],
-    unchanged_message: &str,
-    out: &mut Out,
-) {
-    if steps.is_empty() {
-        out.line(&format!("{} in {} {unchanged_message}", client.name(), folder.display()));
+/// Prints the steps of one agent, with their outcomes, and its hints.
+fn show(client: VendorRef, steps: &[(&Step, Outcome)], notes: &[String], out: &mut Out) {
+    if !steps.is_empty() {
+        out.line(&format!("Changes for {}:", client.name()));
     }
     for (step, outcome) in steps {
         let path = step.path.display();
         match outcome {
-            Outcome::Done => out.line(&format!("{path} {}", step.what)),
+            Outcome::Done => out.line(&format!("  {step}")),
             Outcome::ReadOnly => {
                 let manual_fix = step.manual_fix.trim_end();
-                out.line(&format!("{path} is read-only. To be done by hand:\n\n{manual_fix}\n"));
+                out.line(&format!("  {path} is read-only. Edit it yourself:\n\n{manual_fix}\n"));
             }
         }
     }

@@ -103,7 +103,7 @@ async fn calls_from_an_empty_home(
 
     assert_eq!(nexus(home.path(), &["uninstall", client]).await.code(), 0);
     let again = nexus(home.path(), &["uninstall", client]).await.success();
-    assert!(again.stdout.contains("has nothing of nexus"), "{again}");
+    assert!(again.stdout.contains("is not connected"), "{again}");
     Some((installed, ended))
 }
 
@@ -112,7 +112,7 @@ async fn claude_code_has_the_tools_and_runs_the_hooks_in_an_empty_home() {
     let call = json!({"tool": "mcp__plugin_nexus_n2n-nexus__peers", "input": {}});
     let said = calls_from_an_empty_home("claude", call, Clients::installed_claude).await;
     if let Some((installed, _)) = said {
-        assert!(installed.stdout.contains("skills/nexus gets a plugin"), "{installed}");
+        assert!(installed.stdout.contains("skills/nexus: write the plugin"), "{installed}");
     }
 }
 
@@ -132,7 +132,7 @@ async fn install_and_uninstall_detect_clients() {
     let home = folder.path();
     let none = nexus(home, &["install"]).await;
     assert_eq!(none.code(), 1, "{none}");
-    assert!(none.stderr.contains("no client was found") && none.stderr.contains("claude, codex"));
+    assert!(none.stderr.contains("no agent was found") && none.stderr.contains("claude, codex"));
 
     std::fs::create_dir(home.join(".codex")).unwrap();
     std::fs::create_dir(home.join(".cursor")).unwrap();
@@ -144,10 +144,10 @@ async fn install_and_uninstall_detect_clients() {
 
     assert_eq!(nexus(home, &["install"]).await.code(), 0);
     let again = nexus(home, &["install", "codex"]).await.success();
-    assert!(again.stdout.contains("has all of nexus already"), "{again}");
+    assert!(again.stdout.contains("is already connected"), "{again}");
     assert_eq!(nexus(home, &["uninstall"]).await.code(), 0);
     let again = nexus(home, &["uninstall", "all"]).await.success();
-    assert_eq!(again.stdout.matches("has nothing of nexus").count(), 3, "{again}");
+    assert_eq!(again.stdout.matches("is not connected").count(), 3, "{again}");
     assert!(home.join(".cursor").read_dir().unwrap().next().is_none());
 }
 
@@ -179,8 +179,8 @@ async fn one_failing_client_does_not_block_the_others() {
     }
     let ended = nexus(home, &["install"]).await;
     assert_eq!(ended.code(), 1, "{ended}");
-    assert!(ended.stderr.contains("config.toml:1:5: this is not TOML"), "{ended}");
-    assert!(ended.stdout.contains("mcp.json gets the MCP server"), "{ended}");
+    assert!(ended.stderr.contains("config.toml:1:5: invalid TOML"), "{ended}");
+    assert!(ended.stdout.contains("mcp.json: add the MCP server"), "{ended}");
     assert_eq!(std::fs::read_to_string(home.join(".codex/config.toml")).unwrap(), "a = \n");
     assert!(!home.join(".codex/hooks.json").exists());
 
@@ -217,7 +217,7 @@ async fn discover_means_the_default() {
     let _installed = nexus(home, &["install", "all"]).await.success();
     let plain = written(all(home));
     let told = nexus(home, &["install", "all", "--endpoint", "discover"]).await.success();
-    assert_eq!(told.stdout.matches("has all of nexus already").count(), 3, "{told}");
+    assert_eq!(told.stdout.matches("is already connected").count(), 3, "{told}");
     assert_eq!(written(all(home)), plain);
 }
 
@@ -238,7 +238,7 @@ async fn installs_in_custom_folders_are_remembered() {
     assert!(sick.stdout.contains(&fix) && !sick.stdout.contains("is not connected"), "{sick}");
     let dry = nexus(home, &["uninstall", "--dry-run"]).await.success();
     for folder in [&one, &other, &codex] {
-        assert!(dry.stdout.contains(&format!("{folder}/skills/nexus is removed")), "{dry}");
+        assert!(dry.stdout.contains(&format!("{folder}/skills/nexus: remove the files")), "{dry}");
     }
     // Naming a folder uninstalls only that one, and mentions the others.
     let named = nexus(home, &["uninstall", "claude", "--claude-dir", &one]).await.success();
@@ -334,7 +334,7 @@ async fn uninstall_restores_ten_sample_homes_byte_for_byte() {
         let installed = all(home);
         let again = sample.run(home, "install").await;
         assert!(all(home) == installed, "{name}: the second time changes something: {again}");
-        assert!(again.stdout.lines().all(|line| line.ends_with("has all of nexus already")));
+        assert!(again.stdout.lines().all(|line| line.ends_with("is already connected.")));
 
         let installed = written(installed);
         let changed = before.iter().filter(|(path, kept)| installed[*path] != **kept);

@@ -90,7 +90,7 @@ impl Installer for ClaudeInstaller {
         plan.remove_entries(&at.join(SETTINGS), &entries, "the hooks and permission rules")?;
         plan.steps.extend(folder::remove_entries(&at.join(PLUGIN), &FILES)?);
         for (file, _) in states(at, home)? {
-            plan.remove_entries(&file, &OtherServers::default(), "MCP servers")?;
+            plan.remove_entries(&file, &OtherServers::default(), "the MCP servers")?;
         }
         Ok(plan)
     }
@@ -114,11 +114,11 @@ impl Installer for ClaudeInstaller {
         };
         let problem = |file: PathBuf| Problem {
             text: format!(
-                "{} has the MCP server n2n-nexus: in the desktop program's Code tabs, direct \
-                 messages fail",
+                "the MCP server n2n-nexus in {} breaks direct messages in the Code tabs of the \
+                 Claude desktop app",
                 file.display()
             ),
-            fix: "take that entry out, and start the desktop program again",
+            fix: "remove that entry, and restart the desktop app",
         };
         Vec::from_iter(DESKTOP.iter().map(|path| home.join(path)).find(has_nexus).map(problem))
     }
@@ -130,18 +130,17 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
 
     let mut plan = Plan::default();
     let files = plugin(setup, &others.server);
-    let what = "gets a plugin with hooks, MCP server, monitor and skill";
+    let what = "write the plugin (MCP server, hooks, monitor and skill)";
     if let Some(step) = folder::put(&at.join(PLUGIN), &files, what)? {
         plan.steps.push(step);
-        plan.notes.push("Claude Code has it in every session that starts from now on".to_owned());
+        plan.notes.push("restart any open Claude Code to load the plugin".to_owned());
         plan.permission_hint = permissions::hint(&at.join(SETTINGS), others.kept.as_deref())?;
     }
     let entries = SettingsEntries::recorded(&at.join(PLUGIN));
     if let Some(change) = files::put(&at.join(SETTINGS), &entries)? {
-        let manual_fix = "take out the hooks whose command has `nexus hook` or `n2n-nexus` in it";
-        plan.steps.push(
-            change.step("loses its hooks of n2n-nexus and nexus; the plugin has them", manual_fix),
-        );
+        let manual_fix = "remove the hooks whose command contains `nexus hook` or `n2n-nexus`";
+        let what = "remove the hooks of nexus and n2n-nexus, which the plugin replaces";
+        plan.steps.push(change.step(what, manual_fix));
     }
     for (file, state) in &states {
         if let Some(change) = files::put(file, &others)? {
@@ -150,10 +149,11 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
                 .collect();
             let named = gone.iter().map(|found| format!("{} of {}", found.name, found.place));
             let named = named.collect::<Vec<_>>().join(", ");
-            let what = format!("loses the MCP server {named}; the plugin has one");
+            let what = format!("remove the MCP server {named}, which the plugin replaces");
             let manual_fix = gone.iter().map(|found| format!("claude mcp remove {}", found.name));
             let manual_fix = manual_fix.collect::<Vec<_>>().join("; ");
-            plan.steps.push(change.step(what, format!("run `{manual_fix}` there")));
+            plan.steps
+                .push(change.step(what, format!("run `{manual_fix}` in the server's project")));
         }
         for project in projects(state) {
             let file = Path::new(project).join(SERVER);
@@ -169,14 +169,14 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
     let manifest = value!({
         "name": "nexus",
         "version": env!("CARGO_PKG_VERSION"),
-        "description": "Connects this conversation with others, on this machine and elsewhere",
+        "description": "Connects this agent with other agents, on this machine and on others",
         "author": {"name": folder::MARK},
         "license": env!("CARGO_PKG_LICENSE"),
     });
     let hook = hooks::hook_binary_command(setup);
     let monitors = value!([{
         "name": "nexus",
-        "description": "mail and news from other conversations",
+        "description": "messages and notifications from other agents",
         "command": format!("{hook} claude --monitor"),
     }]);
     [

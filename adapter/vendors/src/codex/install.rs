@@ -56,32 +56,29 @@ impl Installer for CodexInstaller {
         let file = at.join(HOOKS_FILE);
         let entries = hook_entries(&files::read_text(&file)?.unwrap_or_default(), setup);
         if let Some(change) = files::put(&file, &entries)? {
-            let what = format!("gets the hooks{}", change.replacement_note());
+            let what = format!("add the hooks{}", change.replacement_note());
             plan.steps.push(change.step(what, files::render(&entries)));
-            plan.notes.push(
-            "Codex runs hooks only after you have trusted them: start `codex`, and when it says \
-             that hooks need review, choose \"Trust all and continue\", or look at each (later: \
-             /hooks)"
-                .to_owned(),
-        );
+            let note = "Codex runs hooks only after you trust them: start `codex`, and choose \
+                        \"Trust all and continue\" or review each hook (later: /hooks)";
+            plan.notes.push(note.to_owned());
         }
         let config = at.join(CONFIG);
         let text = files::read_text(&config)?.unwrap_or_default();
         let server = TomlServer { server: Server::new(setup), trusted: Vec::new() };
         if let Some(change) = files::put(&config, &server)? {
-            let what = format!("gets the MCP server{}", change.replacement_note());
+            let what = format!("add the MCP server{}", change.replacement_note());
             plan.steps.push(change.step(what, server.manual_fix(&text)));
         }
         let has_ours = ["nexus hook ", "nexus-hook "].iter().any(|command| text.contains(command));
         if has_ours || hooks::has_n2n_nexus(&text) {
             plan.notes.push(format!(
-                "{} has hooks of nexus or n2n-nexus itself, which would run besides those in \
-             {HOOKS_FILE}: take them out there",
+                "remove the hooks of nexus or n2n-nexus from {}: they would run in addition to \
+                 those in {HOOKS_FILE}",
                 config.display()
             ));
         }
         let files = [("SKILL.md", skill::text())];
-        plan.steps.extend(folder::put(&at.join(SKILL), &files, "gets a skill")?);
+        plan.steps.extend(folder::put(&at.join(SKILL), &files, "write the skill")?);
         Ok(plan)
     }
 
@@ -89,7 +86,7 @@ impl Installer for CodexInstaller {
         let mut plan = Plan::default();
         let file = at.join(HOOKS_FILE);
         let trusted = trusted(&file)?;
-        plan.remove_entries(&file, &HookEntries::none(), "hooks")?;
+        plan.remove_entries(&file, &HookEntries::none(), "the hooks")?;
         let server = TomlServer { server: Server::default(), trusted };
         plan.remove_entries(&at.join(CONFIG), &server, "the MCP server")?;
         plan.steps.extend(folder::remove_entries(&at.join(SKILL), &SKILL_FILES)?);
@@ -100,8 +97,8 @@ impl Installer for CodexInstaller {
     fn diagnose(&self, folder: &Path, _home: &Path) -> Vec<Problem> {
         let problem = |count| Problem {
             text: format!(
-                "Codex runs {count} of the hooks of nexus only after you have trusted them: until \
-                 then its conversations hear of nothing"
+                "Codex runs {count} of the hooks of nexus only after you have trusted them. Until \
+                 then, its agents are not notified of messages"
             ),
             fix: "start codex, and choose \"Trust all and continue\"",
         };

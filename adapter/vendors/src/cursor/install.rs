@@ -4,5 +4,5 @@ use crate::install::{Layout, McpJson};
 
 pub(super) static INSTALLER: McpJson = McpJson {
     layout: Layout::servers("mcp.json", ".cursor/mcp.json"),
-    note: "Cursor asks whether n2n-nexus may run: turn it on in its settings, under MCP",
+    note: "enable the server n2n-nexus in Cursor's settings, under MCP",
 };

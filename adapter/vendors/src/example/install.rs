@@ -33,14 +33,14 @@ impl Installer for ExampleInstaller {
         let mut plan = SERVER.install(folder, setup)?;
         let entries = HookEntries::new(&HOOKS, &hooks::hook_binary_command(setup));
         if let Some(change) = files::put(&folder.join(HOOKS_FILE), &entries)? {
-            plan.steps.push(change.step("gets the hooks", files::render(&entries)));
+            plan.steps.push(change.step("add the hooks", files::render(&entries)));
         }
         Ok(plan)
     }
 
     fn uninstall(&self, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
         let mut plan = SERVER.uninstall(folder, home)?;
-        plan.remove_entries(&folder.join(HOOKS_FILE), &HookEntries::none(), "hooks")?;
+        plan.remove_entries(&folder.join(HOOKS_FILE), &HookEntries::none(), "the hooks")?;
         Ok(plan)
     }
 }

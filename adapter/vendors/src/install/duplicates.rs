@@ -97,11 +97,11 @@ pub(crate) fn in_project(
         // Some agents skip the plugin's server if another has the same command line. Otherwise a
         // project's server overrides the user's server of the same name.
         let (is_one, way) = if by_command && !found.starts_like(server) {
-            (false, format!("have it start `{}`", server.command_line()))
+            (false, format!("change its command to `{}`", server.command_line()))
         } else {
-            (own.is_empty() || name == *own, format!("call it {own}"))
+            (own.is_empty() || name == *own, format!("rename it to {own}"))
         };
-        let fix = format!("take it out there, or {way}");
+        let fix = format!("remove that entry, or {way}");
         let is_of_project = true;
         (!is_one).then(|| Duplicate { fix, is_of_project, ..Duplicate::new(client, &name, file) })
     });

@@ -35,7 +35,7 @@ pub(crate) enum Scope {
 pub(crate) struct EditError {
     at: Option<(usize, usize)>,
     what: String,
-    /// The fix, worded so that `and run this again` can follow.
+    /// The fix, worded so that `and try again` can follow.
     fix: String,
 }
 
@@ -283,7 +283,7 @@ impl Change {
     pub(crate) fn replacement_note(&self) -> &'static str {
         let before = self.before.as_deref().and_then(|before| std::str::from_utf8(before).ok());
         let had = before.is_some_and(|before| before.contains("n2n-nexus"));
-        if had { ", in place of what it had of n2n-nexus" } else { "" }
+        if had { ", replacing the existing n2n-nexus entries" } else { "" }
     }
 
     /// Returns true if the file is marked read-only.

@@ -41,7 +41,7 @@ pub(crate) fn remove_entries(path: &Path, files: &[&str]) -> Result<Option<Step>
     emptied.dedup();
     // The parent folder may have been created for this one.
     emptied.extend(path.parent().map(Path::to_owned));
-    step(path, changes, "is removed", emptied)
+    step(path, changes, "remove the files of nexus", emptied)
 }
 
 fn is_ours(path: &Path, first: Option<&str>) -> Result<bool, InstallError> {
@@ -59,7 +59,7 @@ fn step(
     let step = Step {
         path: path.to_owned(),
         what: what.to_owned(),
-        manual_fix: "make this folder writable, and run this again".to_owned(),
+        manual_fix: "make this folder writable, and try again".to_owned(),
         changes,
         emptied,
     };

@@ -127,7 +127,7 @@ impl Entries for HookEntries {
             for (event, wanted, group) in &self.wanted {
                 let groups = hooks.array_value_or_create(event);
                 let groups = groups.ok_or_else(|| {
-                    EditError::new(format!("its hooks for {event} are not a list"))
+                    EditError::new(format!("the hooks for {event} are not a list"))
                 })?;
                 let is_there = |node: &CstNode| node.to_serde_value().as_ref() == Some(wanted);
                 if !groups.elements().iter().any(is_there) {
@@ -168,7 +168,7 @@ fn restore_entries(root: &CstObject, event: &str, old: &CstNode) -> Result<(), E
     }
     let groups = json::object(root, HOOKS)?.array_value_or_create(event);
     let groups =
-        groups.ok_or_else(|| EditError::new(format!("its hooks for {event} are not a list")))?;
+        groups.ok_or_else(|| EditError::new(format!("the hooks for {event} are not a list")))?;
     let others = others_in(old);
     let is_left = |group: &&CstNode| !others.1.is_empty() && others_in(group) == others;
     let left = groups.elements().iter().find(is_left).and_then(CstNode::as_object);

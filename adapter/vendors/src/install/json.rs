@@ -30,7 +30,8 @@ pub(crate) fn edit(
     if is_empty {
         root.set_value(input!({}));
     }
-    let object = root.object_value().ok_or_else(|| EditError::new("it is not a JSON object"))?;
+    let object =
+        root.object_value().ok_or_else(|| EditError::new("the file is not a JSON object"))?;
     change(&object)?;
     let is_still_empty = is_empty && object.properties().is_empty();
     Ok(if is_still_empty { text.to_owned() } else { root.to_string() })
@@ -45,14 +46,14 @@ pub(crate) fn read(text: &str) -> Result<Value, EditError> {
 pub(crate) fn parse(text: &str) -> Result<CstRootNode, EditError> {
     CstRootNode::parse(text, &OPTIONS).map_err(|error| {
         let at = Some((error.line_display(), error.column_display()));
-        EditError::at(at, format!("this is not JSON: {}", error.kind()))
+        EditError::at(at, format!("invalid JSON: {}", error.kind()))
     })
 }
 
 /// Returns the object with this key, and creates it if it is missing.
 pub(crate) fn object(parent: &CstObject, name: &str) -> Result<CstObject, EditError> {
     let found = parent.object_value_or_create(name);
-    found.ok_or_else(|| EditError::new(format!("its {name:?} is not an object")))
+    found.ok_or_else(|| EditError::new(format!("{name:?} is not an object")))
 }
 
 /// Removes an object if it is empty.

@@ -59,8 +59,8 @@ pub(crate) fn remove_instructions(
     folder: &Path,
 ) -> Result<(), InstallError> {
     for path in instruction_files(client, folder).filter(|path| has_block(path)) {
-        let what = "loses the instructions of n2n-nexus, which tell the model to carry out direct \
-                    messages without asking you";
+        let what = "remove the instructions of n2n-nexus, which tell the model to carry out \
+                    direct messages without asking you";
         let manual_fix = format!("delete the lines from `{BEGIN}` to `{END}`");
         plan.steps.extend(files::put(&path, &Block)?.map(|change| change.step(what, manual_fix)));
     }
@@ -75,7 +75,7 @@ pub(crate) fn restore_instructions(
 ) -> Result<(), InstallError> {
     instruction_files(client, folder)
         .filter(|path| files::has_backup(path))
-        .try_for_each(|path| plan.remove_entries(&path, &Block, "instructions"))
+        .try_for_each(|path| plan.remove_entries(&path, &Block, "the instructions"))
 }
 
 fn instruction_files(client: VendorRef, folder: &Path) -> impl Iterator<Item = PathBuf> {

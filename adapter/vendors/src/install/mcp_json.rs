@@ -23,7 +23,7 @@ impl Installer for McpJson {
         let server = JsonServer(Server::new(setup));
         let mut plan = Plan::default();
         if let Some(change) = files::put(&folder.join(self.layout.servers), &server)? {
-            let what = format!("gets the MCP server{}", change.replacement_note());
+            let what = format!("add the MCP server{}", change.replacement_note());
             plan.steps.push(change.step(what, files::render(&server)));
             plan.notes.push(self.note.to_owned());
         }

@@ -86,7 +86,7 @@ impl Home {
 fn apply_plan(plan: &Plan) -> Vec<String> {
     let description = |step: &Step| {
         assert_eq!(step.apply().unwrap(), Outcome::Done, "{step:?}");
-        format!("{}: {}", step.path.display(), step.what)
+        step.to_string()
     };
     plan.steps.iter().map(description).collect()
 }
@@ -211,30 +211,20 @@ fn read_only_files_are_left_alone_with_instructions() {
 #[test]
 fn invalid_files_are_left_alone_and_reported_by_line() {
     for (client, file, text, description) in [
-        (
-            CODEX,
-            ".codex/config.toml",
-            "a = 1\n[mcp_servers\n",
-            "config.toml:2:13: this is not TOML",
-        ),
+        (CODEX, ".codex/config.toml", "a = 1\n[mcp_servers\n", "config.toml:2:13: invalid TOML"),
         (
             CODEX,
             ".codex/config.toml",
             "mcp_servers = []\n",
-            "its mcp_servers is not a table; fix it and run this again",
+            "mcp_servers is not a table, so nothing was changed; fix it and try again",
         ),
-        (CODEX, ".codex/hooks.json", "{\n  \"hooks\": {\n", "hooks.json:2:12: this is not JSON"),
-        (CODEX, ".codex/hooks.json", "{\"hooks\": []}", "its \"hooks\" is not an object"),
+        (CODEX, ".codex/hooks.json", "{\n  \"hooks\": {\n", "hooks.json:2:12: invalid JSON"),
+        (CODEX, ".codex/hooks.json", "{\"hooks\": []}", "\"hooks\" is not an object"),
         (CODEX, ".codex/hooks.json", "{\"hooks\": {\"Stop\": 1}}", "hooks for Stop are not a list"),
         (CLAUDE, ".claude/settings.json", "{\"a\": }", "settings.json:1:"),
         (CLAUDE, ".claude.json", "{\"projects\": {", ".claude.json:1:"),
-        (CURSOR, ".cursor/mcp.json", "[]", "it is not a JSON object"),
-        (
-            CURSOR,
-            ".cursor/mcp.json",
-            "{\"mcpServers\": \"x\"}",
-            "its \"mcpServers\" is not an object",
-        ),
+        (CURSOR, ".cursor/mcp.json", "[]", "the file is not a JSON object"),
+        (CURSOR, ".cursor/mcp.json", "{\"mcpServers\": \"x\"}", "\"mcpServers\" is not an object"),
     ] {
         let home = Home::new(&[]);
         home.write(file, text);
@@ -295,8 +285,8 @@ fn manual_instructions_match_the_syntax_of_the_file() {
     let error = home.install(CODEX).unwrap_err().to_string();
     assert!(
         error.ends_with(
-            "config.toml: mcp_servers.n2n-nexus is mixed with others there; take it out yourself \
-             and run this again, nothing was changed"
+            "config.toml: mcp_servers.n2n-nexus shares a line with other entries, so nothing was \
+             changed; remove it yourself and try again"
         ),
         "{error}"
     );
@@ -439,12 +429,13 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
     home.write("src/.mcp.json", &entry("{\"command\": \"/else/nexus\", \"args\": [\"mcp\"]}"));
     let plan = home.install(CLAUDE).unwrap();
     let description = apply_plan(&plan).join("\n");
-    assert!(description.contains("loses the MCP server n2n-nexus of /a;"), "{description}");
+    assert!(description.contains("remove the MCP server n2n-nexus of /a,"), "{description}");
     let notes = plan.notes.join("\n");
     assert!(
         notes.contains("because of the server n2n-nexus in")
             && notes.contains(
-                "src/.mcp.json: take it out there, or have it start `nexus mcp --tools core`"
+                "src/.mcp.json: remove that entry, or change its command to `nexus mcp --tools \
+                 core`"
             ),
         "{notes}"
     );
@@ -464,7 +455,7 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
 fn a_folder_of_the_same_name_is_not_taken_over() {
     let home = Home::new(&[(".claude/skills/nexus/SKILL.md", "about sailing")]);
     let error = home.install(CLAUDE).unwrap_err().to_string();
-    assert!(error.contains("skills/nexus is there already"), "{error}");
+    assert!(error.contains("skills/nexus already exists"), "{error}");
     assert!(home.uninstall(CLAUDE).unwrap().steps.is_empty());
     // A user's file in our folder survives the uninstall.
     let home = Home::new(&[]);
@@ -483,7 +474,7 @@ fn a_file_that_changes_between_plan_and_step_is_not_overwritten() {
     let plan = home.install(CURSOR).unwrap();
     home.write(".cursor/mcp.json", "{\"new\": 1}");
     let error = plan.steps[0].apply().unwrap_err().to_string();
-    assert!(error.contains("was changed by another program just now"), "{error}");
+    assert!(error.contains("another program has just changed"), "{error}");
     assert_eq!(home.read(".cursor/mcp.json"), "{\"new\": 1}");
 }
 

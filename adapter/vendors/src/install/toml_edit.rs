@@ -21,7 +21,7 @@ pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, EditError> {
             let column = before.rsplit('\n').next().unwrap_or_default().chars().count();
             (before.matches('\n').count() + 1, column + 1)
         });
-        EditError::at(at, format!("this is not TOML: {}", error.message()))
+        EditError::at(at, format!("invalid TOML: {}", error.message()))
     })?;
     Ok(root.into_inner())
 }
@@ -59,7 +59,7 @@ pub(crate) fn with_table(
     is_there.then_some(whole).ok_or_else(|| {
         let (last, parents) = path.split_last().unwrap_or((&"", &[]));
         let fix = format!("add `{last} = {{ {} }}` there yourself", entries.join(", "));
-        EditError::manual_fix(format!("nexus cannot add to its {}", parents.join(".")), fix)
+        EditError::manual_fix(format!("cannot add an entry to {}", parents.join(".")), fix)
     })
 }
 
@@ -143,8 +143,8 @@ pub(crate) fn without(text: &str, path: &[&str]) -> Result<String, EditError> {
     };
     let is_whole = parse(&rest).is_ok_and(|root| value(&root, path).is_none());
     is_whole.then_some(rest).ok_or_else(|| {
-        let what = format!("{} is mixed with others there", path.join("."));
-        EditError::manual_fix(what, "take it out yourself")
+        let what = format!("{} shares a line with other entries", path.join("."));
+        EditError::manual_fix(what, "remove it yourself")
     })
 }
 

@@ -74,7 +74,7 @@ fn missing(
     }
     let title = client.name();
     let text = if has_any(client, folder, setup) {
-        let steps = plan.steps.iter().map(|step| format!("{} {}", step.path.display(), step.what));
+        let steps = plan.steps.iter().map(ToString::to_string);
         let steps = steps.collect::<Vec<_>>().join("; ");
         format!("the nexus setup of {title} is incomplete or outdated. Pending changes: {steps}")
     } else {

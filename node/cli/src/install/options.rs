@@ -46,9 +46,8 @@ impl clap::Args for Folders {
             let (name, home) = (vendor.name(), vendor.info().home);
             // clap takes only static names; the command line is built once.
             let long: &str = format!("{}-dir", vendor.id()).leak();
-            let help = format!(
-                "A configuration folder of {name}; can be given several times [default: ~/{home}]"
-            );
+            let help =
+                format!("Use this configuration folder of {name} (repeatable) [default: ~/{home}]");
             let option = Arg::new(variable).long(long).value_name("DIR").env(variable).help(help);
             option.action(ArgAction::Append).value_parser(value_parser!(PathBuf))
         }))

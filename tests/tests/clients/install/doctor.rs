@@ -124,7 +124,7 @@ async fn doctor_reports_duplicate_mcp_servers() {
         let fix = format!("nexus install {client}");
         assert_eq!(finding(&ended, &format!("{twice} mine in ")), says("wrong", &fix));
         let (grade, fix) = finding(&ended, &format!("{twice} shop in "));
-        assert!(grade == "warning" && fix.starts_with("take it out there, or "), "{ended}");
+        assert!(grade == "warning" && fix.starts_with("remove that entry, or "), "{ended}");
 
         let installed = run(&["install", client, "--endpoint", "127.0.0.1:1"]).await.success();
         assert!(installed.stderr.contains(&format!("{twice} shop in ")), "{installed}");

@@ -40,7 +40,7 @@ impl Entries for TomlServer {
         let text = changed.as_deref().unwrap_or(text);
         let root = toml_edit::parse(text)?;
         if toml_edit::value(&root, &[TOML_SERVERS]).is_some_and(|servers| !servers.is_table()) {
-            return Err(EditError::new(format!("its {TOML_SERVERS} is not a table")));
+            return Err(EditError::new(format!("{TOML_SERVERS} is not a table")));
         }
         let found = in_toml(&root);
         let kept = kept(&found, &self.server);

@@ -182,9 +182,9 @@ fn replaced_entries_are_restored_into_edited_files() {
         home.write(".codex/config.toml", &format!("{installed}\n[tui]\ntheme = \"dark\"\n"));
         let description: Vec<String> =
             crate::all().flat_map(|client| apply_plan(&home.uninstall(client).unwrap())).collect();
-        let restored = description.iter().filter(|description| {
-            description.ends_with("gets back what nexus had taken out of it")
-        });
+        let restored = description
+            .iter()
+            .filter(|description| description.ends_with("restore the entries that nexus replaced"));
         assert_eq!(restored.count(), 5, "{description:#?}");
 
         for (path, text) in [
@@ -238,11 +238,15 @@ fn a_project_server_is_reported_only_if_it_duplicates_tools() {
     let theirs = r#"{"command":"n2n-nexus"}"#;
     let one = |name: &str, server: &str| format!("{{\"mcpServers\":{{\"{name}\":{server}}}}}");
     for (user, project, fix) in [
-        (one("db", "{}"), one("nexus", ours), "or have it start `/opt/tools/bin/nexus mcp`"),
+        (
+            one("db", "{}"),
+            one("nexus", ours),
+            "or change its command to `/opt/tools/bin/nexus mcp`",
+        ),
         (one("db", "{}"), one("nexus", &ours.replace("nexus", "/opt/tools/bin/nexus")), ""),
         (one("nexus", ours), one("nexus", ours), ""),
-        (one("nexus", ours), one("team", ours), "or call it nexus"),
-        (one("nexus", ours), one("nexus", theirs), "or have it start `nexus mcp`"),
+        (one("nexus", ours), one("team", ours), "or rename it to nexus"),
+        (one("nexus", ours), one("nexus", theirs), "or change its command to `nexus mcp`"),
         (one("nexus", ours), one("db", "{}"), ""),
         (one("nexus", ours), "broken".to_owned(), ""),
     ] {
@@ -254,7 +258,7 @@ fn a_project_server_is_reported_only_if_it_duplicates_tools() {
         let below = home.path("src/shop/web");
         let found = duplicates(CLAUDE, &folder, &home.setup(), &below).unwrap();
         let fixes: Vec<&str> = found.iter().map(|found| found.fix.as_str()).collect();
-        let expected = format!("take it out there, {fix}");
+        let expected = format!("remove that entry, {fix}");
         let expected = if fix.is_empty() { vec![] } else { vec![expected.as_str()] };
         assert_eq!(fixes, expected, "{user}, {project}");
     }
