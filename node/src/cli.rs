@@ -18,8 +18,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles,
-    quota, receipts, remind, report, restart, room, runs, send, service, sessions, status, task,
-    upgrade, usage, version,
+    quota, receipts, remind, report, restart, room, runs, send, service, sessions, setup, status,
+    task, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -38,6 +38,8 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    /// Start nexus, connect your agents, and open the web UI
+    Setup(setup::SetupArgs),
     /// Start nexus on this machine, or join a cluster
     Up(up::UpArgs),
     /// Stop nexus on this machine
@@ -144,13 +146,20 @@ pub fn main() -> ExitCode {
     {
         return start.run();
     }
-    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let mut arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    if arguments.is_empty() {
+        match setup::default_command(&mut Out::new(false)) {
+            Ok(verb) => arguments.push(verb.into()),
+            Err(exit) => return exit.into(),
+        }
+    }
     if help::asks_for_all(&arguments) {
         // A failure to print cannot be reported.
         help::grouped(Cli::command(), true).print_help().ok();
         return Exit::Done.into();
     }
-    let parsed = parser().try_get_matches();
+    let parsed =
+        parser().try_get_matches_from(std::env::args_os().take(1).chain(arguments.clone()));
     let (cli, matches) = match parsed.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
         Ok(parsed) => parsed,
         Err(mut error) => {
@@ -238,6 +247,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     match verb {
+        Verb::Setup(args) => setup::run(&args, out),
         Verb::Up(args) => Box::pin(up::run(args, out)).await,
         Verb::Down(args) => down::run(args, out).await,
         Verb::Restart(args) => restart::run(args, out).await,
@@ -296,6 +306,7 @@ impl Verb {
             | Self::Logs(_)
             | Self::Attach(_)
             | Self::BenchNode(_) => false,
+            Self::Setup(args) => args.json,
             Self::Down(args) => args.json,
             Self::Restart(args) => args.json,
             Self::Upgrade(args) => args.json,

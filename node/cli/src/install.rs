@@ -38,7 +38,7 @@ struct ClientArgs {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

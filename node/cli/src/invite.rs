@@ -51,7 +51,7 @@ pub struct InviteArgs {
     ttl: u64,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }

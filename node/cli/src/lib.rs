@@ -43,6 +43,7 @@ pub mod send;
 pub mod service;
 mod session_labels;
 pub mod sessions;
+pub mod setup;
 pub mod status;
 pub mod task;
 pub mod upgrade;

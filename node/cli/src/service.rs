@@ -166,6 +166,18 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
+/// Returns the file that `nexus service install` would write for a data folder. Returns `None` if
+/// no service manager answers, or the service would be another account's or another folder's.
+pub(crate) fn file_to_install(folder: &Folder) -> Option<PathBuf> {
+    let manager = Manager::find(rustix::process::geteuid().is_root()).ok()?;
+    let is_default = Folder::find(None).is_ok_and(|usual| usual == *folder);
+    let path = folder.path().display().to_string();
+    let is_taken = std::fs::read_to_string(manager.file())
+        .is_ok_and(|text| if is_default { text.contains("--data") } else { !text.contains(&path) });
+    let is_sudo = std::env::var_os("SUDO_USER").is_some();
+    (!is_taken && !is_sudo && manager.is_available()).then(|| manager.file().to_owned())
+}
+
 /// Waits until the node serves.
 async fn await_node(folder: &Folder) -> Result<(), Failure> {
     let since = Instant::now();

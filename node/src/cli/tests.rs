@@ -73,6 +73,8 @@ fn documented_command_lines_parse() {
         "nexus call send_message {} --instance me --request-id r --json",
         "nexus call send_message -",
         "nexus mcp --id me",
+        "nexus setup",
+        "nexus setup --yes --no-service --no-open --no-allow-tools --tools core --dry-run --json",
         "nexus install",
         "nexus install --tools core",
         "nexus install codex --data /x --codex-dir /a --codex-dir /b --dry-run --json",

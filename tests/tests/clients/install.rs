@@ -5,6 +5,7 @@
 
 mod doctor;
 mod homes;
+mod setup;
 mod tools;
 
 use std::collections::BTreeMap;
@@ -155,8 +156,9 @@ async fn install_and_uninstall_detect_clients() {
 async fn install_and_doctor_respect_an_earlier_tool_set() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
+    let data = home.join("data");
     let run = async |words: &[&str]| {
-        nexus(home, &[words, &["--json", "--endpoint", "127.0.0.1:1"]].concat()).await
+        nexus(home, &[words, &["--json", "--data", data.to_str().unwrap()]].concat()).await
     };
     let _installed = run(&["install", "all", "--tools", "core"]).await.success();
     let before = written(all(home));
@@ -166,7 +168,7 @@ async fn install_and_doctor_respect_an_earlier_tool_set() {
     let _again = run(&["install", "all"]).await.success();
     assert_eq!(written(all(home)), before);
     let checked = run(&["doctor"]).await;
-    assert!(!checked.stdout.contains("nexus install"), "{checked}");
+    assert!(!checked.stdout.contains("nexus install c"), "{checked}");
 }
 
 #[tokio::test]

@@ -124,6 +124,14 @@ impl Manager {
         Ok(true)
     }
 
+    /// Returns whether the service manager answers, which it does not in most containers.
+    pub(super) fn is_available(&self) -> bool {
+        match self.kind {
+            Kind::Systemd { .. } => self.systemctl(&["show-environment"]).is_ok(),
+            Kind::Launchd { .. } => run("launchctl", &["print", &self.domain()]).is_ok(),
+        }
+    }
+
     /// Returns whether the service runs.
     pub(super) fn is_running(&self) -> bool {
         match self.kind {
