@@ -149,7 +149,7 @@ fn invalid_setting_error_names_valid_values() {
         (r#"{"cluster": "224.0.0.1:1"}"#, "cluster is \"224.0.0.1:1\": it is a multicast address"),
         (r#"{"hostId": "a\nb"}"#, "give one line of text, at most 200 bytes"),
         (r#"{"name": "a b"}"#, "name is \"a b\": give 1 to 48 characters from"),
-        (r#"{"name": ""}"#, "name is \"\": give a text"),
+        (r#"{"name": ""}"#, "name is \"\": give a non-empty string"),
         ("[]", "are not a JSON object"),
         ("{", "settings.json is not JSON: EOF"),
         (

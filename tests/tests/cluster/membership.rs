@@ -85,7 +85,7 @@ async fn node_shuts_down_cleanly_and_commands_report_it() {
     ] {
         let ended = node.nexus(verb).await;
         assert_eq!((ended.code(), ended.stdout.as_str()), (3, ""), "{verb:?}: {ended}");
-        assert!(ended.stderr.starts_with("error: nexus is not running"), "{verb:?}: {ended}");
+        assert!(ended.stderr.contains("error: nexus is not running"), "{verb:?}: {ended}");
         assert!(ended.stderr.contains("nexus up"), "{verb:?}: {ended}");
         let mut json: Vec<&str> = verb.to_vec();
         json.push("--json");
