@@ -1,4 +1,4 @@
-//! The exit codes that the documentation promises, each line of its table typed into a shell.
+//! Exit codes: the documentation's examples and further cases, each typed into a shell.
 
 use std::io::Read as _;
 use std::net::TcpListener;
@@ -9,6 +9,8 @@ use nexus_tests::process::Node;
 
 /// The page that has the table.
 const PAGE: &str = include_str!("../../../ops/docs/troubleshooting.md");
+/// Further rows in the same format, which would make the page too long.
+const MORE_CASES: &str = include_str!("exit_codes.txt");
 
 /// A row of the table: the command, its exit code, and words of its error output.
 struct Row {
@@ -17,7 +19,7 @@ struct Row {
     words: String,
 }
 
-fn rows() -> Vec<Row> {
+fn parse_rows(text: &str) -> Vec<Row> {
     let is_row = |line: &&str| line.starts_with("| `nexus ");
     let row = |line: &str| {
         let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
@@ -28,7 +30,7 @@ fn rows() -> Vec<Row> {
             words: words.trim_matches(|letter| letter == '"' || letter == ' ').to_owned(),
         }
     };
-    PAGE.lines().filter(is_row).map(row).collect()
+    text.lines().filter(is_row).map(row).collect()
 }
 
 /// Types a line into a shell, as on the machine of a node.
@@ -45,11 +47,12 @@ async fn run_in_shell(node: &Node, line: &str) -> Output {
 #[tokio::test(flavor = "multi_thread")]
 async fn documented_commands_have_the_documented_exit_codes() {
     let node = Node::bootstrap("typed").await;
-    let rows = rows();
+    let mut rows = parse_rows(PAGE);
     for code in 0..=3 {
         assert!(rows.iter().any(|row| row.code == code), "the table has no line of code {code}");
     }
-    assert!(rows.len() >= 20, "the table has {} lines", rows.len());
+    rows.extend(parse_rows(MORE_CASES));
+    assert!(rows.len() >= 20, "the tables have {} lines", rows.len());
     for Row { line, code, words } in rows {
         let ended = run_in_shell(&node, &line).await;
         assert_eq!(ended.code(), code, "{line}: {ended}");
