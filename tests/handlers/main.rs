@@ -20,4 +20,5 @@ mod meetings;
 mod node;
 mod projects;
 mod rate_limits;
+mod suggestions;
 mod tasks;

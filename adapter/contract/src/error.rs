@@ -172,6 +172,21 @@ impl ApiError {
         self
     }
 
+    /// Adds "did you mean" to the message, with the known names that are closest to `given`. Does
+    /// nothing if none is close.
+    #[must_use]
+    pub fn with_suggestions<'a>(
+        mut self,
+        given: &str,
+        known: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let names = spelling::closest(given, known).join(" or ");
+        if !names.is_empty() {
+            self.details.message = format!("{} (did you mean {names}?)", self.details.message);
+        }
+        self
+    }
+
     /// Sets the time to wait.
     #[must_use]
     pub fn with_retry_after(mut self, seconds: u64) -> Self {

@@ -1,11 +1,18 @@
 //! Tolerant matching of names: `task_id` for `taskId`, `Running` for `running`, and typos.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
 /// The minimum similarity for a name to count as the intended one: one wrong letter in four.
 const SIMILARITY_MIN: f64 = 0.75;
+
+/// The minimum similarity for a suggested name: one wrong letter in three, since names are short.
+const SUGGESTION_SIMILARITY_MIN: f64 = 0.66;
+/// The maximum number of suggested names.
+const SUGGESTIONS_MAX: usize = 3;
+/// The maximum length of a name that gets suggestions, which bounds the cost of comparing it.
+const GIVEN_BYTES_MAX: usize = 128;
 
 /// Returns the known name that is most similar to `given`, if it is similar enough.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -14,6 +21,25 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     let rated = known.into_iter().map(|name| (similarity(name), name));
     let best = rated.max_by(|(one, _), (other, _)| one.total_cmp(other));
     best.filter(|(similarity, _)| *similarity >= SIMILARITY_MIN).map(|(_, name)| name)
+}
+
+/// Returns up to three known names that are equally close to `given`, sorted. Unlike [`nearest`],
+/// it also compares the words of a name, so `codex` finds `codex@shop`.
+pub(crate) fn closest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+    let wanted = normalize(given);
+    if wanted.is_empty() || wanted.len() > GIVEN_BYTES_MAX {
+        return Vec::new();
+    }
+    let compare = |word: &str| strsim::normalized_damerau_levenshtein(&normalize(word), &wanted);
+    let similarity = |name: &str| {
+        let words = name.split(['@', '#', '-', '_', '.']);
+        words.map(compare).fold(compare(name), f64::max)
+    };
+    let names: BTreeSet<&str> = known.into_iter().filter(|name| *name != given).collect();
+    let rated: Vec<_> = names.into_iter().map(|name| (similarity(name), name)).collect();
+    let best = rated.iter().map(|(rating, _)| *rating).fold(SUGGESTION_SIMILARITY_MIN, f64::max);
+    let closest = rated.into_iter().filter(|(rating, _)| *rating >= best);
+    closest.map(|(_, name)| name).take(SUGGESTIONS_MAX).collect()
 }
 
 /// Renames fields from an alias to their name, unless the body has that name too.
@@ -76,6 +102,18 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(nearest(given, known), meant, "{given}");
+        }
+    }
+
+    #[test]
+    fn closest_matches_typos_and_words_of_names() {
+        let known = ["codex@shop", "claude@shop", "dev", "dev"];
+        assert_eq!(closest("codex", known), ["codex@shop"]);
+        assert_eq!(closest("Codex@shpo", known), ["codex@shop"]);
+        assert_eq!(closest("shop", known), ["claude@shop", "codex@shop"]);
+        assert_eq!(closest("dve", known), ["dev"]);
+        for given in ["dev", "nobody", "", "-"] {
+            assert!(closest(given, known).is_empty(), "{given}");
         }
     }
 

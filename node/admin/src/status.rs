@@ -286,10 +286,10 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     };
     let Some(member) = named.or_else(by_id) else {
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        return Err(ApiError::new(
-            ErrorCode::NotFound,
-            format!("machine {name:?} does not exist: the machines are {}", names.join(", ")),
-        ));
+        let text = format!("machine {name:?} does not exist");
+        let error = ApiError::new(ErrorCode::NotFound, text)
+            .with_hint(Hint::text(format!("the machines are {}", names.join(", "))));
+        return Err(error.with_suggestions(name, names));
     };
     if signers == [member.id] && members.len() > 1 && !force {
         return Err(only_signer_protected(&member.name));

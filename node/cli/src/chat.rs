@@ -5,7 +5,6 @@ use std::mem::take;
 use nexus_contract::chat::{
     GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
-use nexus_contract::{ErrorCode, Hint};
 use nexus_node_format::time::local_text;
 
 use crate::meeting::lookup;
@@ -58,12 +57,11 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Some(room) => room,
     };
-    let done = if words.is_empty() {
+    if words.is_empty() {
         read(&args, &room, out).await
     } else {
         post(&args, &room, send::text(words)?, out).await
-    };
-    done.map_err(|failure| hint_to_create(failure, &room))
+    }
 }
 
 async fn read(args: &ChatArgs, room: &str, out: &mut Out) -> Result<Exit, Failure> {
@@ -112,20 +110,6 @@ pub(crate) fn show_messages(messages: &[Message], out: &mut Out) {
         out.line(&format!("{name}, {}", local_text(&message.timestamp)));
         message.text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
-}
-
-/// Says how to create a room that does not exist, unless the node has a more specific hint.
-fn hint_to_create(failure: Failure, room: &str) -> Failure {
-    let Failure::Refused(error) = failure else { return failure };
-    let name = room.trim_start_matches('#');
-    let is_missing_room = error.code == ErrorCode::NotFound
-        && name.starts_with(|first: char| first.is_ascii_alphabetic())
-        && matches!(error.hint(), Some(Hint::List { .. }));
-    if !is_missing_room {
-        return Failure::Refused(error);
-    }
-    let hint = format!("`nexus room` shows the rooms, and `nexus room join {name}` creates one");
-    error.with_hint(Hint::text(hint)).into()
 }
 
 /// Returns the words to post; none if the command asks for the latest messages.

@@ -113,6 +113,9 @@ fn with_commands(hint: &Hint) -> String {
         Hint::ReopenMeeting => "`nexus meeting reopen ID` reopens it".to_owned(),
         Hint::EndMeeting => "end it first with `nexus meeting end ID`".to_owned(),
         Hint::JoinMeeting => "join it first with `nexus meeting join ID`".to_owned(),
+        Hint::JoinRoom { name } => {
+            format!("`nexus room` shows the rooms, and `nexus room join {name}` creates one")
+        }
         Hint::Text { text } => text.clone(),
     }
 }

@@ -5,8 +5,8 @@ mod rejections;
 use std::time::Duration;
 
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
-use nexus_domain::Rejection;
 use nexus_domain::rejection::EntityKind;
+use nexus_domain::{Rejection, rooms};
 use nexus_raft::{ProposeError, ReadError};
 
 /// A failed write: the error for the caller, and the state machine's rejection, which lets a tool
@@ -205,9 +205,22 @@ pub fn missing(thing: EntityKind, id: impl std::fmt::Display) -> ApiError {
         EntityKind::Decision => ("id", "vote", Listing::Decisions),
         EntityKind::Reminder => ("cancel", "reminder", Listing::Reminders),
         EntityKind::Lesson => ("id", "lesson", Listing::Lessons),
-        _ => return not_found("room", &id.to_string(), Listing::Rooms),
+        _ => {
+            let id = id.to_string();
+            return missing_room(&ReadMarks::default(), "room", &id)
+                .unwrap_or_else(|| not_found("room", &id, Listing::Rooms));
+        }
     };
     not_found(field, &format!("{kind} {id}"), listing)
+}
+
+/// Returns the error for a room that does not exist, with a hint to create it; `None` if no room
+/// can have this name.
+pub fn missing_room(marks: &ReadMarks, field: &str, name: &str) -> Option<ApiError> {
+    rooms::is_valid_name(name).then(|| {
+        let hint = Hint::JoinRoom { name: name.to_owned() };
+        not_found_as_of(marks, field, &format!("room {name}"), hint)
+    })
 }
 
 /// Replaces the state machine's `not_found` error with that of [`missing`].

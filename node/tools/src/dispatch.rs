@@ -37,6 +37,7 @@ use serde_json::{Map, Value};
 
 use crate::content::{assets, documents, projects};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
+use crate::suggestions::GivenNames;
 use crate::work::{decisions, principles, reminders, tasks};
 use crate::{events, pagination};
 
@@ -81,7 +82,9 @@ impl Tools {
         let offset = pagination::offset(&request.args);
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
+        let names = GivenNames::of(&request.args);
         let result = run(self, &call, request.args).await;
+        let result = result.map_err(|error| names.suggest(&self.context, &call, error));
         // After the call, which may have registered its caller. A refused call is activity too.
         if let Some(caller) = call.known_caller() {
             self.context.presence.record_call(

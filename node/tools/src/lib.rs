@@ -4,7 +4,8 @@
 //! one, define the tool in `nexus_contract`, write the handler in the module of its family, and
 //! list it in the table in [`dispatch`].
 //!
-//! Layers: inbox → dispatch, people → work → messaging, content, events, visitors → pagination.
+//! Layers: inbox → dispatch, people → work → messaging, content, events, visitors →
+//! pagination, suggestions.
 
 pub mod content;
 pub mod dispatch;
@@ -13,5 +14,6 @@ pub mod inbox;
 pub mod messaging;
 mod pagination;
 pub mod people;
+mod suggestions;
 pub mod visitors;
 pub mod work;

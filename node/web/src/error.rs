@@ -76,6 +76,9 @@ fn hint(hint: &Hint) -> Option<Markup> {
         Hint::ReopenMeeting => html! { "Reopen the meeting, or start another." },
         Hint::EndMeeting => html! { "End the meeting first." },
         Hint::JoinMeeting => html! { "Join the meeting first." },
+        Hint::JoinRoom { .. } => html! {
+            "To create it, use New room in " a href=(link(&["chat"])) { "Chat" } "."
+        },
         Hint::Text { text } => html! { (capitalized(text)) },
     })
 }

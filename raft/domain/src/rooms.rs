@@ -31,6 +31,12 @@ pub fn is_named(id: &str) -> bool {
     id.starts_with(|first: char| first.is_ascii_lowercase())
 }
 
+/// Returns whether a room can be created with this name.
+#[must_use]
+pub fn is_valid_name(name: &str) -> bool {
+    check_name(name).is_ok()
+}
+
 /// Returns a room's id, as tools use it.
 #[must_use]
 pub fn id_of(room: &Room) -> &str {

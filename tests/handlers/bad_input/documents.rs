@@ -27,7 +27,7 @@ async fn document_tools_reject_bad_input() {
     fixture.call("update_global_strategy", json!({"content": "all"})).await;
     let unknown = ["none", "Rules", "..", ".", "rules."];
     let missing =
-        &["docId: document ", " does not exist; list_global_docs shows the existing documents"];
+        &["docId: document ", " does not exist", "; list_global_docs shows the existing documents"];
     let before =
         &["before: document ", " does not exist; list_global_docs shows the existing documents"];
     let folder =

@@ -242,10 +242,10 @@ const ARGUMENTS: &[Case] = &[
     },
     Case {
         name: "a meeting that does not exist",
-        request: |http| send(http, &json!({"message": "x", "meetingId": "m-1"})),
+        request: |http| send(http, &json!({"message": "x", "meetingId": "1-m"})),
         status: 404,
         code: "not_found",
-        words: &["meetingId: meeting m-1 does not exist", "list_meetings"],
+        words: &["meetingId: meeting 1-m does not exist", "list_meetings"],
     },
     Case {
         name: "an instance that passes for a conversation",

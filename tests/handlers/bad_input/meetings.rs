@@ -22,7 +22,7 @@ pub(crate) const TOOLS: &[&str] = &[
 pub(crate) const UNKNOWN: [&str; 5] = ["m-1", "..", "a#b", "20260102030405-plan-0001", "plan"];
 /// The error for an unknown meeting.
 pub(crate) const MISSING: &[&str] =
-    &["meetingId: meeting ", " does not exist; list_meetings shows the existing meetings"];
+    &["meetingId: meeting ", " does not exist", "; list_meetings shows the existing meetings"];
 /// The error for a closed meeting.
 pub(crate) const HAS_ENDED: &[&str] =
     &["meetingId: meeting ", ": has ended; reopen it (reopen_meeting) or start another"];

@@ -23,7 +23,7 @@ const UNKNOWN: [&str; 5] = ["web_none", "WEB_SHOP", "..", "...", "web_shop."];
 /// Invalid ids that pass the schema, or that people are likely to write.
 const INVALID_IDS: [&str; 4] = [".", "..", "a#b", "web/shop"];
 const MISSING: &[&str] =
-    &["projectId: project ", " does not exist; search_projects finds the existing projects"];
+    &["projectId: project ", " does not exist", "; search_projects finds the existing projects"];
 const FOLDER: &[&str] = &["A-Z a-z 0-9 . _ -"];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,7 +177,7 @@ fn update() -> Table {
 
 fn rename() -> Table {
     let missing =
-        &["oldId: project ", " does not exist; search_projects finds the existing projects"];
+        &["oldId: project ", " does not exist", "; search_projects finds the existing projects"];
     let taken = json!({"oldId": "web_shop", "newId": "lib_money"});
     Table::of("rename_project")
         .rows("oldId", UNKNOWN, &json!({"newId": "web_other"}), NotFound, missing)

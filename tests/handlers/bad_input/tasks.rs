@@ -45,7 +45,8 @@ async fn task_tools_reject_bad_input() {
 }
 
 fn create() -> Table {
-    let none = &["source_meeting_id: meeting ", "does not exist; list_meetings", "leave it out"];
+    let none =
+        &["source_meeting_id: meeting ", "does not exist", "; list_meetings", "leave it out"];
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"]});
     Table::of("create_task")
         .rows("owner", UNKNOWN, &plan, NotFound, &["owner: peer ", "peers shows"])

@@ -33,7 +33,7 @@ fn board() -> Table {
 fn room() -> Table {
     Table::of("room")
         .rows("name", ["9 b", "..", "a#b"], &json!({"action": "join"}), Invalid, &["name"])
-        .row("unknown", json!({"action": "leave", "name": "dev"}), NotFound, &["room: dev"])
+        .row("unknown", json!({"action": "leave", "name": "dev"}), NotFound, &["room: room dev"])
 }
 
 fn decide() -> Table {

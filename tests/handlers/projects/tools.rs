@@ -62,8 +62,9 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
         assert_eq!(referrer["relations"], json!([{"targetId": renamed, "type": "parent"}]));
         assert_eq!(referrer["apiDependencies"], json!({renamed.as_str(): "1.x"}));
         let (code, said) = refused(reader, "get_project", json!({"projectId": id})).await;
-        let gone = format!("projectId: project {id} does not exist; search_projects finds");
+        let gone = format!("projectId: project {id} does not exist");
         assert!(code == "not_found" && said.starts_with(&gone), "{said}");
+        assert!(said.contains("; search_projects finds"), "{said}");
     }
     let focus = json!({"projectId": other});
     seen.push(call(node, "get_global_topology", focus).await);

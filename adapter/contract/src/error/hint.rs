@@ -61,6 +61,11 @@ pub enum Hint {
     EndMeeting,
     /// Join the meeting first.
     JoinMeeting,
+    /// The room does not exist. Joining it creates it.
+    JoinRoom {
+        /// The room's name, which is valid.
+        name: String,
+    },
     /// Advice that is the same for every reader.
     Text {
         /// The advice, in lower case and without a full stop.
@@ -154,6 +159,11 @@ impl fmt::Display for Hint {
             Self::ReopenMeeting => out.write_str("reopen it (reopen_meeting) or start another"),
             Self::EndMeeting => out.write_str("end it first (end_meeting)"),
             Self::JoinMeeting => out.write_str("join it first (join_meeting)"),
+            Self::JoinRoom { name } => write!(
+                out,
+                "to create it, call room with action join and name {name}; {}",
+                Listing::Rooms.for_models()
+            ),
             Self::Text { text } => out.write_str(text),
         }
     }

@@ -23,12 +23,13 @@ use nexus_domain::{
     Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, meetings, system,
 };
 use nexus_node_core::caller::Caller;
+use nexus_node_core::errors::WriteError;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
-use super::meetings::{LISTING, explain_error, reasons};
+use super::meetings::{LISTING, reasons};
 use super::posting::{self, Posted, when_sent};
 use super::{gates, rooms, unread};
 use crate::pagination;
@@ -98,6 +99,21 @@ pub(crate) async fn send_message(
         current_proposal_id: is_draft.then_some(id),
         undecided,
         message,
+    })
+}
+
+/// Adds the field and the hint to an error about a room or meeting.
+fn explain_error(error: WriteError, id: &str) -> ApiError {
+    if error.code() == ErrorCode::NotFound {
+        return room_not_found(&ReadMarks::default(), id);
+    }
+    super::meetings::explain_error(error, id)
+}
+
+/// Returns the error for a room or meeting that does not exist.
+fn room_not_found(marks: &ReadMarks, id: &str) -> ApiError {
+    errors::missing_room(marks, "meetingId", id).unwrap_or_else(|| {
+        errors::not_found_as_of(marks, "meetingId", &format!("meeting {id}"), LISTING)
     })
 }
 
@@ -248,8 +264,7 @@ impl ReadSource {
 
     /// Returns the error for a meeting that is not in the state that was read.
     fn not_found(&self, marks: &ReadMarks) -> ApiError {
-        let what = format!("meeting {}", self.meeting_id().unwrap_or_default());
-        errors::not_found_as_of(marks, "meetingId", &what, LISTING)
+        room_not_found(marks, self.meeting_id().unwrap_or_default())
     }
 
     fn output(
