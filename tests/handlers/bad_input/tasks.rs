@@ -49,8 +49,8 @@ fn create() -> Table {
         &["source_meeting_id: meeting ", "does not exist", "; list_meetings", "leave it out"];
     let plan = json!({"title": "Mend it", "criteria": ["it shuts"]});
     Table::of("create_task")
-        .rows("owner", UNKNOWN, &plan, NotFound, &["owner: peer ", "peers shows"])
-        .rows("approver", UNKNOWN, &plan, NotFound, &["approver: peer ", "peers shows"])
+        .rows("owner", UNKNOWN, &plan, NotFound, &["owner: agent or person ", "peers shows"])
+        .rows("approver", UNKNOWN, &plan, NotFound, &["approver: agent or person ", "peers shows"])
         .rows("depends_on[0]", UNKNOWN, &plan, NotFound, &["depends_on: ", "does not exist"])
         .rows("source_meeting_id", ["m-1", "..", "a#b"], &json!({}), NotFound, none)
         .row("long metadata", long_metadata(), InvalidArguments, TOO_LONG)
