@@ -442,6 +442,16 @@ impl Parts<'_> {
         Ok(())
     }
 
+    /// Returns the user's join command, with `--discard` added.
+    fn discard_command(&self, code: &InviteCode) -> String {
+        let data = self.config.folder.path().display();
+        let seeds = self.config.seeds.iter().filter(|seed| seed.field == "--seed");
+        let mut flags: String = seeds.map(|seed| format!(" --seed {}", seed.seed)).collect();
+        flags.push_str(if self.config.no_mdns { " --no-mdns" } else { "" });
+        flags.push_str(if self.config.mine { " --mine" } else { "" });
+        format!("nexus up --data '{data}' --join {}{flags} --discard", code.encode())
+    }
+
     /// Resumes the folder's cluster if the code is from it. Otherwise leaves that cluster, if no
     /// data is lost or the user passed `--discard`.
     async fn resume_or_join(
@@ -492,15 +502,7 @@ impl Parts<'_> {
             } else {
                 format!("cluster {id} has {messages} messages")
             };
-            let data = folder.path().display();
-            let given = self.config.seeds.iter().filter(|seed| seed.field == "--seed");
-            let mut more: String = given.map(|seed| format!(" --seed {}", seed.seed)).collect();
-            if self.config.no_mdns {
-                more.push_str(" --no-mdns");
-            }
-            more.push_str(if self.config.mine { " --mine" } else { "" });
-            let code = code.encode();
-            let command = format!("nexus up --data '{data}' --join {code}{more} --discard");
+            let command = self.discard_command(code);
             return Err(EntryError::AlreadyMember { path: folder.path().into(), why, command });
         }
         check_discovery(self.config)?;

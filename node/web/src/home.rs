@@ -63,9 +63,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         h1 { "Inbox" }
         @if items.count() == 0 {
-            p.empty {
-                "Your inbox is empty. Messages, approval requests and reviews appear here."
-            }
+            p.empty { "Your inbox is empty. Messages, approvals and reviews appear here." }
         }
         @if !approvals.is_empty() {
             section #to-approve aria-labelledby="approvals" {

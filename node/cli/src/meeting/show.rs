@@ -130,7 +130,7 @@ pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
 pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
     match done.current_proposal_id {
         Some(number) => {
-            out.line(&format!("Posted draft {number}. Its author must endorse it too."))
+            out.line(&format!("Posted draft {number}. Its author must endorse it too."));
         }
         None => out.line(&done.message),
     }
