@@ -22,6 +22,7 @@ mod resumed;
 mod rewound;
 mod sandbox;
 mod terminal_client;
+mod tutorial;
 
 use std::path::Path;
 
