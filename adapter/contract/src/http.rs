@@ -5,6 +5,8 @@
 //! path, that of [`crate::ApiError`]. The other paths return the types given here. Times are in RFC
 //! 3339 format, in UTC and with milliseconds. Readers ignore unknown fields.
 
+mod invites;
+
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -13,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::documents::Replaced;
+pub use crate::http::invites::{InviteList, InviteRequest, InviteState, InviteView, NewInvite};
 use crate::mail::Receipt;
 use crate::marks::is_false;
 use crate::validate::ValueKind;
@@ -469,92 +472,6 @@ pub struct QuotaView {
     /// that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-}
-
-/// A request for an invite.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct InviteRequest {
-    /// The role of the new member. Default: a learner that is promoted once it has been stable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub role: Option<Role>,
-    /// The code's lifetime. Default: one hour.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ttl_seconds: Option<u64>,
-    /// The new machine belongs to this machine's owner. If it joins with `--mine`, it and the
-    /// owner's other machines grant each other `steer`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub mine: bool,
-}
-
-/// A new invite. Its code is shown only here.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct NewInvite {
-    /// The code, which is valid for one machine.
-    pub code: String,
-    /// The id of the invite, for listing and withdrawing it.
-    pub id: String,
-    /// The role of the new member; null as in [`InviteRequest`].
-    pub role: Option<Role>,
-    /// True if the invite is for a machine of this machine's owner.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub mine: bool,
-    /// The code's expiry time.
-    pub expires_at: String,
-    /// The command to run on the other machine.
-    pub command: String,
-    /// The same command with this machine's addresses, for a LAN without multicast.
-    pub seed_command: String,
-    /// A shell command for a machine without nexus, which downloads the binary from this machine
-    /// and joins the cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub line: Option<String>,
-    /// This node's addresses, as `host:port`.
-    pub addresses: Vec<String>,
-}
-
-/// The state of an invite.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum InviteState {
-    /// Its code can be used.
-    Open,
-    /// A machine has joined with it.
-    Used,
-    /// The invite has expired.
-    Expired,
-    /// The invite was withdrawn.
-    Withdrawn,
-    /// The invite was closed after too many attempts with a wrong secret.
-    Burned,
-}
-
-/// An invite, without its code.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct InviteView {
-    /// The id of the invite.
-    pub id: String,
-    /// The role of the new member; null as in [`InviteRequest`].
-    pub role: Option<Role>,
-    /// Its state.
-    pub state: InviteState,
-    /// The creation time.
-    pub created_at: String,
-    /// The code's expiry time.
-    pub expires_at: String,
-    /// The name of the machine that has joined with it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub joined: Option<String>,
-}
-
-/// The invites.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct InviteList {
-    /// The invites, newest first.
-    pub invites: Vec<InviteView>,
 }
 
 /// The response to the upload of an asset.

@@ -1,0 +1,92 @@
+//! The bodies of the invite routes.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Role;
+
+/// A request for an invite.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InviteRequest {
+    /// The role of the new member. Default: a learner that is promoted once it has been stable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
+    /// The code's lifetime. Default: one hour.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl_seconds: Option<u64>,
+    /// The new machine belongs to this machine's owner. If it joins with `--mine`, it and the
+    /// owner's other machines grant each other `steer`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mine: bool,
+}
+
+/// A new invite. Its code is shown only here.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NewInvite {
+    /// The code, which is valid for one machine.
+    pub code: String,
+    /// The id of the invite, for listing and withdrawing it.
+    pub id: String,
+    /// The role of the new member; null as in [`InviteRequest`].
+    pub role: Option<Role>,
+    /// True if the invite is for a machine of this machine's owner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mine: bool,
+    /// The code's expiry time.
+    pub expires_at: String,
+    /// The command to run on the other machine.
+    pub command: String,
+    /// The same command with this machine's addresses, for a LAN without multicast.
+    pub seed_command: String,
+    /// A shell command for a machine without nexus, which downloads the binary from this machine
+    /// and joins the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<String>,
+    /// This node's addresses, as `host:port`.
+    pub addresses: Vec<String>,
+}
+
+/// The state of an invite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum InviteState {
+    /// Its code can be used.
+    Open,
+    /// A machine has joined with it.
+    Used,
+    /// The invite has expired.
+    Expired,
+    /// The invite was withdrawn.
+    Withdrawn,
+    /// The invite was closed after too many attempts with a wrong secret.
+    Burned,
+}
+
+/// An invite, without its code.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InviteView {
+    /// The id of the invite.
+    pub id: String,
+    /// The role of the new member; null as in [`InviteRequest`].
+    pub role: Option<Role>,
+    /// Its state.
+    pub state: InviteState,
+    /// The creation time.
+    pub created_at: String,
+    /// The code's expiry time.
+    pub expires_at: String,
+    /// The name of the machine that has joined with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joined: Option<String>,
+}
+
+/// The invites.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InviteList {
+    /// The invites, newest first.
+    pub invites: Vec<InviteView>,
+}
