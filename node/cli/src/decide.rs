@@ -1,6 +1,7 @@
 //! `nexus decide`: opens votes, and casts and settles them.
 
-use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
+use nexus_contract::decisions::{Action, Decide, DecideInput, DecideOutput, Decision, State};
+use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
@@ -11,6 +12,7 @@ const AFTER_HELP: &str = "\
 Examples:
   nexus decide                     list open and finished votes
   nexus decide open \"Which database?\" sqlite postgres --within 10m
+  nexus decide show 3
   nexus decide vote 3 sqlite
   nexus decide settle 3 postgres
   nexus decide reopen 3 \"it does not start on the build machine\"";
@@ -30,6 +32,11 @@ pub struct DecideArgs {
 enum Verb {
     /// List open and finished votes
     List,
+    /// Show a vote, and who chose which option
+    Show {
+        /// The vote's id
+        id: u64,
+    },
     /// Open a vote among the agents and people who are online
     Open {
         /// The question
@@ -84,6 +91,7 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
     let of = |action, id| DecideInput { action, id, ..DecideInput::default() };
     let input = match args.verb.unwrap_or(Verb::List) {
         Verb::List => of(Action::List, None),
+        Verb::Show { id } => of(Action::List, Some(id)),
         Verb::Open { question, options, default, room, within, percent } => {
             let question = Some(question);
             DecideInput {
@@ -106,21 +114,58 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
         }
     };
-    args.caller
-        .call::<Decide>(&input, out, |found, out| {
-            if input.action != Action::List {
-                out.line(&local_times(&found.message));
-            } else if found.decisions.is_empty() {
-                out.line("No votes yet.");
-                out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
-            } else {
-                out.wrapped_table(
-                    &["ID", "QUESTION", "VOTES", "STATE"],
-                    found.decisions.into_iter().map(row).collect(),
-                );
-            }
-        })
-        .await
+    let result = args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await;
+    match result {
+        Err(Failure::Refused(error)) if !out.is_json() && is_not_a_voter(&error) => {
+            let id = input.id.unwrap_or_default();
+            let text = format!("you cannot vote, because you opened vote {id} or were offline then");
+            Err(ApiError::new(error.code, text).with_hint(Hint::text(settle_hint(id))).into())
+        }
+        other => other,
+    }
+}
+
+/// Recognizes the refusal by its text, which is replicated and therefore cannot change.
+fn is_not_a_voter(error: &ApiError) -> bool {
+    error.code == ErrorCode::Conflict && error.describe_call().contains("you cannot vote, because")
+}
+
+fn settle_hint(id: u64) -> String {
+    format!("choose the result with `nexus decide settle {id} OPTION`")
+}
+
+fn show(input: &DecideInput, found: DecideOutput, out: &mut Out) {
+    if input.action == Action::List && input.id.is_none() {
+        return list(found.decisions, out);
+    }
+    out.line(&local_times(&found.message));
+    let Some(decision) = found.decisions.first() else { return };
+    if input.action == Action::List {
+        show_details(decision, out);
+    }
+    if decision.decided.is_none() && decision.missing.is_empty() {
+        out.hint(&settle_hint(decision.id));
+    }
+}
+
+fn show_details(decision: &Decision, out: &mut Out) {
+    out.line(&format!("Question: {}", decision.question));
+    out.line(&format!("Options: {} (default: {})", decision.options.join(" | "), decision.default));
+    for vote in &decision.votes {
+        let colon = if vote.why.is_empty() { "" } else { ": " };
+        out.line(&format!("{} chose {}{colon}{}", vote.by.name, vote.option, vote.why));
+    }
+    for voter in &decision.missing {
+        out.line(&format!("{} has not voted", voter.name));
+    }
+}
+
+fn list(decisions: Vec<Decision>, out: &mut Out) {
+    if decisions.is_empty() {
+        out.line("No votes yet.");
+        return out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
+    }
+    out.wrapped_table(&["ID", "QUESTION", "VOTES", "STATE"], decisions.into_iter().map(row).collect());
 }
 
 fn row(decision: Decision) -> Vec<String> {

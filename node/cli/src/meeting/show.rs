@@ -14,6 +14,9 @@ use crate::out::Out;
 use crate::person::{CallerArgs, display_name};
 use crate::{Exit, Failure, call, chat};
 
+const TOO_FEW_MEMBERS: &str = "a decision needs two required members: ask an agent or a person to \
+                               join the meeting, then post the draft again";
+
 pub(super) fn list(found: &ListMeetingsOutput, all: bool, out: &mut Out) {
     // The tool lists rooms too, which `nexus room` shows.
     let meetings = found.meetings.iter().filter(|meeting| is_full_id(&meeting.id));
@@ -93,8 +96,8 @@ async fn show_draft(
         message.text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
     let approvals = &draft.approvals;
-    for (label, ids) in [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)]
-    {
+    let lists = [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)];
+    for (label, ids) in lists.into_iter().filter(|(_, ids)| !ids.is_empty()) {
         let names: Vec<_> = ids.iter().map(|id| name_in(meeting, id)).collect();
         out.line(&format!("{label} {}.", join_names(&names, "and")));
     }
@@ -105,15 +108,19 @@ async fn show_draft(
             out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));
         }
     }
-    out.hint(&format!(
-        "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
-    ));
+    if approvals.required.len() < 2 {
+        out.warning(TOO_FEW_MEMBERS);
+    } else {
+        out.hint(&format!(
+            "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
+        ));
+    }
     Ok(())
 }
 
 pub(super) fn started(done: StartMeetingOutput, out: &mut Out) {
     out.line(&format!("Started meeting {}: {}", short_id(&done.meeting_id), done.topic));
-    out.hint(&format!("to bring in an agent, ask it to join meeting {}", done.meeting_id));
+    out.hint(&format!("to bring in an agent, give it the full id: join meeting {}", done.meeting_id));
 }
 
 pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
@@ -134,8 +141,8 @@ pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
         }
         None => out.line(&done.message),
     }
-    if let Some(reason) = done.undecided {
-        out.warning(&reason);
+    if done.undecided.is_some() {
+        out.warning(TOO_FEW_MEMBERS);
     }
 }
 

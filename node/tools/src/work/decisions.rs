@@ -100,7 +100,7 @@ fn describe(decision: &Decision) -> String {
         format!("the default applies: {default}")
     };
     let votes = if asked == 0 {
-        "nobody was online to vote, but a person can decide it".to_owned()
+        "nobody else was online to vote".to_owned()
     } else {
         format!("{voted} of {asked} have voted, {needed} must agree")
     };

@@ -39,4 +39,5 @@ async fn reminders_promises_and_decisions_outlive_the_leader() {
     assert_has(&vote("a", 1).await.unwrap_err(), "is in round 2");
     assert_has(&vote("c", 2).await.unwrap_err(), "must be one of: a | b");
     assert_eq!(vote("a", 2).await.unwrap()["decisions"][0]["decided_by"], "quorum");
+    assert_has(&anna(&lap, &["decide", "show", "1"]).await, "one chose a");
 }
