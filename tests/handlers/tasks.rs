@@ -51,7 +51,7 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let made = call(node, &by, "create_task", args).await;
     let id = text(&made["task_id"]);
     assert_eq!(made["status"], "pending");
-    assert_eq!(made["message"], format!("Task {id} is created and pending."));
+    assert_eq!(made["message"], format!("Created task {id}."));
     let task = &made["task"];
     assert_eq!((&task["id"], &task["progress"]), (&json!(id), &json!(0.0)));
     assert_eq!((&task["created_by"], &task["updated_by"]), (&json!(by.id()), &json!(by.id())));
@@ -227,14 +227,14 @@ async fn duplicate_target_is_reported_and_retry_is_idempotent() {
     let two = call(&node, &by, "create_task", args.clone()).await;
     assert_eq!(
         two["message"],
-        "Task 2 is created and pending. Task 1 has the same target and is not finished: check \
+        "Created task 2. Task 1 has the same target and is not finished: check \
          whether it is the same work."
     );
     for id in ["1", "2"] {
         call(&node, &by, "update_task", json!({"taskId": id, "status": "completed"})).await;
     }
     let three = call(&node, &by, "create_task", args).await;
-    assert_eq!(three["message"], "Task 3 is created and pending.");
+    assert_eq!(three["message"], "Created task 3.");
 
     // Retrying a claim with its request id returns the original result.
     let claim = json!({"taskId": "3", "status": "running", "expected_status": "pending"});

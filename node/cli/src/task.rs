@@ -6,7 +6,6 @@ mod show;
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
 use nexus_contract::limits;
 use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
-use nexus_node_format::time::local_times;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -123,7 +122,7 @@ enum Verb {
     Offer(offer::OfferArgs),
     /// Set this machine's daily token budget for tasks
     Limit {
-        /// The number of tokens; 0 for no limit
+        /// Get no new tasks after using this many tokens in a day; 0 for no limit
         tokens: u64,
     },
     /// List the workers: the machines that start agents for tasks
@@ -149,7 +148,7 @@ struct AddArgs {
     /// Add a description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
-    /// Assign it to this agent or person [default: a free agent if it has criteria]
+    /// Assign it to this agent or person, who is notified only if it has criteria
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
     /// Have this agent or person review it [default: you]
@@ -223,7 +222,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },
         Verb::Promise { id, at, ask } => BoardInput { at, owner: ask, ..of(Action::Promise, id) },
     };
-    caller.call::<Board>(&input, out, |done, out| out.line(&local_times(&done.message))).await
+    caller.call::<Board>(&input, out, |done, out| { out.line(&show::summary(&done.message, done.task.as_ref())); }).await
 }
 
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {

@@ -1,6 +1,6 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Stage};
+use nexus_contract::board::{Action, BoardOutput, Stage, Step};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::time::{local_text, local_times};
 
@@ -22,10 +22,36 @@ pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
 }
 
 pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
-    out.line(&done.message);
-    if done.task.board.is_none() {
-        out.hint("no agent gets this task automatically, because it has no --criterion");
+    out.line(&summary(&done.message, Some(&done.task)));
+    if done.task.board.is_some() {
+        return;
     }
+    match done.task.owner_name() {
+        Some(owner) => {
+            out.warning(&format!("{owner} is not notified, because the task has no --criterion"));
+        }
+        None => out.hint("no agent gets this task automatically, because it has no --criterion"),
+    }
+}
+
+/// Returns a tool's message without the epoch, which only agents need.
+pub(super) fn summary(message: &str, task: Option<&Task>) -> String {
+    let message = local_times(message);
+    let Some(work) = task.and_then(|task| task.board.as_ref()) else { return message };
+    message.replacen(&format!(", epoch {}", work.epoch), "", 1)
+}
+
+/// Describes a step of the history with the names of the subcommands.
+fn step_text(step: &Step) -> String {
+    let did = match step.did.as_str() {
+        "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
+        "handed in" => "submitted",
+        "returned" => "requested changes",
+        "accepted" => "approved",
+        other => other,
+    };
+    let colon = if step.text.is_empty() { "" } else { ": " };
+    format!("{did}{colon}{}", step.text)
 }
 
 fn table(tasks: &[Task], out: &mut Out) {
@@ -74,16 +100,16 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     let work = task.board.clone().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
     out.line(&task.display_title());
-    out.line(&local_times(&found.message));
+    out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
-        let colon = if step.text.is_empty() { "" } else { ": " };
         let by = display_name(&step.by.id, &step.by.name);
-        format!("{}  {by} {}{colon}{}\n", local_text(&step.at), step.did, step.text)
+        format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
     });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
     let actions: Vec<_> = task.actions.iter().copied().filter_map(subcommand).collect();
     let parts = [
         ("Description", task.text.clone().unwrap_or_default()),
+        ("Project", work.project.clone().unwrap_or_default()),
         ("Acceptance criteria", work.criteria.join("\n")),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         ("Output", evidence.output),

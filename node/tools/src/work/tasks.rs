@@ -79,7 +79,7 @@ pub(crate) async fn create_task(
     };
     // Its text is left out: the caller has just written it.
     let (task, marks) = read_changed(context, call, &changed, create).await?;
-    let mut message = format!("Task {} is created and pending.", changed.id);
+    let mut message = format!("Created task {}.", changed.id);
     message.extend(changed.same_target.map(duplicate_note));
     if lacks_criteria {
         message.push_str(

@@ -52,6 +52,16 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn add_says_when_nobody_gets_the_task() {
+    let node = desk().await;
+    let added = anna(&node, &["task", "add", "Cart", "-c", "ok", "--project", "shpo"]).await;
+    assert_has(&added, "No agent or worker is in a folder called shpo.");
+    assert_has(&anna(&node, &["task", "show", "1"]).await, "Project:\n  shpo");
+    let to_do = node.nexus(&["task", "add", "Domain", "--owner", "ben"]).await.success();
+    assert_has(&to_do.stderr, "ben is not notified");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let node = desk().await;
     let (one, two) = (Agent::start(&node, "one").await, Agent::start(&node, "two").await);

@@ -65,6 +65,7 @@ pub(crate) async fn create(
             };
             let task = to_task(view, &row)?;
             let mut message = view::describe(&task) + &view::token_limit_note(view, [&task])?;
+            message.extend(view::unknown_project_note(view, &task)?);
             message.extend(same_target.map(duplicate_note));
             Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
         })

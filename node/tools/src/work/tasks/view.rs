@@ -1,11 +1,12 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
 use nexus_contract::board::{Action, Evidence, Promise, Risk, Stage, Step, Work};
+use nexus_contract::spelling;
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
+use nexus_domain::{Fault, Read, chat, clock, cluster, conversations, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::{time, to_u64};
 
@@ -101,6 +102,27 @@ pub(super) fn token_limit_note<'a>(
          {names}."
         )
     })
+}
+
+/// Returns a note if a task has no owner, and no online agent or worker is in its project.
+pub(super) fn unknown_project_note(state: &impl Read, task: &Task) -> Result<Option<String>, Fault> {
+    let unowned = task.board.as_ref().filter(|work| work.owner.is_none());
+    let Some(project) = unowned.and_then(|work| work.project.as_deref()) else { return Ok(None) };
+    let agents = conversations::peers(state, None, usize::MAX)?;
+    let workers = tasks::worker_configs(state)?;
+    if agents.iter().any(|agent| tasks::is_in_project(&agent.cwd, project))
+        || workers.values().any(|worker| worker.offer_for(project).is_some())
+    {
+        return Ok(None);
+    }
+    let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
+    let offers = workers.values().flat_map(|worker| &worker.offers);
+    let known = folders.chain(offers.map(|offer| offer.project.as_str()));
+    let suggestion = spelling::nearest(project, known).map(|name| format!(" Did you mean {name}?"));
+    Ok(Some(format!(
+        " No agent or worker is in a folder called {project}.{}",
+        suggestion.unwrap_or_default()
+    )))
 }
 
 /// Returns a task's history, oldest first, and its latest submission.
