@@ -5,6 +5,7 @@ use std::mem::take;
 use nexus_contract::chat::{
     GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
+use nexus_contract::rooms::{Action, Rooms, RoomsInput};
 use nexus_node_format::time::local_text;
 
 use crate::meeting::lookup;
@@ -48,6 +49,8 @@ pub struct ChatArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let may_name_room = args.room.is_none() && args.words.len() > 1 && !out.is_json();
+    let first_word = args.words.first().filter(|_| may_name_room).cloned();
     let words = message_words(take(&mut args.words), take(&mut args.literal))?;
     let room = match args.room.take() {
         None => GLOBAL.to_owned(),
@@ -58,10 +61,22 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(room) => room,
     };
     if words.is_empty() {
-        read(&args, &room, out).await
-    } else {
-        post(&args, &room, send::text(words)?, out).await
+        return read(&args, &room, out).await;
     }
+    let exit = post(&args, &room, send::text(words)?, out).await?;
+    if let Some(word) = first_word
+        && is_room(&args, &word).await
+    {
+        out.hint(&format!("to post to room {word}, use `nexus chat --room {word} TEXT`"));
+    }
+    Ok(exit)
+}
+
+/// Returns whether a word is the name of a room; `false` if the node cannot tell.
+async fn is_room(args: &ChatArgs, word: &str) -> bool {
+    let input = RoomsInput { action: Action::List, name: None, wake: false };
+    let found = args.person.call::<Rooms>(&args.local, &input).await;
+    word != GLOBAL && found.is_ok_and(|(found, _)| found.rooms.iter().any(|room| room.name == word))
 }
 
 async fn read(args: &ChatArgs, room: &str, out: &mut Out) -> Result<Exit, Failure> {

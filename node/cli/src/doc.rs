@@ -213,6 +213,10 @@ fn read_text(file: Option<&Path>) -> Result<String, Failure> {
             .with_context(|| format!("cannot read {}", path.display()))?,
         None => std::io::read_to_string(std::io::stdin()).context("cannot read standard input")?,
     };
+    if file.is_none() && text.is_empty() {
+        let usage = "standard input is empty: to store a file, run `nexus doc write ID FILE`";
+        return Err(Failure::Usage(usage.to_owned()));
+    }
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 

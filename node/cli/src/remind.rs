@@ -11,7 +11,7 @@ use crate::{Exit, Failure};
 const AFTER_HELP: &str = "\
 Examples:
   nexus remind                     list your reminders
-  nexus remind me at 15:30 call the printer
+  nexus remind at 15:30 call the printer
   nexus remind codex@shop in 20m look at the build
   nexus remind anna tomorrow 9:00 the release
   nexus remind me friday pay rent  a day without a time means 9:00
@@ -21,7 +21,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct RemindArgs {
-    /// A name or "me", then a time such as 20m, 15:30 or tomorrow, then the text
+    /// A name (default: me), then a time such as 20m, 15:30 or tomorrow, then the text
     #[arg(value_name = "WHO WHEN TEXT")]
     words: Vec<String>,
     /// Cancel a reminder
@@ -62,7 +62,11 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Parses the recipient, the time and the text. The time is the longest valid run of words.
 fn parse(words: &[String]) -> Result<RemindInput, Failure> {
-    let Some((recipient, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
+    let (recipient, rest) = match words.split_first() {
+        None => return Ok(RemindInput::default()),
+        Some((first, _)) if starts_time(first) => ("me", words),
+        Some((first, rest)) => (first.as_str(), rest),
+    };
     let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));
     let ends_well = |at: &[String]| at.last().is_some_and(|last| !when::FILLERS.contains(&&**last));
     let found = parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_valid(&at.join(" ")));
@@ -71,6 +75,26 @@ fn parse(words: &[String]) -> Result<RemindInput, Failure> {
         let usage = "expected a name, a time and a text, as in `nexus remind me at 15:30 call Ben`";
         return Err(Failure::Usage(usage.to_owned()));
     };
-    let to = Some(recipient.clone()).filter(|recipient| !recipient.eq_ignore_ascii_case("me"));
+    let to = Some(recipient.to_owned()).filter(|recipient| !recipient.eq_ignore_ascii_case("me"));
     Ok(RemindInput { at: Some(at.join(" ")), text: Some(text.join(" ")), to, cancel: None })
+}
+
+/// Returns whether a word starts a time. A weekday does not, because it may be a name, such as sun.
+fn starts_time(word: &str) -> bool {
+    let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
+    when::FILLERS.contains(&word) || word == "tomorrow" || (has_digit && when::is_valid(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recipient_defaults_to_the_caller() {
+        for (line, to) in [("in 5m tea", None), ("5m tea", None), ("ben in 5m tea", Some("ben"))] {
+            let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
+            let input = parse(&words).unwrap();
+            assert_eq!((input.to.as_deref(), input.text.as_deref()), (to, Some("tea")), "{line}");
+        }
+    }
 }

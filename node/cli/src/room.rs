@@ -15,6 +15,7 @@ Examples:
   nexus room                 list the rooms and their members
   nexus room join backend    join a room, or create it
   nexus chat --room backend \"@codex@shop are the tests green?\"
+  nexus meeting end backend  close a room
   nexus room rate-limit on   also limit agents in the global chat and meetings";
 
 /// Arguments of `nexus room`.

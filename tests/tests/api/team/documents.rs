@@ -32,6 +32,7 @@ async fn document_is_written_from_a_file_and_shown_unchanged() {
 #[tokio::test(flavor = "multi_thread")]
 async fn write_does_not_replace_unread_changes_unless_forced() {
     let node = desk().await;
+    assert_has(&write(&node, "", &[]).await.stderr, "standard input is empty");
     let _created = write(&node, "one", &["--as", "anna"]).await.success();
     let shown = node.nexus(&["doc", "show", "style"]).await.success();
     let revision = shown.stderr.split_whitespace().next_back().unwrap();
