@@ -114,11 +114,13 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
         }
     };
-    let result = args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await;
+    let result =
+        args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await;
     match result {
         Err(Failure::Refused(error)) if !out.is_json() && is_not_a_voter(&error) => {
             let id = input.id.unwrap_or_default();
-            let text = format!("you cannot vote, because you opened vote {id} or were offline then");
+            let text =
+                format!("you cannot vote, because you opened vote {id} or were offline then");
             Err(ApiError::new(error.code, text).with_hint(Hint::text(settle_hint(id))).into())
         }
         other => other,
@@ -165,7 +167,10 @@ fn list(decisions: Vec<Decision>, out: &mut Out) {
         out.line("No votes yet.");
         return out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
     }
-    out.wrapped_table(&["ID", "QUESTION", "VOTES", "STATE"], decisions.into_iter().map(row).collect());
+    out.wrapped_table(
+        &["ID", "QUESTION", "VOTES", "STATE"],
+        decisions.into_iter().map(row).collect(),
+    );
 }
 
 fn row(decision: Decision) -> Vec<String> {

@@ -20,7 +20,9 @@ Statuses:
   listening  is waiting, and reacts to a message at once
   idle       sees a message at its next prompt
   asleep     sees a message when its machine wakes
-  offline    has ended, or its machine is down";
+  offline    has ended, or its machine is down
+
+An offline agent gets messages when it resumes. Send them to its id, from --all.";
 
 /// Arguments of `nexus peers`.
 #[derive(Debug, clap::Args)]

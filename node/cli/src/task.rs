@@ -222,7 +222,11 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },
         Verb::Promise { id, at, ask } => BoardInput { at, owner: ask, ..of(Action::Promise, id) },
     };
-    caller.call::<Board>(&input, out, |done, out| { out.line(&show::summary(&done.message, done.task.as_ref())); }).await
+    caller
+        .call::<Board>(&input, out, |done, out| {
+            out.line(&show::summary(&done.message, done.task.as_ref()));
+        })
+        .await
 }
 
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {

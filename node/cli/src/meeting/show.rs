@@ -120,7 +120,10 @@ async fn show_draft(
 
 pub(super) fn started(done: StartMeetingOutput, out: &mut Out) {
     out.line(&format!("Started meeting {}: {}", short_id(&done.meeting_id), done.topic));
-    out.hint(&format!("to bring in an agent, give it the full id: join meeting {}", done.meeting_id));
+    out.hint(&format!(
+        "to bring in an agent, give it the full id: join meeting {}",
+        done.meeting_id
+    ));
 }
 
 pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {

@@ -1,10 +1,12 @@
 //! The `room` tool, for named rooms. The chat tools post and read their messages.
 
+use nexus_contract::browsers::PERSON;
 use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
+use nexus_contract::spelling;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
-use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
+use nexus_domain::{Command, Fault, MeetingCommand, Read, chat, conversations};
 use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_raft::Committed;
@@ -18,11 +20,15 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
         Action::List => (None, "To post or read in a room, give its name as meetingId.".to_owned()),
         Action::Join => {
             let (mode, what) = if input.wake {
-                (Mode::Active, "every message")
+                (Mode::Active, "Every message")
             } else {
-                (Mode::Async, "a mention")
+                (Mode::Async, "A mention")
             };
-            let message = format!("You are in room {name}, where {what} wakes you.");
+            let message = if call.known_caller().is_some_and(|it| it.id.starts_with(PERSON)) {
+                format!("Joined room {name}.")
+            } else {
+                format!("Joined room {name}. {what} wakes you.")
+            };
             (Some(Command::Room(RoomCommand::Enter { name, topic: String::new(), mode })), message)
         }
         Action::Leave => {
@@ -63,10 +69,11 @@ pub(crate) fn unknown_mention_note(
 ) -> Option<String> {
     let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
-    Some(format!(
-        " Nobody is called @{name:.60}, so the mention notified no one; peers shows the \
-                  names."
-    ))
+    let online = context.cluster.read_local(|view| conversations::peers(view, None, usize::MAX));
+    let online = online.unwrap_or_default();
+    let nearest = spelling::nearest(name, online.iter().map(|peer| peer.name.as_str()));
+    let suggestion = nearest.map(|near| format!(" Did you mean @{near}?")).unwrap_or_default();
+    Some(format!(" The name @{name:.60} is unknown, so the mention notified nobody.{suggestion}"))
 }
 
 fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {

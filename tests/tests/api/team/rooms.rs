@@ -71,7 +71,7 @@ async fn busy_agent_gets_only_mentions_until_it_submits() {
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
     assert_eq!(one.hook_text("PostToolUse").await, "null");
     let said = anna(&node, &["chat", "--room", "dev", "mind the hinge, @One. And @tow"]).await;
-    assert_has(&said, "room dev. Nobody is called @tow,");
+    assert_has(&said, "room dev. The name @tow is unknown,");
     assert_has(&one.hook_text("Stop").await, "anna in dev: mind the hinge");
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");

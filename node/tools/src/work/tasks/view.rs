@@ -105,7 +105,10 @@ pub(super) fn token_limit_note<'a>(
 }
 
 /// Returns a note if a task has no owner, and no online agent or worker is in its project.
-pub(super) fn unknown_project_note(state: &impl Read, task: &Task) -> Result<Option<String>, Fault> {
+pub(super) fn unknown_project_note(
+    state: &impl Read,
+    task: &Task,
+) -> Result<Option<String>, Fault> {
     let unowned = task.board.as_ref().filter(|work| work.owner.is_none());
     let Some(project) = unowned.and_then(|work| work.project.as_deref()) else { return Ok(None) };
     let agents = conversations::peers(state, None, usize::MAX)?;
