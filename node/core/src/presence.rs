@@ -221,7 +221,7 @@ impl Presence {
 
     /// Records how far messages have been announced to a conversation.
     pub fn record_announced(&self, id: &str, marks: Marks) {
-        let Marks { mail, notices, meetings } = marks;
+        let Marks { mail, notices, meetings, .. } = marks;
         let report = PendingReport {
             announced: mail,
             noticed: notices,

@@ -43,7 +43,11 @@ impl SessionOwners {
     /// Returns the reason and the fix if a session is closed to writes on this machine.
     pub(crate) fn closed_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
         let why = match self.remote_owner_name(agent, session) {
-            Some(machine) => format!("this session has moved to {machine}. To move it back"),
+            // The log names the new owner from the start of a move, and does not record its end.
+            Some(machine) => format!(
+                "this session is moving or has moved to {machine}. If the move fails, the session \
+                 reopens here. To move it back"
+            ),
             None => {
                 self.owner(agent, session)
                     .and_then(|_| self.arrivals.expected_from(agent, session))?;

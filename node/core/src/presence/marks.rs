@@ -18,6 +18,8 @@ pub struct Marks {
     pub notices: u64,
     /// The marks for each meeting.
     pub meetings: Vec<DeliveredNews>,
+    /// The time of the session's last move before the announcement. It is not written to the log.
+    pub moved_at: u64,
 }
 
 impl Marks {
@@ -25,6 +27,7 @@ impl Marks {
     pub fn advance(&mut self, later: &Self) {
         self.mail = self.mail.max(later.mail);
         self.notices = self.notices.max(later.notices);
+        self.moved_at = self.moved_at.max(later.moved_at);
         for told in &later.meetings {
             match self.meetings.iter_mut().find(|known| known.meeting == told.meeting) {
                 Some(known) => {

@@ -282,8 +282,9 @@ impl Delivery {
         let news = self.cluster.read_local(|view| {
             // The copy that a moved session left behind must not consume its news.
             let holder = agents::session_owner(view, agent, session)?;
+            let moved_at = holder.as_ref().map_or(0, |holder| holder.at);
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
-            is_here.then(|| News::load(view, id, &announced)).transpose()
+            is_here.then(|| News::load(view, id, &announced, moved_at)).transpose()
         });
         Some((news.ok()??, revision, turns))
     }

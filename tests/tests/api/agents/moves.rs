@@ -122,7 +122,11 @@ async fn session_moves_to_another_machine_and_back() {
         node.kill();
         let hook = Running::with_stdin(node.command(&["hook", "claude"]), input.as_bytes());
         let told = hook.wait(TIMEOUT).await.success();
-        assert_eq!(told.stdout.contains("this session has moved"), is_closed, "{told}");
+        assert_eq!(
+            told.stdout.contains("this session is moving or has moved"),
+            is_closed,
+            "{told}"
+        );
     }
 }
 
@@ -313,4 +317,45 @@ async fn a_move_without_the_steer_permission_is_a_permission_error() {
     let body: Value = serde_json::from_str(&refused.stdout).unwrap();
     assert_eq!(body["code"], "busy", "{refused}");
     assert_eq!(body["details"]["reason"], "not_allowed", "{refused}");
+}
+
+/// Long-polls for the session's news as an idle waiter, and confirms the announcement.
+async fn announcement(node: &Node, waiter: &str) -> String {
+    let mut call =
+        json!({"client": "claude", "sessionId": SESSION, "kind": "idle", "waiter": waiter});
+    let answer = node.http().post("/api/wait", &call).await.unwrap();
+    assert!(answer["text"].is_string(), "{waiter}: {answer}");
+    call["shown"] = answer["number"].clone();
+    node.http().post("/api/wait", &call).await.unwrap();
+    text(&answer["text"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_messages_are_announced_again_after_a_move() {
+    let team = Team::start().await;
+    let (desk, sofa) = (&team.desk, &team.sofa);
+    let input = json!({"hook_event_name": "SessionStart", "session_id": SESSION, "cwd": "/kiln"});
+    desk.http().post("/api/hook", &json!({"client": "claude", "input": input})).await.unwrap();
+    let agent = format!("claude:{SESSION}");
+    wait::until("the message is sent", TIMEOUT, async || {
+        let ended = desk.nexus(&["send", &agent, "ping"]).await;
+        if ended.status.success() { Ok(()) } else { Err(format!("{ended}")) }
+    })
+    .await;
+    let first = announcement(desk, "first").await;
+    assert!(first.contains("ping"), "{first}");
+
+    // The target refuses the folder, and the session returns.
+    std::fs::create_dir(team.there()).unwrap();
+    std::fs::write(team.there().join("mine"), "").unwrap();
+    let to_sofa = ["move", "5f0c", "--to", "sofa"];
+    let (again, failed) = tokio::join!(announcement(desk, "second"), desk.nexus(&to_sofa));
+    assert!(failed.stderr.contains("The session stays on desk"), "{failed}");
+    assert!(again.contains("1 direct message, announced earlier, is still unread"), "{again}");
+
+    std::fs::remove_file(team.there().join("mine")).unwrap();
+    let _ended = desk.nexus(&to_sofa).await.success();
+    // The message counts as new if the log does not have the desk's announcement yet.
+    let there = announcement(sofa, "third").await;
+    assert!(there.contains("direct message"), "{there}");
 }

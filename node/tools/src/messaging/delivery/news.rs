@@ -24,11 +24,21 @@ pub(super) struct News {
     pub(super) meetings: Vec<MeetingNews>,
     /// The names of the conversations that the notices and meeting updates are about.
     pub(super) names: BTreeMap<String, String>,
+    /// Set if unread messages must be announced again, because the session has moved or returned
+    /// since the last announcement. A move blocks prompts, so the model may not have seen it.
+    pub(super) repeats_unread: bool,
+    /// The time of the session's last move; 0 if it never moved.
+    moved_at: u64,
 }
 
 impl News {
-    /// Loads the news after the marks in `announced`.
-    pub(super) fn load(view: &View<'_>, id: &str, announced: &Marks) -> Result<Self, Fault> {
+    /// Loads the news after the marks in `announced`, for a session that last moved at `moved_at`.
+    pub(super) fn load(
+        view: &View<'_>,
+        id: &str,
+        announced: &Marks,
+        moved_at: u64,
+    ) -> Result<Self, Fault> {
         let mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
         let notices = notices::pending(view, id, announced.notices, usize::MAX)?;
         let meetings = meetings::news(view, id, &announced.meetings)?;
@@ -46,7 +56,8 @@ impl News {
                 names.insert(row.id, row.name);
             }
         }
-        Ok(Self { mail, notices, meetings, names })
+        let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;
+        Ok(Self { mail, notices, meetings, names, repeats_unread, moved_at })
     }
 
     /// Keeps only the updates from meetings.
@@ -56,7 +67,10 @@ impl News {
 
     /// Returns whether there is nothing new.
     pub(super) fn is_empty(&self) -> bool {
-        self.mail.fresh == 0 && self.notices.notices.is_empty() && self.meetings.is_empty()
+        !self.repeats_unread
+            && self.mail.fresh == 0
+            && self.notices.notices.is_empty()
+            && self.meetings.is_empty()
     }
 
     /// Returns whether the news may wake the conversation or continue its turn. At the automatic
@@ -68,7 +82,9 @@ impl News {
     /// Returns whether a turn for this counts towards the user's limit.
     pub(super) fn counts(&self) -> bool {
         let wakes = |notice: &notices::Notice| notice.wake;
-        (self.mail.fresh > 0 && self.mail.wake) || self.notices.notices.iter().any(wakes)
+        self.repeats_unread
+            || (self.mail.fresh > 0 && self.mail.wake)
+            || self.notices.notices.iter().any(wakes)
     }
 
     /// Returns the marks to record after the announcement. `woke` is set if it started or continued
@@ -83,6 +99,7 @@ impl News {
             mail: self.mail.last,
             notices: self.notices.last,
             meetings: self.meetings.iter().map(announced).collect(),
+            moved_at: self.moved_at,
         }
     }
 }

@@ -90,7 +90,7 @@ fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
         };
         lines.push(format!("The tool {tools}."));
     }
-    if options.counts_earlier && mail.announced > 0 {
+    if news.repeats_unread || (options.counts_earlier && mail.announced > 0) {
         let verb = if mail.announced == 1 {
             "message, announced earlier, is"
         } else {

@@ -207,8 +207,10 @@ impl Delivery {
         for event in events {
             match event {
                 Event::Inbox { conversation } => self.wake(conversation),
-                // Each waiter checks for itself whether the meeting concerns it.
-                Event::Meeting { .. } | Event::Posted { room: Room::Meeting(_), .. } => {
+                // Each waiter checks for itself whether the meeting or the move concerns it.
+                Event::Agents { .. }
+                | Event::Meeting { .. }
+                | Event::Posted { room: Room::Meeting(_), .. } => {
                     return self.wake_all();
                 }
                 Event::Posted { room: Room::Global, .. }
@@ -221,8 +223,7 @@ impl Delivery {
                 | Event::Document { .. }
                 | Event::Strategy
                 | Event::Team
-                | Event::Task { .. }
-                | Event::Agents { .. } => {}
+                | Event::Task { .. } => {}
             }
         }
     }
