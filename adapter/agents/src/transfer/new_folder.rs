@@ -58,13 +58,30 @@ impl StagedFolder {
         self.scratch.path().join("folder")
     }
 
-    /// Moves the folder to its destination, which must be missing or empty.
+    /// Moves the folder to its destination, which must be missing or contain only empty folders.
+    /// Those are kept, unless the session has a file of the same name.
     pub(super) fn finish(&self, root: &Path) -> Result<(), MoveError> {
         if let Some(parent) = root.parent() {
             fs::create_dir_all(parent).map_err(at(parent))?;
         }
+        // If the destination is unreadable or has other content, the rename fails.
+        for entry in fs::read_dir(root).into_iter().flatten().flatten() {
+            let (old, new) = (entry.path(), self.folder().join(entry.file_name()));
+            if is_empty_folder(&old) {
+                if new.symlink_metadata().is_err() {
+                    fs::create_dir(&new).map_err(at(&new))?;
+                }
+                fs::remove_dir(&old).map_err(at(&old))?;
+            }
+        }
         fs::rename(self.folder(), root).map_err(at(root))
     }
+}
+
+/// Returns whether a path is an empty folder, and not a link to one.
+pub(super) fn is_empty_folder(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir())
+        && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 /// Imports the objects of a bundle.

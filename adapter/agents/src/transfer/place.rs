@@ -9,7 +9,7 @@ use nexus_vendors::sessions::files::is_id;
 use nexus_vendors::transfer::Merge;
 
 use super::destinations::Destinations;
-use super::new_folder::StagedFolder;
+use super::new_folder::{StagedFolder, is_empty_folder};
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
@@ -18,6 +18,9 @@ use super::update::RepositoryUpdate;
 use super::{Manifest, MoveError, Placed, archive, at, damaged, rules, scratch};
 use crate::git::GitError;
 use crate::preserve::SetAside;
+
+/// The number of files that an error names.
+const NAMED_FILES_MAX: usize = 3;
 
 /// The change to the target folder.
 enum Step {
@@ -138,14 +141,15 @@ fn step(
 ) -> Result<Step, MoveError> {
     let refuse = |why: &str| MoveError::Folder { folder: root.to_owned(), why: why.to_owned() };
     let bundle = scratch.join(BUNDLE);
-    let is_free = match fs::read_dir(root) {
-        Ok(mut entries) => entries.next().is_none(),
-        Err(error) if error.kind() == ErrorKind::NotFound => true,
+    let found = match content(root) {
+        Ok(found) => found,
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         Err(_) => return Err(refuse("is not a readable folder: remove it")),
     };
-    if is_free {
+    if found.is_empty() {
         return StagedFolder::new(manifest, state, root, &bundle).map(Step::Create);
     }
+    let names = first_names(&found);
     let repository = repository_at(root)?;
     match repository {
         Some(repository) if state.is_repository => {
@@ -156,14 +160,38 @@ fn step(
             let shadow = Shadow::new(root, None)?;
             let here = Snapshot::take(&shadow, None, PLAIN_FOLDER_LIMITS, &mut Vec::new())?;
             let is_same = here.is_some_and(|here| here.work == state.files.work);
-            is_same
-                .then_some(Step::Done)
-                .ok_or_else(|| refuse("contains other files: move them elsewhere"))
+            is_same.then_some(Step::Done).ok_or_else(|| {
+                refuse(&format!("contains other files ({names}): move them elsewhere"))
+            })
         }
         Some(_) => {
             Err(refuse("is a git repository, but the session's folder is not: move it elsewhere"))
         }
-        None => Err(refuse("is not empty and not a git repository: move its files elsewhere")),
+        None => Err(refuse(&format!(
+            "is not empty and not a git repository: move its files ({names}) elsewhere"
+        ))),
+    }
+}
+
+/// Returns the sorted names in a folder, without empty folders, which sandboxes leave behind.
+fn content(folder: &Path) -> std::io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if !is_empty_folder(&entry.path()) {
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Lists the first few names, and counts the rest.
+fn first_names(names: &[String]) -> String {
+    let first: Vec<&str> = names.iter().take(NAMED_FILES_MAX).map(String::as_str).collect();
+    match names.len().saturating_sub(NAMED_FILES_MAX) {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
     }
 }
 

@@ -178,6 +178,34 @@ fn a_folder_without_git_arrives_as_files() {
 }
 
 #[test]
+fn only_empty_folders_in_the_target_are_ignored() {
+    let machines = Machines::new();
+    let (folder, there) = (machines.here.user.join("notes"), machines.there.user.join("notes"));
+    write(&folder.join("todo"), "tea");
+    machines.pack(&folder, &[]);
+    for empty in [".git", ".aws"] {
+        fs::create_dir_all(there.join(empty)).unwrap();
+    }
+    let mine = [".codex/config", "a", "b", "c"];
+    for file in mine {
+        write(&there.join(file), "mine");
+    }
+    let before = everything(&there);
+    let error = machines.place(None).unwrap_err().to_string();
+    assert!(error.contains("contains other files (.codex, a, b and 1 more)"), "{error}");
+    assert_eq!(everything(&there), before);
+
+    for file in mine {
+        fs::remove_file(there.join(file)).unwrap();
+    }
+    machines.place(None).unwrap();
+    assert_eq!(fs::read_to_string(there.join("todo")).unwrap(), "tea");
+    for empty in [".git", ".aws", ".codex"] {
+        assert!(there.join(empty).is_dir(), "{empty}");
+    }
+}
+
+#[test]
 fn large_missing_or_home_folder_is_left_behind() {
     let machines = Machines::new();
     let large = machines.here.user.join("large");
