@@ -36,8 +36,17 @@ impl AgentNames {
     }
 
     /// Returns the name of an agent.
-    pub(crate) fn get(&self, id: &str) -> Option<&str> {
+    fn get(&self, id: &str) -> Option<&str> {
         self.0.get(id).map(String::as_str)
+    }
+
+    /// Returns the name of an agent, or else its id with the session shortened by [`short_id`].
+    pub(crate) fn label(&self, id: &str, listed: &[&str]) -> String {
+        match (self.get(id), id.split_once(':')) {
+            (Some(name), _) => name.to_owned(),
+            (None, Some((kind, session))) => format!("{kind}:{}", short_id(session, listed)),
+            (None, None) => id.to_owned(),
+        }
     }
 }
 
@@ -70,6 +79,14 @@ mod tests {
         for (id, expected) in cases {
             assert_eq!(short_id(id, &listed), expected);
         }
+    }
+
+    #[test]
+    fn an_agent_without_a_name_is_labelled_by_its_short_id() {
+        let names = AgentNames::new(std::iter::once(("codex:a".into(), "codex@shop".into())));
+        assert_eq!(names.label("codex:a", &[]), "codex@shop");
+        let unnamed = "codex:01a2af3e-0ae3-7111-8111-111111111111";
+        assert_eq!(names.label(unnamed, &[]), "codex:01a2af3e-0ae3");
     }
 
     #[test]

@@ -140,11 +140,8 @@ fn show_list(list: &SessionList, names: &AgentNames, out: &mut Out) {
 
 fn row(session: &Session, ids: &[&str], names: &AgentNames, here: &str) -> Vec<String> {
     let kind = session.endpoint.as_deref().unwrap_or(session.agent.id());
-    let agent = match names.get(&format!("{}:{}", session.agent.id(), session.id)) {
-        Some(name) if name.starts_with(kind) => name.to_owned(),
-        Some(name) => format!("{name} ({kind})"),
-        None => kind.to_owned(),
-    };
+    let name = names.label(&format!("{}:{}", session.agent.id(), session.id), ids);
+    let agent = if name.starts_with(kind) { name } else { format!("{name} ({kind})") };
     let state = match session.status {
         SessionStatus::Running => "working",
         SessionStatus::Active => "recent",

@@ -7,7 +7,7 @@ use nexus_node_config::value;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
-use crate::session_labels::{AgentNames, short_id};
+use crate::session_labels::AgentNames;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -83,12 +83,7 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Returns the name of each row's agent, or else its short id.
 fn agent_labels(rows: &[UsageRow], names: &AgentNames) -> Vec<String> {
     let ids: Vec<&str> = rows.iter().filter_map(|row| Some(row.name.split_once(':')?.1)).collect();
-    let label = |row: &UsageRow| match (names.get(&row.name), row.name.split_once(':')) {
-        (Some(name), _) => name.to_owned(),
-        (None, Some((kind, id))) => format!("{kind}:{}", short_id(id, &ids)),
-        (None, None) => row.name.clone(),
-    };
-    rows.iter().map(label).collect()
+    rows.iter().map(|row| names.label(&row.name, &ids)).collect()
 }
 
 /// Parses `--by`. The API calls the grouping by agent `conversation`, which is accepted too.
