@@ -32,7 +32,7 @@ pub struct InviteArgs {
     #[command(subcommand)]
     verb: Option<InviteVerb>,
     /// Invite a machine of your own: it and your other machines may use each other's agents, and
-    /// so run any command as you
+    /// so run any command as you. Implies --voter, unless you choose another role
     #[arg(long)]
     mine: bool,
     /// Count the machine toward the majority that writes need, as soon as it has caught up. One
@@ -94,13 +94,6 @@ pub async fn run(args: InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let role = match args.role {
-        Some(RoleArg::Voter | RoleArg::Witness) => Some(Role::Voter),
-        Some(RoleArg::Learner) => Some(Role::Learner),
-        None if args.voter => Some(Role::Voter),
-        None if args.learner => Some(Role::Learner),
-        None => None,
-    };
     let node = args.local.node()?;
     let mut mine = args.mine;
     if !mine && prompt::is_interactive(out) {
@@ -109,6 +102,13 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.note("Your own machines can use each other's agents, and so run any command as you.");
         mine = prompt::confirm("Is the new machine yours?", false, out)?;
     }
+    let role = match args.role {
+        Some(RoleArg::Voter | RoleArg::Witness) => Some(Role::Voter),
+        Some(RoleArg::Learner) => Some(Role::Learner),
+        None if args.learner => Some(Role::Learner),
+        None if args.voter || mine => Some(Role::Voter),
+        None => None,
+    };
     let request = InviteRequest { role, ttl_seconds: Some(args.ttl), mine };
     let made: NewInvite = node.post(PATH_INVITES, &request).await?;
     if mine && !made.mine {
@@ -130,11 +130,11 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
-    out.note(&format!(
-        "This invite code lets one machine join until {}. {}",
-        local_text(&made.expires_at),
-        role_text(made.role)
-    ));
+    let until = local_text(&made.expires_at);
+    out.note(&format!("This invite code lets one machine join until {until}."));
+    if matches!(made.role, Some(Role::Learner)) {
+        out.note("The new machine keeps a copy of the data, and never counts toward the majority.");
+    }
     out.note(&format!("This machine is reachable at {}.", made.addresses.join(", ")));
     if made.mine {
         out.note(
@@ -243,12 +243,4 @@ async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&done.message);
     }
     Ok(Exit::Done)
-}
-
-fn role_text(role: Option<Role>) -> &'static str {
-    match role {
-        Some(Role::Voter) => "If needed, it counts toward the majority once it has caught up.",
-        Some(Role::Learner) => "It keeps a copy of the data, and never counts toward the majority.",
-        None => "If needed, it counts toward the majority after ten minutes online.",
-    }
 }

@@ -90,6 +90,11 @@ pub fn availability_warning(view: &ClusterView) -> Option<String> {
         ))
     } else if view.tolerance > 0 || view.members.len() < 2 {
         None
+    } else if offline.is_empty() && view.members.len() > 2 {
+        Some(format!(
+            "writes stop if {needed} fails, until three machines count toward the majority. A new \
+             machine counts after ten minutes online, unless it was invited with --learner"
+        ))
     } else if offline.is_empty() {
         Some(format!(
             "writes stop if {needed} fails. With three machines, any one can go offline: add one \
@@ -235,6 +240,15 @@ mod tests {
             assert_eq!(summary(&view), (level, text.to_owned()));
             assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
         }
+    }
+
+    #[test]
+    fn three_machines_are_not_told_to_add_a_third() {
+        use MemberState::Up;
+        use Role::{Learner, Voter};
+        let view = cluster(0, &[("desk", Voter, Up), ("lap", Learner, Up), ("box", Learner, Up)]);
+        let warning = availability_warning(&view).unwrap();
+        assert!(warning.contains("ten minutes") && !warning.contains("add one"), "{warning}");
     }
 
     #[test]

@@ -9,6 +9,8 @@ use crate::out::Out;
 const COLUMNS: [&str; 8] = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
 const THIRD_MACHINE_HINT: &str =
     "with three machines, any one can go offline: add one with `nexus invite --voter`";
+const NEW_MACHINES_HINT: &str =
+    "any one machine can go offline once the new ones have been online for ten minutes";
 
 /// The parts of the output, in the order in which they are printed.
 #[derive(Debug)]
@@ -44,7 +46,14 @@ impl Report {
         let stale = (view.stale == Some(true)).then(|| stale_notice(view.as_of.as_deref()));
         let stale = stale.map(|notice| format!("the cluster does not answer: {notice}"));
         let others = health::other_warnings(view).into_iter().map(local_times);
-        let is_pair = level == HealthLevel::Good && view.members.len() == 2;
+        let can_vote = |it: &&MemberView| it.state == MemberState::Up && !it.never_votes;
+        let hint = if view.members.len() == 2 {
+            Some(THIRD_MACHINE_HINT)
+        } else if view.tolerance == 0 && view.members.iter().filter(can_vote).count() > 2 {
+            Some(NEW_MACHINES_HINT)
+        } else {
+            None
+        };
         Self {
             level,
             headline,
@@ -52,7 +61,7 @@ impl Report {
             header: COLUMNS.into_iter().filter(|column| is_shown(column)).collect(),
             rows: view.members.iter().map(row).collect(),
             warnings: stale.into_iter().chain(others).collect(),
-            hint: is_pair.then_some(THIRD_MACHINE_HINT),
+            hint: hint.filter(|_| level == HealthLevel::Good),
         }
     }
 

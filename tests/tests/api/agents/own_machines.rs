@@ -149,6 +149,13 @@ async fn own_machines_that_were_offline_catch_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn mine_implies_voter_unless_a_role_is_given() {
+    let desk = first("desk").await;
+    assert_eq!(desk.invite(&["--mine"]).await["role"], "voter");
+    assert_eq!(desk.invite(&["--mine", "--learner"]).await["role"], "learner");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invite_on_a_terminal_asks_whose_machine_it_is() {
     if let Some(why) = Terminal::missing() {
         return skip("the question of nexus invite", why);
