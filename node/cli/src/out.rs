@@ -6,15 +6,17 @@
 //! never block: their output goes through the same queue as their log.
 
 mod table;
+mod wrap;
 
 use std::io::Write as _;
+use std::os::fd::AsFd;
 
 use anstyle::AnsiColor;
 use comfy_table::{ColumnConstraint, ContentArrangement};
 use nexus_node_format::health::HealthLevel;
-use nexus_node_format::join_names;
-use nexus_rt::console;
+use nexus_node_format::{join_names, time};
 use nexus_rt::terminal::escaped;
+use nexus_rt::{Clock as _, SystemClock, console};
 use serde::Serialize;
 
 /// The output of a command.
@@ -52,6 +54,11 @@ impl Out {
         writeln!(stdout, "{text}").and_then(|()| stdout.flush()).ok();
     }
 
+    /// Writes prose. On a terminal, it is wrapped, and continuations are indented by `indent`.
+    pub(crate) fn paragraph(&mut self, text: &str, indent: usize) {
+        self.line(&wrapped_for(std::io::stdout(), text, indent));
+    }
+
     /// Writes the contents of a file: unchanged to a pipe, escaped to a terminal.
     pub(crate) fn contents(&mut self, text: &str) {
         if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
@@ -73,8 +80,9 @@ impl Out {
     /// Writes a health summary, in colour if the terminal supports it.
     pub(crate) fn health(&mut self, level: HealthLevel, text: &str) {
         let style = colour(level).on_default();
+        let text = wrapped_for(std::io::stdout(), text, 0);
         // A closed pipe is not an error.
-        writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(text)).ok();
+        writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(&text)).ok();
     }
 
     /// Writes a value as JSON, in one document.
@@ -85,10 +93,12 @@ impl Out {
         }
     }
 
-    /// Writes a table with one line for each row. On a terminal, long cells are shortened to fit.
+    /// Writes a table with one line for each row. On a terminal, empty columns are left out, and
+    /// long cells are shortened to fit.
     pub(crate) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
         let mut table = table::new(header, rows);
-        let hidden = terminal_width().map(|width| table::fit(&mut table, header, width));
+        let hidden =
+            terminal_width(std::io::stdout()).map(|width| table::fit(&mut table, header, width));
         self.line(&table.trim_fmt());
         if let Some(hidden) = hidden.filter(|hidden| !hidden.is_empty()) {
             let hidden = join_names(&hidden, "and");
@@ -99,7 +109,7 @@ impl Out {
     /// Writes a table of text that must be read in full. On a terminal, long cells are wrapped.
     pub(crate) fn wrapped_table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
         let mut table = table::new(header, rows);
-        if let Some(width) = terminal_width() {
+        if let Some(width) = terminal_width(std::io::stdout()) {
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
             table.set_constraints([ColumnConstraint::ContentWidth]);
         }
@@ -119,12 +129,22 @@ impl Out {
 
     /// Writes a hint.
     pub fn hint(&mut self, text: &str) {
-        self.note(&format!("hint: {text}"));
+        self.wrapped_note(&format!("hint: {text}"));
     }
 
     /// Writes a warning.
     pub fn warning(&mut self, text: &str) {
-        self.note(&format!("warning: {text}"));
+        self.wrapped_note(&format!("warning: {text}"));
+    }
+
+    /// Writes a remark, wrapped on a terminal. The output of long-running processes is a log, and
+    /// keeps its lines.
+    fn wrapped_note(&mut self, text: &str) {
+        if self.is_blocking {
+            self.note(&wrapped_for(std::io::stderr(), text, 2));
+        } else {
+            self.note(text);
+        }
     }
 
     /// Writes why the command failed.
@@ -133,9 +153,24 @@ impl Out {
     }
 }
 
-/// Returns the width of the terminal, if standard output is one. `COLUMNS` overrides its size.
-fn terminal_width() -> Option<u16> {
-    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+/// Formats a past time for a table: as an age on a terminal, and in full in a pipe.
+pub(crate) fn time_cell(millis: u64) -> String {
+    if terminal_width(std::io::stdout()).is_some() {
+        time::ago(SystemClock.wall_millis().saturating_sub(millis))
+    } else {
+        time::local_time(millis)
+    }
+}
+
+/// Wraps prose if the stream is a terminal.
+fn wrapped_for(stream: impl AsFd, text: &str, indent: usize) -> String {
+    terminal_width(stream)
+        .map_or_else(|| text.to_owned(), |width| wrap::wrap(text, usize::from(width), indent))
+}
+
+/// Returns the width of the terminal, if the stream is one. `COLUMNS` overrides its size.
+fn terminal_width(stream: impl AsFd) -> Option<u16> {
+    let size = rustix::termios::tcgetwinsize(stream).ok()?;
     Some(nexus_node_config::columns().unwrap_or(size.ws_col)).filter(|columns| *columns > 0)
 }
 

@@ -6,11 +6,11 @@ use std::path::Path;
 use nexus_adapter::LocalNode;
 use nexus_contract::conversations::{PeersOutput, Profile, Status};
 use nexus_contract::http::PATH_PEERS;
-use nexus_node_format::time::local_text;
+use nexus_node_format::time;
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
-use crate::out::Out;
+use crate::out::{Out, time_cell};
 use crate::person::display_name;
 use crate::{Exit, Failure, LocalArgs, call};
 
@@ -125,7 +125,7 @@ fn row(peer: &Profile, with_id: bool) -> Vec<String> {
         status.to_owned(),
         peer.client.as_str().to_owned(),
         peer.node.clone(),
-        local_text(&peer.last_active_at),
+        time::millis(&peer.last_active_at).map_or_else(|| peer.last_active_at.clone(), time_cell),
         peer.title.clone(),
         peer.note.clone(),
     ];

@@ -10,10 +10,9 @@ use nexus_contract::coding::{
     AgentMachine, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN, RunUpdate,
     SendRequest, StopRequest, Stopped,
 };
-use nexus_node_format::time::local_time;
 
 use crate::machine::MachineArgs;
-use crate::out::Out;
+use crate::out::{Out, time_cell};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -125,7 +124,7 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut runs: Vec<(Run, String)> = machines.iter().flat_map(of).collect();
     runs.sort_by(|(one, _), (other, _)| other.started_at.total_cmp(&one.started_at));
     let row = |(run, machine): (Run, String)| {
-        let at = local_time(nexus_node_format::time::from_seconds(run.started_at));
+        let at = time_cell(nexus_node_format::time::from_seconds(run.started_at));
         let text: String = run.text.chars().take(60).collect();
         let agent = run.endpoint.unwrap_or_else(|| run.agent.id().to_owned());
         let status = run.status.as_str().to_owned();

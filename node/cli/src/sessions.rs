@@ -5,10 +5,9 @@ use nexus_contract::agents::{
 };
 use nexus_contract::coding::{PATH_SESSIONS, SessionList};
 use nexus_node_config::value;
-use nexus_node_format::time::local_time;
 
 use crate::machine::MachineArgs;
-use crate::out::Out;
+use crate::out::{Out, time_cell};
 use crate::session_labels::{AgentNames, short_id};
 use crate::{Exit, Failure};
 
@@ -156,7 +155,7 @@ fn row(session: &Session, ids: &[&str], names: &AgentNames, here: &str) -> Vec<S
             None if session.also_on.is_empty() => state.to_owned(),
             None => format!("{state} (also on {})", session.also_on.join(", ")).trim().to_owned(),
         },
-        local_time(nexus_node_format::time::from_seconds(session.updated_at)),
+        time_cell(nexus_node_format::time::from_seconds(session.updated_at)),
         session.title.clone(),
         session.workspace.clone(),
     ]

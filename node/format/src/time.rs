@@ -47,6 +47,17 @@ pub fn local_time(millis: u64) -> String {
     }
 }
 
+/// Formats an age in milliseconds, such as `2 min ago`.
+pub fn ago(millis: u64) -> String {
+    let minutes = millis / 60_000;
+    match minutes {
+        0 => "just now".to_owned(),
+        1..60 => format!("{minutes} min ago"),
+        60..2_880 => format!("{} h ago", minutes / 60),
+        _ => format!("{} days ago", minutes / 1_440),
+    }
+}
+
 /// Describes the age of a stale read. `as_of` is a timestamp, or the reason why there is none.
 pub fn stale_notice(as_of: Option<&str>) -> String {
     let as_of = as_of.unwrap_or_default();
@@ -100,6 +111,12 @@ mod tests {
         assert_eq!(text(0), "1970-01-01T00:00:00.000Z");
         assert_eq!(text(1_764_561_600_007), "2025-12-01T04:00:00.007Z");
         assert!(text(u64::MAX).ends_with('Z'));
+    }
+
+    #[test]
+    fn ages_are_rounded_down() {
+        let ages = [59_999, 150_000, 3_600_000, 172_800_000].map(ago);
+        assert_eq!(ages, ["just now", "2 min ago", "1 h ago", "2 days ago"]);
     }
 
     #[test]

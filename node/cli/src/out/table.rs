@@ -24,13 +24,19 @@ pub(super) fn new(header: &[&str], rows: Vec<Vec<String>>) -> Table {
 }
 
 /// Fits a table to a width, and returns the headings of the columns that it had to hide.
+/// Empty columns are hidden too, but not returned.
 pub(super) fn fit<'a>(table: &mut Table, header: &[&'a str], width: u16) -> Vec<&'a str> {
+    let is_empty = |index: usize| {
+        table.column_cells_iter(index).flatten().all(|cell| cell.content().is_empty())
+    };
+    let empty: Vec<bool> = (0..header.len()).map(|index| index > 0 && is_empty(index)).collect();
     let widths = header.iter().copied().zip(table.column_max_content_widths());
     let mut columns: Vec<Column<'a>> = widths
+        .zip(empty)
         .enumerate()
-        .map(|(index, (heading, width))| {
+        .map(|(index, ((heading, width), is_empty))| {
             let is_key = index == 0 || KEY_HEADINGS.contains(&heading);
-            Column { heading, width, is_key, is_hidden: false }
+            Column { heading, width, is_key, is_empty, is_hidden: is_empty }
         })
         .collect();
     let fits = |columns: &[Column<'_>], limit: u16| {
@@ -51,7 +57,8 @@ pub(super) fn fit<'a>(table: &mut Table, header: &[&'a str], width: u16) -> Vec<
     for row in table.row_iter_mut() {
         row.max_height(1);
     }
-    columns.iter().filter(|column| column.is_hidden).map(|column| column.heading).collect()
+    let hidden = columns.iter().filter(|column| column.is_hidden && !column.is_empty);
+    hidden.map(|column| column.heading).collect()
 }
 
 struct Column<'a> {
@@ -59,6 +66,7 @@ struct Column<'a> {
     /// The width of the widest cell.
     width: u16,
     is_key: bool,
+    is_empty: bool,
     is_hidden: bool,
 }
 
@@ -98,6 +106,13 @@ mod tests {
     fn table_that_fits_is_unchanged() {
         let (row, hidden) = fitted("Add a cart", 80);
         assert_eq!(row, "0123456789-0123456789  idle   Add a cart  /srv/shop/backend");
+        assert!(hidden.is_empty());
+    }
+
+    #[test]
+    fn empty_column_is_left_out() {
+        let (row, hidden) = fitted("", 80);
+        assert_eq!(row, "0123456789-0123456789  idle   /srv/shop/backend");
         assert!(hidden.is_empty());
     }
 
