@@ -50,7 +50,7 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     if !line.is_empty() {
         show(&mut log, out);
         out.line(line.trim_end());
-        out.note(&format!("The node runs in the background, and logs to {}.", path.display()));
+        out.note(&format!("The node logs to {}.", path.display()));
         let is_default = Folder::find(None).is_ok_and(|usual| usual == *folder);
         let data = folder.path().display();
         let data = if is_default { String::new() } else { format!(" --data '{data}'") };

@@ -20,12 +20,20 @@ use crate::install::{environment, without_discover};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, kill_hint};
 
+/// Identifies the fix for untrusted hooks, which every first setup with Codex leaves to the user.
+const TRUST_FIX: &str = "Trust all and continue";
+/// The width of a finding's label, with the space after it.
+const LABEL_WIDTH: usize = 9;
+
 /// Arguments of `nexus doctor`.
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
     /// Agent to check [default: all that are installed]
     #[arg(value_name = "AGENT", value_parser = agent_parser(|_| true))]
     client: Option<AgentKind>,
+    /// Show untrusted hooks as the next step instead of an error, for `nexus setup`
+    #[arg(long, hide = true, conflicts_with = "json")]
+    after_setup: bool,
     #[command(flatten)]
     local: LocalArgs,
     /// Print the result as JSON
@@ -71,7 +79,13 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         let peers = peers.map(|output| output.peers).unwrap_or_default();
         found.extend(clients::conversations(&status, &peers, &setup));
     }
+    let (next_steps, found): (Vec<Finding>, Vec<Finding>) = found.into_iter().partition(|it| {
+        args.after_setup && it.fix.as_ref().is_some_and(|fix| fix.contains(TRUST_FIX))
+    });
     show(&found, out);
+    for fix in next_steps.into_iter().filter_map(|finding| finding.fix) {
+        out.paragraph(&format!("{:<LABEL_WIDTH$}{fix}", "next"), LABEL_WIDTH);
+    }
     let is_bad = found.iter().any(|finding| finding.severity == Severity::Bad);
     Ok(if is_bad { Exit::Failed } else { Exit::Done })
 }
@@ -166,9 +180,10 @@ fn show(found: &[Finding], out: &mut Out) {
     for finding in found {
         let label =
             if finding.severity == Severity::Bad { "error" } else { word(finding.severity) };
-        out.line(&format!("{label:<8} {}", finding.text));
+        out.paragraph(&format!("{label:<LABEL_WIDTH$}{}", finding.text), LABEL_WIDTH);
         if let Some(fix) = &finding.fix {
-            out.line(&format!("{:<8} -> {fix}", ""));
+            // Not wrapped: a fix may be a command to copy.
+            out.line(&format!("{:<LABEL_WIDTH$}-> {fix}", ""));
         }
     }
 }

@@ -37,6 +37,7 @@ To undo it, run `nexus uninstall`, and `nexus service uninstall` or `nexus down`
 const FIRST_STEPS: &str = "
 Try this first:
   1. Start two agents, such as `claude` or `codex`, each in its own terminal.
+     Codex appears in nexus only after its first prompt, so type one.
   2. Tell one of them: \"Use nexus to find the other agent, and say hello to it.\"
   3. Run `nexus peers` to see both, or `nexus open` for the web UI.
 To add another machine of yours, run `nexus invite --mine`.";
@@ -215,8 +216,8 @@ impl Wizard<'_> {
     /// Runs the doctor. Returns its report in JSON mode, and null otherwise.
     fn check(&mut self) -> Result<Value, Failure> {
         self.say("\nChecking the setup:");
-        let words: &[&str] = if self.out.is_json() { &["doctor", "--json"] } else { &["doctor"] };
-        let ended = self.nexus(words)?;
+        let flag = if self.out.is_json() { "--json" } else { "--after-setup" };
+        let ended = self.nexus(&["doctor", flag])?;
         if !ended.status.success() {
             self.say("Follow the fixes above, then check again with `nexus doctor`.");
         }
@@ -265,7 +266,7 @@ impl Wizard<'_> {
 
     fn say(&mut self, text: &str) {
         if !self.out.is_json() {
-            self.out.line(text);
+            self.out.paragraph(text, 0);
         }
     }
 

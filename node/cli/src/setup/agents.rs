@@ -67,8 +67,10 @@ fn installed(home: &Path) -> Vec<(VendorRef, PathBuf)> {
 fn choose_tools(wizard: &mut Wizard<'_>) -> Result<Option<ToolSet>, Failure> {
     let [core, all] = [ToolSet::Core, ToolSet::All].map(|set| set.tools().count());
     wizard.say(&format!(
-        "nexus has {all} tools. The core set has the {core} for messages and tasks, and uses fewer \
-         tokens.\nIt leaves out meetings, documents and the control of other agents."
+        "Agents get all {all} tools of nexus, unless you choose the core set: {core} tools for \
+         messages and tasks. It uses fewer tokens, but has no meetings, documents or control of \
+         other agents. If you are unsure, answer no. You can switch later with `nexus install \
+         --tools core`."
     ));
     Ok(wizard.ask("Give the agents only the core set?", false)?.then_some(ToolSet::Core))
 }
@@ -119,8 +121,9 @@ fn allow_tools(
         step: "permission",
         introduction: format!(
             "{name} asks before it uses a tool, so it cannot answer a message while you are away.\n\
-             This change lets it read shared data, and send messages, without asking. It still \
-             asks before it\ndeletes or replaces shared data, or controls another agent:"
+             With this change, it can read shared data, send messages, and create, approve and \
+             cancel tasks without asking. A worker may run those tasks. It still asks before it \
+             deletes or replaces other shared data, or controls another agent:"
         ),
         action: format!("let {name} use the everyday tools of nexus"),
         done: format!("{name} may use the everyday tools of nexus."),

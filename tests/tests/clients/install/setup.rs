@@ -80,11 +80,12 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
         "only the core set? no (default)",
         "Connected Claude Code.",
         "Connected Codex.",
-        "Trust all and continue",
+        "next     start codex, and choose \"Trust all and continue\"",
         "Try this first",
     ] {
         assert!(first.stdout.contains(words), "{words}: {first}");
     }
+    assert!(!first.stdout.contains("only after you have trusted them"), "{first}");
     assert!(user.read("home/.claude/settings.json").contains("n2n-nexus__reply"));
     assert!(user.read("home/.codex/config.toml").contains("args = [\"mcp\"]"));
 
