@@ -8,6 +8,7 @@ pub(crate) mod options;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use nexus_adapter::environment::variable;
 use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Folder, value};
 use nexus_vendors::VendorRef;
@@ -261,6 +262,7 @@ impl ClientArgs {
         out: &mut Out,
     ) -> Result<Exit, Failure> {
         let mut reports = Vec::new();
+        let mut changed: Vec<&str> = Vec::new();
         let mut all_succeeded = true;
         let clients = self.clients(operation, home)?;
         for (client, folder) in &clients {
@@ -274,6 +276,7 @@ impl ClientArgs {
                         let (name, state) = (client.name(), operation.unchanged_message());
                         out.line(&format!("{name} ({}) {state}.", folder.display()));
                     }
+                    changed.extend((!steps.is_empty()).then_some(client.name()));
                     show(*client, &steps, &plan.notes, out);
                 }
             });
@@ -298,6 +301,10 @@ impl ClientArgs {
             out.value(&json!({"dryRun": self.dry_run, "clients": reports}));
         } else if self.dry_run {
             out.note("This was a dry run. Nothing was changed.");
+        } else if all_succeeded && !changed.is_empty() && matches!(operation, Operation::Uninstall)
+        {
+            changed.dedup();
+            show_disconnected(&changed, out);
         }
         Ok(if all_succeeded { Exit::Done } else { Exit::Failed })
     }
@@ -341,6 +348,15 @@ impl ClientArgs {
             }
         }
         Ok((plan, outcomes))
+    }
+}
+
+/// Prints the result of an uninstall.
+fn show_disconnected(names: &[&str], out: &mut Out) {
+    out.line(&format!("Disconnected {}.", nexus_node_format::join_names(names, "and")));
+    let folder = Folder::find(variable("NEXUS_ROOT").as_deref().map(Path::new));
+    if folder.is_ok_and(|folder| folder.holder().is_some()) {
+        out.hint("nexus is still running: stop it with `nexus down`");
     }
 }
 

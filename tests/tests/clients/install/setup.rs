@@ -99,7 +99,9 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
     let plain = user.nexus(&[]).await.success();
     let status = user.nexus(&["status"]).await.success();
     assert_eq!(plain.stdout.lines().next(), status.stdout.lines().next(), "{plain}");
-    let _undone = user.nexus(&["uninstall"]).await.success();
+    let undone = user.nexus(&["uninstall"]).await.success();
+    assert!(undone.stdout.contains("Disconnected Claude Code and Codex."), "{undone}");
+    assert!(undone.stderr.contains("nexus is still running"), "{undone}");
     assert_eq!(written(all(&user.path("home"))), empty);
 }
 
