@@ -52,7 +52,7 @@ enum Verb {
     Invite(invite::InviteArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
-    /// Remove a machine from the cluster
+    /// Manage the machines of the cluster
     Node(node::NodeArgs),
     /// Open the web UI
     Open(open::OpenArgs),
@@ -153,6 +153,7 @@ pub fn main() -> ExitCode {
             Err(exit) => return exit.into(),
         }
     }
+    help::resolve_list(&mut arguments);
     if help::asks_for_all(&arguments) {
         // A failure to print cannot be reported.
         help::grouped(Cli::command(), true).print_help().ok();

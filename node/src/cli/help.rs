@@ -78,7 +78,7 @@ const REFERENCE: [(&str, &str); 3] = [
 ];
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them.
-const GUESSES: [(&[&str], &str); 12] = [
+const GUESSES: [(&[&str], &str); 13] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (&["stop"], "did you mean `nexus down`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
@@ -88,7 +88,8 @@ const GUESSES: [(&[&str], &str); 12] = [
     (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
     (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
     (&["machines", "nodes"], "did you mean `nexus status`?"),
-    (&["vote"], "did you mean `nexus decide`?"),
+    (&["vote", "votes"], "did you mean `nexus decide`?"),
+    (&["task delete"], "did you mean `nexus task cancel ID`?"),
     (
         &["task edit", "task update", "task rename"],
         "a task's title, description and criteria cannot be changed: cancel it with `nexus task \
@@ -135,9 +136,24 @@ pub(super) fn asks_for_all(arguments: &[OsString]) -> bool {
     matches!((help.to_str(), all.to_str()), (Some("help" | "--help" | "-h"), Some("--all" | "-a")))
 }
 
+/// Accepts `list` after the commands that have no such subcommand. `node list` means `status`.
+pub(super) fn resolve_list(arguments: &mut Vec<OsString>) {
+    let [command, word, ..] = arguments.as_mut_slice() else { return };
+    match (command.to_str(), word.to_str()) {
+        (Some("agents" | "peers" | "runs" | "sessions"), Some("list")) => {}
+        (Some("node"), Some("list")) => *command = "status".into(),
+        _ => return,
+    }
+    arguments.remove(1);
+}
+
 /// Returns advice for an unknown command, and removes the error's own suggestions, which go by
-/// spelling alone.
+/// spelling alone. Without advice, it puts the closest suggestion first.
 pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<&'static str> {
+    if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
+        names.reverse();
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
+    }
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
         return None;
     };
@@ -187,6 +203,21 @@ mod tests {
         }
         assert!(asks_for_all(&["help".into(), "--all".into()]));
         assert!(!asks_for_all(&["peers".into(), "--all".into()]));
+    }
+
+    #[test]
+    fn list_is_accepted_after_commands_that_list() {
+        let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
+        for (typed, meant) in [
+            ("peers list --all", "peers --all"),
+            ("sessions list", "sessions"),
+            ("node list", "status"),
+            ("invite list", "invite list"),
+        ] {
+            let mut arguments = words(typed);
+            resolve_list(&mut arguments);
+            assert_eq!(arguments, words(meant));
+        }
     }
 
     #[test]
