@@ -106,6 +106,7 @@ impl Cluster {
     /// # Errors
     /// See [`OpenError`]; a join that ends with `Unreachable` or `Later` may be tried again.
     pub async fn open(config: Config, start: Start) -> Result<Self, OpenError> {
+        let is_founding = matches!(start, Start::Found);
         let (member, identity) = prepare(&config, start).await?;
         selftest::pre_vote_can_be_refused(config.jobs.clone()).await.map_err(OpenError::Raft)?;
         let opened = open_folder(&config, &member).await?;
@@ -123,6 +124,9 @@ impl Cluster {
             identity,
         );
         config.jobs.spawn_core("renew certificate", until_stopped(&core, renewal));
+        if is_founding {
+            core.wait_until_founded().await;
+        }
         Ok(Self { core, quic: Some(quic) })
     }
 

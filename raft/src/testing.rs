@@ -29,6 +29,9 @@ impl Cluster {
     pub async fn open_in_memory(net: &MemoryNet, config: Config) -> Result<Self, OpenError> {
         let (member, identity) = prepare(&config, Start::Found).await?;
         let (core, ..) = start_in_memory(net, &config, &member, &identity).await?;
+        if member.founder {
+            core.wait_until_founded().await;
+        }
         Ok(Self { core, quic: None })
     }
 

@@ -27,6 +27,8 @@ const SILENT_POLL_TIMEOUT: Duration = Duration::from_secs(3);
 const SEEK_CONCURRENCY: usize = 8;
 /// The timeout for a member's answer.
 const SEEK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest wait for a new cluster's first entry, which needs only the local disk.
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a proposal failed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Two members' clocks that differ by more than this do not agree.
@@ -133,6 +135,20 @@ pub(crate) async fn announce(
 }
 
 impl Core {
+    /// Waits until [`announce`] has founded the cluster. Before that, this node is not a member, and
+    /// its writes would be refused.
+    pub(crate) async fn wait_until_founded(&self) {
+        let mut applied = self.progress.applied.subscribe();
+        let founded = async {
+            while matches!(self.state.view(|view| nexus_domain::cluster::info(view)), Ok(None))
+                && applied.changed().await.is_ok()
+            {}
+        };
+        if tokio::time::timeout(FOUNDING_TIMEOUT, founded).await.is_err() {
+            tracing::warn!("the new cluster's first entry is not on disk yet");
+        }
+    }
+
     /// Asks a member for the addresses of the others, and notes them.
     async fn ask_addresses(&self, member: NodeId, timeout: Duration) {
         let answer = self.ask(member, &Call::Addresses, timeout).await;

@@ -1,9 +1,9 @@
 //! Clusters of one and three nodes over QUIC on loopback: write, read, join, fail over, restart.
 
 use nexus_domain::Rejection;
-use nexus_raft::{MemberRole, ProposeError, Role};
+use nexus_raft::{Cluster, MemberRole, ProposeError, Role, Start};
 
-use crate::support::{Node, TIMEOUT, post, register, wait_for};
+use crate::support::{Node, TIMEOUT, config, post, register, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn single_node_writes_reads_and_resumes_after_restart() {
@@ -20,6 +20,14 @@ async fn single_node_writes_reads_and_resumes_after_restart() {
     assert!(node.cluster.ready(TIMEOUT).await);
     assert_eq!(node.cluster.boot(), 2);
     assert_eq!(post(&node, "mcp-a", "second").await.unwrap(), 2);
+}
+
+#[tokio::test]
+async fn a_new_cluster_has_its_founder_as_soon_as_it_opens() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Cluster::open(config(folder.path(), "one"), Start::Found).await.unwrap();
+    let members = cluster.read_local(|view| nexus_domain::cluster::members(view)).unwrap();
+    assert_eq!(members.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
