@@ -328,7 +328,7 @@ mod tests {
     fn misspelt_or_unenforceable_scopes_are_refused() {
         let read = |body| RightsRequest::read(body);
         let misspelt = read(json!({"who": "a", "rights": ["read"], "folder": "/srv"}));
-        assert!(misspelt.unwrap_err().contains("folder is no field"));
+        assert!(misspelt.unwrap_err().contains("unknown field folder"));
         assert!(read(json!({"who": "a", "rights": ["read"], "seconds": 0})).is_err());
         for rights in [json!(["steer"]), json!(["approve"]), json!(["full"]), json!([])] {
             let request = read(json!({"who": "a", "rights": rights, "agents": ["codex"]}));

@@ -108,7 +108,8 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     }
     let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
     assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
-    for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "reading")] {
+    for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "read-only")]
+    {
         prompt(words, freedom).await;
         let run = last_run(&desk).await;
         assert!(text(&run["error"]).contains(why), "{run}");
