@@ -37,7 +37,8 @@
 //!    `tests/contract/families/results.rs`, and the tool to the table in
 //!    `tests/contract/golden.rs`. Then run `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and
 //!    read the diff. What running nodes must refuse goes into a table in
-//!    `tests/handlers/bad_input/`.
+//!    `tests/handlers/bad_input/`. Call the tool in `run_scenario` in `tests/handlers/contract.rs`.
+//!    The list of all tools must fit `ALL_BYTES_MAX` in `tests/contract/golden.rs`.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 

@@ -24,6 +24,7 @@
 //!
 //! That line defines the agent's `AgentKind`, and so adds it to the tool schemas, the CLI and the
 //! web UI. The goldens of the contract and the tests that list all agents then show the new id.
+//! Rewrite the help snapshot, and edit the texts that name all agents ("Codex and Cursor").
 //!
 //! Hooks need no state version. An agent other than Claude Code and Codex has two limits: the state
 //! machine refuses its `listen` tool, and `peers` gives its `client` as `other`. Messages still

@@ -3,6 +3,10 @@
 //! Each command's `run` returns an [`Exit`] or a [`Failure`], which [`report`] prints. The parser,
 //! and the commands that open a data folder, are in `node/src/cli.rs`, so this crate does not
 //! depend on RocksDB.
+//!
+//! To add a command, write a module with its `Args` and `run`. Add it to `Verb`, `dispatch` and
+//! `Verb::json` in `node/src/cli.rs`, and to `GROUPS` in `node/src/cli/help.rs`. Then rewrite the
+//! help snapshot and the reference.
 
 pub mod agents;
 pub mod attach;

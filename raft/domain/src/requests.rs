@@ -27,12 +27,12 @@
 //! - **No retry makes a new id:** after a broken link, a new leader or a restart of the node, the
 //!   call is sent again under the same id. `raft/src/calls/propose.rs`, `adapter/src/client.rs`;
 //!   `write_with_unknown_outcome_is_retried_by_request_id`,
-//!   `an_answer_that_a_relay_lost_is_asked_for_again_with_the_same_id`
+//!   `write_lost_by_a_relay_is_retried_with_the_same_id`
 //! - **An unknown outcome names the id to ask with.** `node/core/src/errors.rs`;
 //!   `call_to_a_hung_node_is_retried_with_the_reported_id`
 //! - **A call's id is the client's:** `requestId` in HTTP; in `_meta`, `idempotencyKey`, Claude
 //!   Code's use of a tool or Codex's call. Otherwise `nexus mcp` makes one before the first
-//!   attempt. `adapter/src/caller.rs`; `each_client_names_its_calls_in_its_own_way`,
+//!   attempt. `adapter/src/caller.rs`; `claim_reads_the_meta_keys_of_each_client`,
 //!   `request_ids_are_unique`
 //! - **At `/mcp`, a call without an id has no such promise, with one exception:** if its answer
 //!   could not be written, the next identical call to that node within 60 seconds takes over its

@@ -8,7 +8,7 @@
 //! # Example: `read_messages` with `latest`
 //!
 //! 1. The call gets to `node/tools/src/messaging/chat.rs` `read_messages` like every call;
-//!    `chat/history.rs` `read` calls `Service::read`, and that calls `Cluster::read`.
+//!    `chat/history.rs` `read` calls `Context::read`, and that calls `Cluster::read`.
 //! 2. `raft/src/calls/read.rs` `confirm` joins the next round (`join_round`). Each node has one
 //!    round in flight, and a read joins only a round that starts after the read arrived
 //!    (`run_rounds`).

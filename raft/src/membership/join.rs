@@ -6,8 +6,8 @@
 //!
 //! # The steps of a join
 //!
-//! 1. Member: `nexus invite` → `node/http/src/invites.rs` `make` → `node/admin/src/invites.rs`
-//!    `make`: opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node
+//! 1. Member: `nexus invite` → `node/http/src/invites.rs` `create` → `node/admin/src/invites.rs`
+//!    `create`: opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node
 //!    (`describe`), and has `Cluster::invite` propose the *hash* of a new secret. The code holds
 //!    version, role, fingerprint of the authority, public id, and secret.
 //! 2. Newcomer: `nexus up --join` → `app/entry.rs` `plan` and `Parts::join`, which looks for the id
@@ -15,7 +15,7 @@
 //!    key and `joining` first, then dials; `joining` notes when the secret is about to leave. If
 //!    the node is told to stop before that (`app/signals.rs`), the join is undone
 //!    (`raft/src/start/open.rs` `abandon_join`).
-//! 3. `transport/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's chain ends
+//! 3. `raft/transport/src/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's chain ends
 //!    in the authority of the code *before* it sends the secret. Then it sends the secret, its
 //!    public key, a proof bound to this connection, its name, and the addresses at which it
 //!    listens.
