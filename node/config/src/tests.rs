@@ -170,7 +170,7 @@ fn malformed_invite_code_is_rejected() {
     assert!(error.is_usage());
     let text = nexus_rt::error_chain(&error);
     assert!(
-        text.starts_with("invite code (--join) cannot be used: invite code is cut off"),
+        text.starts_with("invite code (--join) cannot be used: invite code is truncated"),
         "{text}"
     );
 }

@@ -192,6 +192,6 @@ fn rename() -> Table {
             "an id that is taken",
             taken,
             Conflict,
-            &["newId: project lib_money exists; choose another id"],
+            &["newId: project lib_money already exists; choose another id"],
         )
 }
