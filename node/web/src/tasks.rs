@@ -20,7 +20,7 @@ const PAGE: u32 = 200;
 
 /// The filters: URL value, status and label.
 const FILTERS: [(&str, TaskStatus, &str); 5] = [
-    ("pending", TaskStatus::Pending, "To do"),
+    ("pending", TaskStatus::Pending, "Not started"),
     ("running", TaskStatus::Running, "In progress"),
     ("completed", TaskStatus::Completed, "Done"),
     ("failed", TaskStatus::Failed, "Failed"),
@@ -29,7 +29,7 @@ const FILTERS: [(&str, TaskStatus, &str); 5] = [
 
 /// The columns: name, title, and the filter that lists all of their tasks.
 const COLUMNS: [(&str, &str, &str); 4] = [
-    ("pending", "To do", "pending"),
+    ("pending", "Not started", "pending"),
     ("running", "In progress", "running"),
     ("review", "In review", "running"),
     ("completed", "Done", "completed"),

@@ -111,7 +111,7 @@ fn split_links(text: &str) -> Vec<(bool, &str)> {
 pub(crate) fn status(status: Status) -> Markup {
     let (class, word) = match status {
         Status::Working => ("good", "working"),
-        Status::Listening => ("good", "available"),
+        Status::Listening => ("good", "listening"),
         Status::Idle => ("fair", "idle"),
         Status::Asleep => ("away", "asleep"),
         Status::Offline => ("away", "offline"),
