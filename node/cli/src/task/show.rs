@@ -1,7 +1,8 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Stage, Step};
+use nexus_contract::board::{Action, BoardOutput, Stage};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
+use nexus_node_format::tasks::step_text;
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
@@ -39,19 +40,6 @@ pub(super) fn summary(message: &str, task: Option<&Task>) -> String {
     let message = local_times(message);
     let Some(work) = task.and_then(|task| task.board.as_ref()) else { return message };
     message.replacen(&format!(", epoch {}", work.epoch), "", 1)
-}
-
-/// Describes a step of the history with the names of the subcommands.
-fn step_text(step: &Step) -> String {
-    let did = match step.did.as_str() {
-        "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
-        "handed in" => "submitted",
-        "returned" => "requested changes",
-        "accepted" => "approved",
-        other => other,
-    };
-    let colon = if step.text.is_empty() { "" } else { ": " };
-    format!("{did}{colon}{}", step.text)
 }
 
 fn table(tasks: &[Task], out: &mut Out) {
