@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{Action, Board, BoardInput, Evidence, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_node_format::tasks::step_text;
 
 use super::cards;
 use crate::address::link;
@@ -36,10 +37,7 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         ol.steps {
             li { (ui::time(&task.created_at)) " " (visit.name_of(&task.created_by)) " created it" }
             @for step in &found.steps {
-                li {
-                    (ui::time(&step.at)) " " (ui::actor(&step.by)) " " (step.did)
-                    @if !step.text.is_empty() { ": " bdi { (step.text) } }
-                }
+                li { (ui::time(&step.at)) " " (ui::actor(&step.by)) " " bdi { (step_text(step)) } }
             }
             @if found.steps.is_empty() && task.updated_at != task.created_at {
                 li {
