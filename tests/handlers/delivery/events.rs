@@ -131,7 +131,7 @@ async fn non_waking_message_waits_for_the_next_prompt() {
     assert_no_news(b.wait("idle", "w", json!({}))).await;
     let shown = b.prompt().await;
     assert!(shown.contains("\"thanks\" (no reply needed)"), "{shown}");
-    assert!(!shown.contains("reply answers"), "{shown}");
+    assert!(!shown.contains("reply tool"), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

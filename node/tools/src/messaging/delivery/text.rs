@@ -84,11 +84,11 @@ fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
         }
         let wants_reply = mail.headings.iter().any(|heading| heading.envelope.expects_reply);
         let tools = if wants_reply {
-            "read returns the full text, and reply answers a message"
+            "the read tool for the full text, and the reply tool to answer"
         } else {
-            "read returns the full text"
+            "the read tool for the full text"
         };
-        lines.push(format!("The tool {tools}."));
+        lines.push(format!("Use {tools}."));
     }
     if news.repeats_unread || (options.counts_earlier && mail.announced > 0) {
         let verb = if mail.announced == 1 {
@@ -96,10 +96,7 @@ fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
         } else {
             "messages, announced earlier, are"
         };
-        lines.push(format!(
-            "{} direct {verb} still unread; the tool read returns them.",
-            mail.announced
-        ));
+        lines.push(format!("{} direct {verb} still unread; use the read tool.", mail.announced));
     }
 }
 
