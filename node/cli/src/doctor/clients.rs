@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_adapter::doctor::{self, Finding};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::conversations::Profile;
+use nexus_contract::conversations::{Profile, Status};
 use nexus_contract::hook::{ConversationHookStatus, HookStatus, WaitKind};
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, Duplicate, Setup};
@@ -97,9 +97,12 @@ fn command(client: VendorRef, folder: &Path, setup: &Setup) -> String {
     format!("nexus install {word}{named}")
 }
 
-/// Reports how each conversation can be woken.
+/// Reports how each conversation can be woken, unless it is offline.
 pub(super) fn conversations(status: &HookStatus, peers: &[Profile], setup: &Setup) -> Vec<Finding> {
-    status.conversations.iter().map(|one| conversation(one, peers, setup)).collect()
+    let is_offline =
+        |id: &str| peers.iter().any(|peer| peer.id == id && peer.status == Status::Offline);
+    let online = status.conversations.iter().filter(|one| !is_offline(&one.id));
+    online.map(|one| conversation(one, peers, setup)).collect()
 }
 
 fn conversation(status: &ConversationHookStatus, peers: &[Profile], setup: &Setup) -> Finding {
