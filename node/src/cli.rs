@@ -112,7 +112,7 @@ enum Verb {
     Install(install::InstallArgs),
     /// Disconnect Claude Code, Codex and Cursor from nexus
     Uninstall(install::UninstallArgs),
-    /// Stop listening on the local network
+    /// Manage listening on the local network
     Lan(lan::LanArgs),
     /// Back up the cluster's data to a file
     Backup(backup::BackupArgs),

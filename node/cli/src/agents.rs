@@ -65,7 +65,7 @@ enum AgentsVerb {
     Answer(AnswerArgs),
     /// Search the sessions of all machines
     Search(SearchArgs),
-    /// Mark yourself as away, so that Codex asks in the web UI even without its app server
+    /// Send Codex's approval requests to the web UI while you are away, even without its app server
     Away(LocalArgs),
     /// Mark yourself as back at this machine
     Back(LocalArgs),

@@ -35,8 +35,8 @@ pub struct InviteArgs {
     /// so run any command as you. Implies --voter, unless you choose another role
     #[arg(long)]
     mine: bool,
-    /// Count the machine toward the majority that writes need, as soon as it has caught up. One
-    /// machine counts in a cluster of one or two, and three count in a larger one
+    /// Count the machine toward the majority that writes need, as soon as it has caught up.
+    /// Clusters of one or two machines have one voter. Larger clusters have three
     #[arg(long, conflicts_with = "learner")]
     voter: bool,
     /// Keep a copy of the data on the machine, but never count it toward the majority

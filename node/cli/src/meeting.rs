@@ -176,7 +176,8 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::End { meeting, summary } => {
             let id = meeting.id(caller).await?;
-            let done = format!("Ended meeting {}.", lookup::short_id(&id));
+            let did = if lookup::is_full_id(&id) { "Ended meeting" } else { "Closed room" };
+            let done = format!("{did} {}.", lookup::short_id(&id));
             let input = EndMeetingInput { meeting_id: Some(id), summary: joined(&summary) };
             caller.call::<EndMeeting>(&input, out, |_, out| out.line(&done)).await
         }

@@ -8,7 +8,7 @@ use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus node`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "To list the machines, run `nexus status` or `nexus node list`.")]
+#[command(after_help = "To list the machines, run `nexus status`.")]
 pub struct NodeArgs {
     #[command(subcommand)]
     verb: NodeVerb,

@@ -27,6 +27,9 @@ Setup asks before each change, and is safe to repeat. With --yes, it:
   - lets Claude Code use the everyday tools of nexus without asking
   - opens the web UI, if there is a display and the output is not JSON
 
+Codex asks before it uses a tool that is marked as destructive, such as `stance`.
+Answer in its terminal, or in the Inbox of the web UI.
+
 Examples:
   nexus setup
   nexus setup --dry-run                       show what would change

@@ -160,7 +160,7 @@ struct AddArgs {
     /// Assign it only to agents that work in a folder of this name
     #[arg(long, value_name = "NAME", requires = "criterion")]
     project: Option<String>,
-    /// Assign it only to agents in this room, or to a new agent
+    /// Assign it only to members of this room. If none is free, a worker may start an agent
     #[arg(long, requires = "criterion")]
     room: Option<String>,
     /// Wait for `nexus task confirm` before work begins

@@ -39,7 +39,8 @@ pub(super) struct AddArgs {
     /// The model's context window; a session is compacted before it exceeds this
     #[arg(long, value_name = "TOKENS", value_parser = number)]
     context: Option<u32>,
-    /// Time out after this long without output, or 6 times as long in total [default: 300]
+    /// Time out after this many seconds without output. The total limit is six times this value
+    /// [default: 300]
     #[arg(long, alias = "patience", value_name = "SECONDS", value_parser = number)]
     idle_timeout: Option<u32>,
     #[command(flatten)]

@@ -2,8 +2,8 @@
 
 use nexus_contract::chat::{ReadMessages, SendMessageOutput};
 use nexus_contract::meetings::{
-    Approver, JoinMeetingOutput, ListMeetingsOutput, Meeting, MeetingMember, MeetingStatus,
-    Opinion, Proposal, StanceOutput, StartMeetingOutput,
+    Approver, EndReason, JoinMeetingOutput, ListMeetingsOutput, Meeting, MeetingMember,
+    MeetingStatus, Opinion, Proposal, StanceOutput, StartMeetingOutput,
 };
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
@@ -36,7 +36,7 @@ fn row(meeting: &Meeting) -> Vec<String> {
     let members: Vec<_> = meeting.members.iter().map(member_name).collect();
     vec![
         short_id(&meeting.id).to_owned(),
-        status(meeting.status).to_owned(),
+        status(meeting).to_owned(),
         meeting.topic.clone(),
         meeting.message_count.to_string(),
         members.join(", "),
@@ -58,7 +58,7 @@ pub(super) async fn meeting(
         out.value(&result);
         return Ok(Exit::Done);
     }
-    out.line(&format!("{} ({})", meeting.topic, status(meeting.status)));
+    out.line(&format!("{} ({})", meeting.topic, status(&meeting)));
     out.line(&format!("Id: {}", meeting.id));
     let initiator = name_in(&meeting, &meeting.initiator);
     out.line(&format!("Started: {} by {initiator}", local_text(&meeting.start_time)));
@@ -140,7 +140,7 @@ pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
 pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
     match done.current_proposal_id {
         Some(number) => {
-            out.line(&format!("Posted draft {number}. Its author must endorse it too."));
+            out.line(&format!("Posted draft {number}. You must endorse it too."));
         }
         None => out.line(&done.message),
     }
@@ -161,12 +161,17 @@ pub(super) fn stance(done: StanceOutput, out: &mut Out) {
     }
 }
 
-fn status(status: MeetingStatus) -> &'static str {
-    match status {
+fn status(meeting: &Meeting) -> &'static str {
+    match meeting.status {
         MeetingStatus::Active => "active",
+        MeetingStatus::Closed if is_decided(meeting) => "decided",
         MeetingStatus::Closed => "ended",
         MeetingStatus::Archived => "archived",
     }
+}
+
+fn is_decided(meeting: &Meeting) -> bool {
+    meeting.end_reason == Some(EndReason::Consensus)
 }
 
 fn member_name(member: &MeetingMember) -> &str {

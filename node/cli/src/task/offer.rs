@@ -61,7 +61,9 @@ pub(super) async fn change(
         let machine = worker.machine;
         for Offer { folder, agent, most, free } in worker.offers {
             let asks = if free { ", without asking for approval" } else { "" };
-            out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}."));
+            out.line(&format!(
+                "{machine} starts {agent} for tasks in {folder}, up to {most} at a time{asks}."
+            ));
         }
         if let Some(most) = worker.tokens_a_day {
             let today = if worker.is_over_budget { " Today's budget is used up." } else { "" };

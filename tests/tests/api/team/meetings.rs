@@ -30,6 +30,7 @@ async fn person_and_agent_decide_on_a_draft() {
     assert_has(&anna(&node, &["meeting", "endorse", short, &number]).await, "is decided");
     let shown: Value = anna(&node, &["meeting", "show", &id, "--json"]).await.parse().unwrap();
     assert_eq!(shown["meeting"]["endReason"], "consensus");
+    assert_has(&anna(&node, &["meeting", "show", &id]).await, "Release plan (decided)");
 }
 
 #[tokio::test(flavor = "multi_thread")]
