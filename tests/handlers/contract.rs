@@ -175,6 +175,7 @@ impl<'a> Scenario<'a> {
                         text.clone_from(to);
                     } else if is_of_tasks {
                         text = text.replace(&format!("Task {from} "), &format!("Task {to} "));
+                        text = text.replace(&format!("task {from}."), &format!("task {to}."));
                     }
                 }
                 json!(text)

@@ -10,7 +10,7 @@ use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, request
 /// Counts its starts, and rejects every session id.
 const UNKNOWN: &str = r#"
 echo >> starts
-case "$*" in *--resume*) echo "No conversation found with session ID: x" >&2; exit 1;; esac
+case "$*" in *"resume "*) echo "No conversation found with session ID: x" >&2; exit 1;; esac
 printf '%s\n' "$last" > text
 begin new; say fresh; success
 "#;
