@@ -135,8 +135,8 @@ pub(crate) async fn announce(
 }
 
 impl Core {
-    /// Waits until [`announce`] has founded the cluster. Before that, this node is not a member, and
-    /// its writes would be refused.
+    /// Waits until [`announce`] has founded the cluster. Before that, this node is not a member,
+    /// and its writes would be refused.
     pub(crate) async fn wait_until_founded(&self) {
         let mut applied = self.progress.applied.subscribe();
         let founded = async {

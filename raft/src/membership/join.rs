@@ -15,10 +15,10 @@
 //!    key and `joining` first, then dials; `joining` notes when the secret is about to leave. If
 //!    the node is told to stop before that (`app/signals.rs`), the join is undone
 //!    (`raft/src/start/open.rs` `abandon_join`).
-//! 3. `raft/transport/src/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's chain ends
-//!    in the authority of the code *before* it sends the secret. Then it sends the secret, its
-//!    public key, a proof bound to this connection, its name, and the addresses at which it
-//!    listens.
+//! 3. `raft/transport/src/quic/join.rs` `join` speaks `nexus-join/1`. It checks that the server's
+//!    chain ends in the authority of the code *before* it sends the secret. Then it sends the
+//!    secret, its public key, a proof bound to this connection, its name, and the addresses at
+//!    which it listens.
 //! 4. Any member: `quic/accept.rs` `newcomer` (attempts are counted by source, `quic/rate.rs`) →
 //!    `raft/src/server.rs` `serve_join` → `membership/join.rs` `join_machine`, which asks the
 //!    leader (`Call::Admit`) unless it leads itself.

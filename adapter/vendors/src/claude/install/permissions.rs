@@ -1,8 +1,8 @@
 //! The rules in `permissions.allow` that let a woken Claude Code use nexus without asking.
 //!
 //! Rules name single tools, so that Claude Code keeps asking before the destructive ones, such as
-//! `coding_agents`. The task tools are allowed, and a worker may run a task. The plugin's folder records the rules that nexus added,
-//! and uninstalling removes only those.
+//! `coding_agents`. The task tools are allowed, and a worker may run a task. The plugin's folder
+//! records the rules that nexus added, and uninstalling removes only those.
 
 use std::path::Path;
 
