@@ -65,7 +65,7 @@ pub(super) fn leftovers(tree: &Tree) -> Vec<Finding> {
                     path,
                     number,
                     format!("{FIX_ME} is not for a commit"),
-                    format!("mend it now, or file an issue and write {TO_DO}(#number)"),
+                    format!("fix it now, or file an issue and write {TO_DO}(#number)"),
                 ));
             }
             if has_word(line, TO_DO) && !names_issue(line) {
