@@ -217,7 +217,9 @@ async fn machines_sharing_a_home_never_both_resume_a_session() {
     send(&twin).await.unwrap();
 
     let _ended = twin.nexus(&["agents", "allow", "desk", "read"]).await.success();
-    let listed = get(&desk.node, "/api/coding/sessions?device=all").await["sessions"].take();
+    let mut listed = get(&desk.node, "/api/coding/sessions?device=all").await["sessions"].take();
+    // The list is ordered by time, and the running agent may write between the machines' reads.
+    listed.as_array_mut().unwrap().sort_by_key(|session| session["device"] == "twin");
     assert_eq!(
         [&listed[0]["also_on"], &listed[1]["also_on"]],
         [&json!(["twin"]), &json!(["desk"])]
