@@ -160,5 +160,9 @@ pub const VERSION_TEMPORARY_GRANTS: u32 = 7;
 /// upload has a precondition.
 pub const VERSION_ASSET_NAMES: u32 = 8;
 
+/// The state version that adds replicated repositories, the merge queue, editing tasks, and
+/// reworded notifications.
+pub const VERSION_REPOSITORIES: u32 = 9;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_ASSET_NAMES;
+pub const SUPPORTED: u32 = VERSION_REPOSITORIES;

@@ -105,6 +105,7 @@ fn golden(file: &str, lines: &[String]) -> String {
     let path = std::path::Path::new(&package).join("tests/golden").join(file);
     let seen = lines.join("\n") + "\n";
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, &seen).unwrap();
     }
     let known = std::fs::read_to_string(&path).unwrap();

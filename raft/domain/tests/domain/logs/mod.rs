@@ -14,6 +14,7 @@ pub(crate) mod v5;
 mod v6;
 mod v7;
 mod v8;
+mod v9;
 mod work;
 
 use nexus_domain::Entry;
@@ -33,7 +34,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 12] {
+pub(crate) fn all() -> [Log; 13] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -48,5 +49,6 @@ pub(crate) fn all() -> [Log; 12] {
         Log { prefix: "v6/", entries: v6::log(), shared: 0 },
         Log { prefix: "v7/", entries: v7::log(), shared: 0 },
         Log { prefix: "v8/", entries: v8::log(), shared: 0 },
+        Log { prefix: "v9/", entries: v9::log(), shared: 0 },
     ]
 }

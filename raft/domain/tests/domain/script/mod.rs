@@ -101,6 +101,7 @@ impl goldenscript::Runner for Runner {
             "cluster-6" => self.upgraded(6)?,
             "cluster-7" => self.upgraded(7)?,
             "cluster-8" => self.upgraded(8)?,
+            "cluster-9" => self.upgraded(9)?,
             "team" => self.team()?,
             "hints" => {
                 self.shows_hints = true;
