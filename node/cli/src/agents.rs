@@ -28,7 +28,7 @@ the agents of another one until someone on that machine grants a permission.
 Examples:
   nexus agents                          List agents, permissions and pending approvals
   nexus agents allow laptop steer       Let the machine laptop control this machine's agents
-  nexus agents allow person:anna read   Let anna see them from any machine
+  nexus agents allow person:anna@laptop read
   nexus agents allow ci read,send --folder /srv/shop --for 7d
   nexus agents deny laptop              Revoke the permissions of laptop
   nexus agents audit                    Show the audit log

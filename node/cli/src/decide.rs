@@ -9,13 +9,16 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
+A vote asks the other agents and people who are online. If you opened it, you
+cannot vote, but you can settle it.
+
 Examples:
   nexus decide                     list open and finished votes
   nexus decide open \"Which database?\" sqlite postgres --within 10m
   nexus decide show 3
-  nexus decide vote 3 sqlite
-  nexus decide settle 3 postgres
-  nexus decide reopen 3 \"it does not start on the build machine\"";
+  nexus decide settle 3 postgres   choose the result yourself
+  nexus decide reopen 3 \"it does not start on the build machine\"
+  nexus decide vote 4 yes          answer a vote that someone else opened";
 
 /// Arguments of `nexus decide`.
 #[derive(Debug, clap::Args)]

@@ -18,6 +18,8 @@ itself by multicast DNS. Until another machine has joined, `nexus lan off` undoe
 Without --mine, no machine gets access to the agents of another. On a terminal, nexus asks whether
 the new machine is yours.
 
+A write needs a majority of the voters. nexus chooses which machines are voters.
+
 Examples:
   nexus invite --mine           invite a machine of your own
   nexus invite --voter          invite a machine that is usually online
@@ -35,15 +37,15 @@ pub struct InviteArgs {
     /// so run any command as you. Implies --voter, unless you choose another role
     #[arg(long)]
     mine: bool,
-    /// Count the machine toward the majority that writes need, as soon as it has caught up.
+    /// Let the machine become a voter as soon as it has caught up, instead of after ten minutes.
     /// Clusters of one or two machines have one voter. Larger clusters have three
     #[arg(long, conflicts_with = "learner")]
     voter: bool,
-    /// Keep a copy of the data on the machine, but never count it toward the majority
+    /// Keep a copy of the data on the machine, but never make it a voter
     #[arg(long)]
     learner: bool,
-    /// Choose the role by name. A witness is a small machine that is always on, and only helps to
-    /// form a majority
+    /// Choose the role by name. The role witness is the same as voter, and is meant for a small
+    /// machine that stays on to complete the majority
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["voter", "learner"])]
     role: Option<RoleArg>,
     /// Let the code expire after this time, such as 15m, 2h or 7d

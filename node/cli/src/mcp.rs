@@ -17,8 +17,8 @@ pub struct McpArgs {
     /// directory and the client]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     id: Option<String>,
-    /// The tool set to serve: all, or core for messaging and shared work [default: core in the
-    /// worktree of a task, else tools in settings.json, else all]
+    /// The tool set to serve: all, or core for messages and tasks [default: core in the worktree of
+    /// a task, else the `tools` setting, else all]
     #[arg(long, value_name = "SET", value_parser = value::tools)]
     tools: Option<ToolSet>,
     #[command(flatten)]

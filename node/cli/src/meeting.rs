@@ -18,11 +18,15 @@ use crate::{Exit, Failure, send};
 
 const AFTER_HELP: &str = "\
 A meeting is a chat about one topic. It ends with a decision when all required
-members endorse a draft. Name a meeting by its id or its topic.
+members endorse a draft. Members are required unless they join with --optional,
+and at least two must join before the draft is posted.
+
+Name a meeting by its id or its topic.
 
 Examples:
   nexus meeting start \"Release plan\"
   nexus meeting                        list the active meetings
+  nexus meeting join 000k --as anna    join it as a second member
   nexus meeting say 000k \"can we ship on Friday?\"
   nexus meeting say 000k --draft \"We ship on Friday.\"
   nexus meeting show \"release plan\"    show its members, draft and messages

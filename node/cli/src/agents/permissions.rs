@@ -37,7 +37,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct AllowArgs {
-    /// A machine, person:NAME@MACHINE, person:NAME, or all
+    /// A machine, person:NAME@MACHINE, or all. Avoid plain person:NAME, which any machine can claim
     who: String,
     /// The permissions to grant, separated by commas
     #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
