@@ -59,7 +59,7 @@ enum AgentsVerb {
     /// Revoke the permissions of a machine or person
     #[command(alias = "revoke")]
     Deny(permissions::DenyArgs),
-    /// Show the audit log: use of this machine's agents, and of other agents from here
+    /// Show the audit log: who used this machine's agents, and which remote agents it used
     Audit(audit::AuditArgs),
     /// Answer an agent's approval request or question, on any machine
     Answer(AnswerArgs),
@@ -67,7 +67,7 @@ enum AgentsVerb {
     Search(SearchArgs),
     /// Send Codex's approval requests to the web UI while you are away, even without its app server
     Away(LocalArgs),
-    /// Mark yourself as back at this machine
+    /// Undo `nexus agents away`, so that Codex asks for approval in its terminal
     Back(LocalArgs),
     /// Add a model with an OpenAI-compatible API as an agent (it runs in Codex)
     Add(endpoints::AddArgs),

@@ -17,8 +17,8 @@ use crate::sessions::{read, show};
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-Shows the messages of a session on any machine, and sends each line that you type as a prompt. An
-agent that accepts messages while it works gets the prompt at once, any other after its turn.
+Shows the messages of a session on any machine, and sends each line that you type as a prompt. If
+the agent is working and cannot accept messages, the prompt waits until its turn ends.
 
 Type /stop to stop the current turn. Press Ctrl-D or Ctrl-C to detach: the agent keeps working.
 

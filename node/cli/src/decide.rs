@@ -53,7 +53,8 @@ enum Verb {
         /// Ask only the members of this room or meeting [default: everyone]
         #[arg(long)]
         room: Option<String>,
-        /// Allow this long for voting, and as long again for a person to settle it [default: 5m]
+        /// Limit voting to this time. If there is no result, a person gets the same time to settle
+        /// the vote [default: 5m]
         #[arg(long, value_name = "TIME")]
         within: Option<String>,
         /// Require this percentage of voters to agree [default: 51]
@@ -66,7 +67,7 @@ enum Verb {
         id: u64,
         /// Your choice
         option: String,
-        /// Vote in this round, if the vote was reopened
+        /// The round's number from `nexus decide list`, needed for a reopened vote [default: 1]
         #[arg(long)]
         round: Option<u32>,
     },

@@ -22,7 +22,8 @@ Statuses:
   asleep     sees a message when its machine wakes
   offline    has ended, or its machine is down
 
-An offline agent gets messages when it resumes. Send them to its id, from --all.";
+An offline agent gets messages when it resumes. Address it by its id, which
+`nexus peers --all` shows.";
 
 /// Arguments of `nexus peers`.
 #[derive(Debug, clap::Args)]

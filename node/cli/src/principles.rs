@@ -7,9 +7,9 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-A lesson is something that an approved task has taught. It becomes a principle
-when a second task teaches it, or when you pin it. New agents are shown the
-principles.
+Agents and people record lessons from approved tasks. A lesson becomes a
+principle when it is recorded for a second task, or when you pin it. New agents
+are shown the principles.
 
 Examples:
   nexus principles

@@ -7,8 +7,12 @@ use nexus_node_config::value;
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
 
+const AFTER_HELP: &str = "\
+Project files are the files that agents upload to shared projects. Every machine stores them.";
+
 /// Arguments of `nexus quota`.
 #[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
 pub struct QuotaArgs {
     /// New total size limit for project files, such as 2GiB
     #[arg(value_parser = limit)]

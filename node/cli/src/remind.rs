@@ -11,7 +11,7 @@ use crate::{Exit, Failure};
 const AFTER_HELP: &str = "\
 Examples:
   nexus remind                     list your reminders
-  nexus remind at 15:30 call the printer
+  nexus remind at 15:30 call the bank
   nexus remind codex@shop in 20m look at the build
   nexus remind anna tomorrow 9:00 the release
   nexus remind me friday pay rent  a day without a time means 9:00

@@ -9,6 +9,10 @@ use crate::out::Out;
 use crate::person::{PersonArgs, display_name};
 use crate::{Exit, Failure, LocalArgs, call};
 
+const USAGE: &str = "\
+nexus send [OPTIONS] <TO> [MESSAGE]...
+       nexus send [OPTIONS] --answer <ID> [MESSAGE]...";
+
 const AFTER_HELP: &str = "\
 Examples:
   nexus send codex@shop \"are the tests green?\"
@@ -20,7 +24,7 @@ Examples:
 
 /// Arguments of `nexus send`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, override_usage = USAGE)]
 pub struct SendArgs {
     /// The agent or person, then the message [default message: standard input]
     #[arg(value_name = "TO | MESSAGE", required = true)]

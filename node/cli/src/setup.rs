@@ -24,7 +24,7 @@ const AFTER_HELP: &str = "\
 Setup asks before each change, and is safe to repeat. With --yes, it:
   - starts the node as a service, or in the background if there is no service manager
   - connects every agent that it finds, with all tools unless you have chosen a tool set
-  - lets Claude Code use the everyday tools of nexus without asking
+  - lets Claude Code read shared data, send messages and manage tasks without asking
   - opens the web UI, if there is a display and the output is not JSON
 
 Codex asks before it uses a tool that is marked as destructive, such as `stance`.
@@ -35,7 +35,8 @@ Examples:
   nexus setup --dry-run                       show what would change
   nexus setup --yes --tools core --no-open    for scripts
 
-To undo it, run `nexus uninstall`, and `nexus service uninstall` or `nexus down`.";
+To undo the setup, run `nexus uninstall`. Then stop the node with `nexus down`, or with
+`nexus service uninstall` if it runs as a service.";
 
 const FIRST_STEPS: &str = "
 Try this first:

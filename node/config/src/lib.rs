@@ -43,8 +43,8 @@ const BACKUPS_DEFAULT: u32 = 7;
 /// The command-line flags of `nexus up`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Flags {
-    /// Set or change this machine's name, which gets a number if it is taken [default: the host
-    /// name]
+    /// Set or change this machine's name. If the name is taken, nexus appends a number [default:
+    /// the host name]
     #[arg(long, value_name = "NAME", value_parser = value::node_name)]
     pub name: Option<String>,
     /// Address of the API and the web UI, where port 0 picks a free port [default: 127.0.0.1:5688]
@@ -64,10 +64,10 @@ pub struct Flags {
     /// Do not announce this machine or search for others with multicast DNS
     #[arg(long)]
     pub no_mdns: bool,
-    /// Create a new cluster even if the settings name another
+    /// Create a new cluster even if the settings name a different cluster
     #[arg(long, conflicts_with = "join")]
     pub new: bool,
-    /// Leave the current cluster for --join, and keep its data next to the data folder
+    /// With --join: leave the current cluster first. The old data is kept next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
     /// With a code from `nexus invite --mine`: grant steer to your other machines, which lets them

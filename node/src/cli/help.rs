@@ -69,8 +69,9 @@ const REFERENCE: [(&str, &str); 3] = [
     (
         "Environment",
         "  NEXUS_ROOT      The data folder, unless --data is given. The default is
-                  n2n-nexus in your user data folder. It holds settings.json,
-                  token and, while the node runs, endpoint.json
+                  n2n-nexus in your user data folder (~/.local/share on Linux).
+                  It holds settings.json, token and, while the node runs,
+                  endpoint.json
   NEXUS_ENDPOINT  The URL of another node to use
   NEXUS_TOKEN     The token of that node
   NEXUS_LOG       The log filter, such as info or nexus_raft=debug",

@@ -66,8 +66,8 @@ pub(crate) struct RecoverArgs {
     /// Perform the recovery instead of only describing it
     #[arg(long)]
     yes: bool,
-    /// Discard the last writes that this machine never saw confirmed, although some of them may
-    /// have been acknowledged
+    /// Discard the latest writes that this machine does not know to have reached a majority. This
+    /// can lose acknowledged writes
     #[arg(long = "drop-unconfirmed", alias = "drop-tail")]
     drop_tail: bool,
     #[command(flatten)]

@@ -19,11 +19,12 @@ Prints one line to standard output when the node is ready:
   nexus ready http=http://127.0.0.1:5688 node=NAME cluster=ID
 
 Logs go to standard error. Ctrl-C, SIGTERM or closing the terminal stops the node. It first finishes
-running calls and hands over to another machine, which takes up to about 15 seconds. A second
-signal stops it immediately. With --detach, it keeps running after the terminal closes.
+running calls and hands its role in the cluster to another machine, which takes up to about 15
+seconds. A second signal stops it immediately. With --detach, it keeps running after the terminal
+closes.
 
-Stopping cancels a pending join. The data folder is then unchanged, unless another machine has
-already received the request.
+Stopping the node during --join cancels the join. The data folder stays unchanged, unless the
+cluster has already received the join request.
 
 Examples:
   nexus up                                      start this machine's node
