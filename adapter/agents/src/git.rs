@@ -7,6 +7,7 @@
 //! `add` other than through [`Git::add_all`].
 
 mod capture;
+mod causes;
 mod checkout;
 mod config;
 
