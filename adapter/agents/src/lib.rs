@@ -11,6 +11,7 @@
 //!    a user's folder are deleted only through `preserve`.
 //! 6. [`terminals`]: stops agents that run in a user's terminal.
 //! 7. [`endpoints`]: added models, behind a local relay.
+//! 8. [`repos`]: the replicas of repositories, and the workspaces of their tasks.
 
 pub mod changes;
 pub mod confinement;
@@ -18,6 +19,7 @@ pub mod endpoints;
 mod git;
 mod preserve;
 pub mod programs;
+pub mod repos;
 pub mod runs;
 pub mod sessions;
 pub mod terminals;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use nexus_agents::runs::Runs;
 use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
+use nexus_node_repos::Repos;
 
 use crate::access::audit::AuditLog;
 use crate::approvals::pending::Approvals;
@@ -84,6 +85,8 @@ pub struct Agents {
     pub usage: Arc<Usage>,
     /// Usage reports across machines.
     pub usage_reports: UsageReports,
+    /// The replicated repositories.
+    pub repos: Arc<Repos>,
     runs: Runs,
 }
 
@@ -130,6 +133,7 @@ impl Agents {
             terminals: components.terminals,
             models: components.models,
             usage: components.usage,
+            repos: components.repos,
             runs: components.runs,
         })
     }

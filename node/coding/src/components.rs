@@ -7,6 +7,7 @@ use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
+use nexus_node_repos::Repos;
 
 use crate::access::audit::AuditLog;
 use crate::access::control::AccessControl;
@@ -44,6 +45,7 @@ pub(crate) struct Components {
     pub(crate) approvals: Arc<Approvals>,
     pub(crate) models: Arc<Models>,
     pub(crate) usage: Arc<Usage>,
+    pub(crate) repos: Arc<Repos>,
 }
 
 impl Components {
@@ -93,6 +95,7 @@ impl Components {
             approvals,
             models,
             usage,
+            repos: Repos::new(context),
         }
     }
 }

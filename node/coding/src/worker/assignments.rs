@@ -12,7 +12,6 @@ use nexus_domain::{Actor, Command, Event, Fault, Read, people};
 use nexus_node_core::Context;
 use nexus_raft::{Cluster, Hint, ProposeError, Request};
 use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 
 use crate::components::Components;
 use crate::usage::Usage;
@@ -131,14 +130,7 @@ pub(crate) async fn wait_for_event(
     hints: &mut Receiver<Hint>,
     is_relevant: impl Fn(&Event) -> bool,
 ) {
-    loop {
-        match hints.recv().await {
-            Ok(Hint::Applied { events, .. }) if !events.iter().any(&is_relevant) => {}
-            Ok(_) | Err(RecvError::Lagged(_)) => break,
-            // The node is stopping, and will cancel this future.
-            Err(RecvError::Closed) => std::future::pending().await,
-        }
-    }
+    nexus_node_repos::wait_for_event(hints, is_relevant).await;
     tokio::time::sleep(POLL_INTERVAL).await;
     *hints = hints.resubscribe();
 }

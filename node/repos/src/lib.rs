@@ -1,0 +1,17 @@
+//! Replicated git repositories.
+//!
+//! The log holds each repository's refs, which move by compare-and-set. It never holds objects:
+//! each holder keeps them in a bare repository, its replica, and pulls packs from other holders.
+//!
+//! [`Repos`] only wires the components together. Start with `Replicas`, which moves objects between
+//! machines and makes the replicas follow the log.
+//!
+//! Layers: repos → queue, registry → origins → checks → replicas → log → error.
+
+mod error;
+mod log;
+mod repos;
+
+pub use error::{RepoError, blocking};
+pub use log::{propose, repository, wait_for_event};
+pub use repos::Repos;

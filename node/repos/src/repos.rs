@@ -1,0 +1,45 @@
+//! Wiring: builds the components of this crate, and runs their background jobs.
+
+use std::sync::Arc;
+
+use nexus_node_core::Context;
+use tokio_util::sync::CancellationToken;
+
+use crate::{Checks, MergeQueue, Origins, Registry, Replicas};
+
+/// The components for repositories that other crates call.
+#[derive(Debug)]
+pub struct Repos {
+    /// This machine's replicas, and transfers between machines.
+    pub replicas: Arc<Replicas>,
+    /// Runs a repository's setup and check commands.
+    pub checks: Arc<Checks>,
+    /// Follows each repository's origin, and pushes to it.
+    pub origins: Arc<Origins>,
+    /// Lands accepted tasks.
+    pub queue: Arc<MergeQueue>,
+    /// Adds, lists and removes repositories, and accepts pushes.
+    pub registry: Arc<Registry>,
+}
+
+impl Repos {
+    /// Builds the components. No git runs until a repository needs it.
+    pub fn new(context: &Context) -> Arc<Self> {
+        let replicas = Replicas::new(context);
+        let checks = Checks::new(context, &replicas);
+        let origins = Origins::new(context, &replicas, &checks);
+        let queue = MergeQueue::new(context, &replicas, &checks, &origins);
+        let registry = Registry::new(context, &replicas);
+        Arc::new(Self { replicas, checks, origins, queue, registry })
+    }
+
+    /// Runs the background jobs until the token is cancelled.
+    pub async fn run(self: Arc<Self>, token: CancellationToken) {
+        let jobs = futures::future::join3(
+            Box::pin(self.replicas.run()),
+            Box::pin(self.origins.run()),
+            Box::pin(self.queue.run()),
+        );
+        token.run_until_cancelled(jobs).await;
+    }
+}
