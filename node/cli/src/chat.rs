@@ -6,11 +6,12 @@ use nexus_contract::chat::{
     GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
 use nexus_contract::rooms::{Action, Rooms, RoomsInput};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 
 use crate::meeting::lookup;
 use crate::out::Out;
-use crate::person::{PersonArgs, display_name};
+use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, call, send, words};
 
 const AFTER_HELP: &str = "\
@@ -121,7 +122,7 @@ pub(crate) fn show_messages(messages: &[Message], out: &mut Out) {
         out.line("No messages yet.");
     }
     for message in messages {
-        let name = display_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
+        let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
         out.line(&format!("{name}, {}", local_text(&message.timestamp)));
         message.text.lines().for_each(|line| out.line(&format!("  {line}")));
     }

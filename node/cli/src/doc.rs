@@ -12,12 +12,13 @@ use nexus_contract::documents::{
     ListGlobalDocsInput, SyncGlobalDoc, SyncGlobalDocInput,
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time::{self, local_text};
 use serde_json::{Map, Value, json};
 
 use crate::out::Out;
 use crate::peers::Names;
-use crate::person::{CallerArgs, display_name};
+use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
 
 const AFTER_HELP: &str = "\
@@ -179,7 +180,7 @@ async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Ex
         .call::<SyncGlobalDoc>(&input, out, |written, out| {
             out.line(&done);
             if let Some(old) = written.replaced {
-                let (by, at) = (display_name(&old.updated_by, ""), local_text(&old.last_updated));
+                let (by, at) = (shown_name(&old.updated_by, ""), local_text(&old.last_updated));
                 out.warning(&format!("this replaced the text that {by} wrote at {at}"));
             }
         })

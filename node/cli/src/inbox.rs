@@ -7,12 +7,13 @@ use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ErrorCode, limits};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use serde_json::json;
 
 use crate::meeting::lookup::short_id;
 use crate::out::Out;
-use crate::person::{PersonArgs, display_name};
+use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, agents, call, percent_encoded};
 
 /// Arguments of `nexus inbox`.
@@ -116,7 +117,7 @@ fn show_task(task: &Task, out: &mut Out) {
 }
 
 fn show(message: &DirectMessage, out: &mut Out) {
-    let from = display_name(&message.from.id, &message.from.name);
+    let from = shown_name(&message.from.id, &message.from.name);
     let wants = if message.expects_reply { ", expects a reply" } else { "" };
     let at = local_text(&message.created_at);
     out.line(&format!("{from}, {at} ({}{wants})", message.message_id));

@@ -6,12 +6,12 @@ use std::path::Path;
 use nexus_adapter::LocalNode;
 use nexus_contract::conversations::{PeersOutput, Profile, Status};
 use nexus_contract::http::PATH_PEERS;
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
 use crate::out::{Out, time_cell};
-use crate::person::display_name;
 use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
@@ -91,7 +91,7 @@ impl Names {
 
     /// Returns the name to show for an id.
     pub(crate) fn of<'a>(&'a self, id: &'a str) -> &'a str {
-        display_name(id, self.0.get(id).map_or("", String::as_str))
+        shown_name(id, self.0.get(id).map_or("", String::as_str))
     }
 }
 

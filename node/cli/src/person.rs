@@ -9,23 +9,6 @@ use serde_json::{Map, Value};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, call};
 
-/// The sender of the messages that nexus itself writes.
-const SYSTEM_ID: &str = "n2n-nexus";
-
-/// Returns the name to show for an agent or a person. `name` is empty if it is not known. A
-/// sender that calls itself "nexus" is shown by its id, so that it cannot pass as the cluster.
-pub(crate) fn display_name<'a>(id: &'a str, name: &'a str) -> &'a str {
-    if id == SYSTEM_ID {
-        "nexus"
-    } else if name.eq_ignore_ascii_case("nexus") {
-        id
-    } else if name.is_empty() {
-        id.strip_prefix(PERSON).unwrap_or(id)
-    } else {
-        name
-    }
-}
-
 /// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PersonArgs {
@@ -102,17 +85,5 @@ impl CallerArgs {
             call::show_marks(&result, out);
         }
         Ok(Exit::Done)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_cluster_is_shown_as_nexus() {
-        assert_eq!(display_name(SYSTEM_ID, ""), "nexus");
-        assert_eq!(display_name("codex:1", "Nexus"), "codex:1");
-        assert_eq!(display_name("codex:1", "codex@shop"), "codex@shop");
     }
 }

@@ -4,9 +4,10 @@ use std::io::{IsTerminal as _, Read as _};
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
+use nexus_node_format::names::shown_name;
 
 use crate::out::Out;
-use crate::person::{PersonArgs, display_name};
+use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, call};
 
 const USAGE: &str = "\
@@ -71,7 +72,7 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 fn describe(sent: &SentOutput) -> String {
-    let to = display_name(&sent.to.id, &sent.to.name);
+    let to = shown_name(&sent.to.id, &sent.to.name);
     if sent.state == Receipt::Queued {
         format!("Queued for {to}. It arrives {}.", sent.delivery)
     } else if sent.to.id.starts_with(PERSON) {

@@ -312,30 +312,9 @@ pub fn display_name(context: &Context, id: &str) -> String {
     context.cluster.read_local(|view| name_of(view, id)).unwrap_or_else(|_error| id.to_owned())
 }
 
-/// Returns the name under which people and models see a sender: "nexus" for the cluster itself,
-/// else `name`. A sender that has no name, or calls itself "nexus", is shown by its id.
-pub fn shown_name<'a>(id: &'a str, name: &'a str) -> &'a str {
-    const PRODUCT: &str = "nexus";
-    if id == CLUSTER {
-        PRODUCT
-    } else if name.is_empty() || name.eq_ignore_ascii_case(PRODUCT) {
-        id
-    } else {
-        name
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_cluster_is_shown_as_nexus() {
-        assert_eq!(shown_name(CLUSTER, CLUSTER), "nexus");
-        assert_eq!(shown_name("codex:1", "Nexus"), "codex:1");
-        assert_eq!(shown_name("codex:1", ""), "codex:1");
-        assert_eq!(shown_name("codex:1", "codex@shop"), "codex@shop");
-    }
 
     /// A fake with one bound tool use, which records the instances that had a conversation.
     #[derive(Debug, Default)]

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
 use nexus_contract::mail::Receipt;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_core::caller::shown_name;
+use nexus_node_format::names::shown_name;
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 

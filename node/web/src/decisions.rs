@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::decisions::{Decide, DecideInput, Decision, State};
-use nexus_node_core::caller::shown_name;
+use nexus_node_format::names::shown_name;
 
 use crate::address::Form;
 use crate::layout::View;

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::Participant;
 use nexus_contract::conversations::Status;
-use nexus_node_core::caller::shown_name;
+use nexus_node_format::names::shown_name;
 
 use crate::address::link;
 

@@ -6,12 +6,13 @@ use nexus_contract::meetings::{
     MeetingStatus, Opinion, Proposal, StanceOutput, StartMeetingOutput,
 };
 use nexus_node_format::join_names;
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use serde_json::json;
 
 use super::lookup::{self, is_full_id, short_id};
 use crate::out::Out;
-use crate::person::{CallerArgs, display_name};
+use crate::person::CallerArgs;
 use crate::{Exit, Failure, call, chat};
 
 const TOO_FEW_MEMBERS: &str = "a decision needs two required members: ask an agent or a person to \
@@ -175,7 +176,7 @@ fn is_decided(meeting: &Meeting) -> bool {
 }
 
 fn member_name(member: &MeetingMember) -> &str {
-    display_name(&member.id, member.name.as_deref().unwrap_or_default())
+    shown_name(&member.id, member.name.as_deref().unwrap_or_default())
 }
 
 fn member_with_role(member: &MeetingMember) -> String {
@@ -186,5 +187,5 @@ fn member_with_role(member: &MeetingMember) -> String {
 /// Returns the name for an id, which the meeting knows only for its members.
 fn name_in<'a>(meeting: &'a Meeting, id: &'a str) -> &'a str {
     let member = meeting.members.iter().find(|member| member.id == id);
-    member.map_or_else(|| display_name(id, ""), member_name)
+    member.map_or_else(|| shown_name(id, ""), member_name)
 }

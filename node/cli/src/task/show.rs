@@ -2,11 +2,11 @@
 
 use nexus_contract::board::{Action, BoardOutput, Stage};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::step_text;
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
-use crate::person::display_name;
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
     table(&found.tasks, out);
@@ -90,7 +90,7 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     out.line(&task.display_title());
     out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
-        let by = display_name(&step.by.id, &step.by.name);
+        let by = shown_name(&step.by.id, &step.by.name);
         format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
     });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));

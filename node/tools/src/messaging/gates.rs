@@ -6,8 +6,8 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::{self, Gate, Held};
 use nexus_domain::{Reply, chat, tally};
-use nexus_node_core::caller::shown_name;
 use nexus_node_core::{Context, errors};
+use nexus_node_format::names::shown_name;
 use nexus_raft::Committed;
 
 use super::chat::{APPLY_WAIT_MAX, room_of};

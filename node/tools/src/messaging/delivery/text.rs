@@ -7,8 +7,8 @@ use nexus_domain::command::meetings::Opinion;
 use nexus_domain::mail::Heading;
 use nexus_domain::meetings::{Ending, News as MeetingNews, Stance};
 use nexus_domain::notices::{Fact, Notice};
-use nexus_node_core::caller::shown_name;
 use nexus_node_core::outbox::QueuedMessage;
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 
 use super::news::{LISTED_MAX, News};
