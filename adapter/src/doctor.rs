@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nexus_rt::{Clock as _, SystemClock};
 use nexus_vendors::VendorRef;
-use nexus_vendors::install::{self, Setup};
+use nexus_vendors::install::{self, Problem, ProblemKind, Setup};
 use serde_json::json;
 
 /// Timeout for the MCP server's first answer, about that of real clients.
@@ -36,22 +36,30 @@ pub struct Finding {
     pub text: String,
     /// The command or action that fixes the problem.
     pub fix: Option<String>,
+    /// The kind of problem, if the agent's installer has found it.
+    pub kind: Option<ProblemKind>,
 }
 
 impl Finding {
     /// Returns a finding without a problem.
     pub fn good(text: impl Into<String>) -> Self {
-        Self { severity: Severity::Good, text: text.into(), fix: None }
+        Self { severity: Severity::Good, text: text.into(), fix: None, kind: None }
     }
 
     /// Returns a warning.
     pub fn warning(text: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { severity: Severity::Warning, text: text.into(), fix: Some(fix.into()) }
+        Self { severity: Severity::Warning, text: text.into(), fix: Some(fix.into()), kind: None }
     }
 
     /// Returns a failure.
     pub fn bad(text: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { severity: Severity::Bad, text: text.into(), fix: Some(fix.into()) }
+        Self { severity: Severity::Bad, text: text.into(), fix: Some(fix.into()), kind: None }
+    }
+}
+
+impl From<Problem> for Finding {
+    fn from(problem: Problem) -> Self {
+        Self { kind: Some(problem.kind), ..Self::bad(problem.text, problem.fix) }
     }
 }
 
@@ -72,8 +80,7 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
         found.push(Finding::good(format!("{title} is connected to nexus in {}", folder.display())));
         found.push(server(title, setup));
     }
-    let problems = client.installer().diagnose(folder, &setup.home).into_iter();
-    found.extend(problems.map(|problem| Finding::bad(problem.text, problem.fix)));
+    found.extend(client.installer().diagnose(folder, &setup.home).into_iter().map(Finding::from));
     found
 }
 
@@ -168,6 +175,7 @@ mod tests {
             step.apply().unwrap();
         }
         let found = client(codex, &folder, &setup);
-        assert!(found.iter().any(|finding| finding.text.contains("trusted")), "{found:?}");
+        let untrusted = found.iter().find(|it| it.kind == Some(ProblemKind::UntrustedHooks));
+        assert!(untrusted.is_some_and(|finding| finding.text.contains("trusted")), "{found:?}");
     }
 }

@@ -111,10 +111,21 @@ impl Layout {
 /// A problem in an agent's setup that the user has to fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
+    /// The kind.
+    pub kind: ProblemKind,
     /// The description.
     pub text: String,
     /// The fix.
     pub fix: &'static str,
+}
+
+/// The kind of a [`Problem`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProblemKind {
+    /// The agent runs the hooks only after its user has trusted them.
+    UntrustedHooks,
+    /// Another program gives the agent a second MCP server of nexus.
+    ConflictingServer,
 }
 
 /// The settings that are the same for all agents.

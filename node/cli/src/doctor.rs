@@ -12,7 +12,7 @@ use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
 use nexus_node_config::VERSION;
-use nexus_vendors::install::{self, Setup};
+use nexus_vendors::install::{self, ProblemKind, Setup};
 use serde_json::{Value, json};
 
 use crate::install::options::agent_parser;
@@ -20,8 +20,6 @@ use crate::install::{environment, without_discover};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, kill_hint};
 
-/// Identifies the fix for untrusted hooks, which every first setup with Codex leaves to the user.
-const TRUST_FIX: &str = "Trust all and continue";
 /// The width of a finding's label, with the space after it.
 const LABEL_WIDTH: usize = 9;
 
@@ -79,9 +77,10 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         let peers = peers.map(|output| output.peers).unwrap_or_default();
         found.extend(clients::conversations(&status, &peers, &setup));
     }
-    let (next_steps, found): (Vec<Finding>, Vec<Finding>) = found.into_iter().partition(|it| {
-        args.after_setup && it.fix.as_ref().is_some_and(|fix| fix.contains(TRUST_FIX))
-    });
+    // Every first setup with Codex leaves trusting the hooks to the user.
+    let (next_steps, found): (Vec<Finding>, Vec<Finding>) = found
+        .into_iter()
+        .partition(|it| args.after_setup && it.kind == Some(ProblemKind::UntrustedHooks));
     show(&found, out);
     for fix in next_steps.into_iter().filter_map(|finding| finding.fix) {
         out.paragraph(&format!("{:<LABEL_WIDTH$}{fix}", "next"), LABEL_WIDTH);
@@ -116,7 +115,12 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     if view.members.iter().all(|member| member.name != view.node) && !view.members.is_empty() {
         // The other members are irrelevant to this node now.
         let why = view.warnings.into_iter();
-        found.extend(why.map(|text| Finding { severity: Severity::Bad, text, fix: None }));
+        found.extend(why.map(|text| Finding {
+            severity: Severity::Bad,
+            text,
+            fix: None,
+            kind: None,
+        }));
         return found;
     }
     // An isolated leader may not know yet that it has no followers.
@@ -153,7 +157,12 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     }
     found.extend(clocks::check(&view));
     let warnings = view.warnings.into_iter();
-    found.extend(warnings.map(|text| Finding { severity: Severity::Warning, text, fix: None }));
+    found.extend(warnings.map(|text| Finding {
+        severity: Severity::Warning,
+        text,
+        fix: None,
+        kind: None,
+    }));
     found
 }
 

@@ -17,7 +17,8 @@ use crate::install::files::{self, EditError, Entries, Scope};
 use crate::install::hooks::{self, Hook, HookEntries};
 use crate::install::servers::{self, JsonServer, Server};
 use crate::install::{
-    InstallError, Installer, Layout, Plan, Problem, Setup, UserServers, folder, json, skill,
+    InstallError, Installer, Layout, Plan, Problem, ProblemKind, Setup, UserServers, folder, json,
+    skill,
 };
 use permissions::SettingsEntries;
 
@@ -113,6 +114,7 @@ impl Installer for ClaudeInstaller {
             settings.pointer("/mcpServers/n2n-nexus").is_some()
         };
         let problem = |file: PathBuf| Problem {
+            kind: ProblemKind::ConflictingServer,
             text: format!(
                 "the MCP server n2n-nexus in {} breaks direct messages in the Code tabs of the \
                  Claude desktop app",

@@ -14,7 +14,9 @@ use std::path::{Path, PathBuf};
 
 use crate::install::hooks::{self, Hook, HookEntries};
 use crate::install::servers::Server;
-use crate::install::{InstallError, Installer, Layout, Plan, Problem, Setup, files, folder, skill};
+use crate::install::{
+    InstallError, Installer, Layout, Plan, Problem, ProblemKind, Setup, files, folder, skill,
+};
 use config::TomlServer;
 
 const HOOKS_FILE: &str = "hooks.json";
@@ -96,6 +98,7 @@ impl Installer for CodexInstaller {
     /// Codex runs a hook only after its user has trusted it.
     fn diagnose(&self, folder: &Path, _home: &Path) -> Vec<Problem> {
         let problem = |count| Problem {
+            kind: ProblemKind::UntrustedHooks,
             text: format!(
                 "Codex runs {count} of the hooks of nexus only after you have trusted them. Until \
                  then, its agents are not notified of messages"
