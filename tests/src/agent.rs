@@ -63,8 +63,8 @@ case "$told" in
     for _ in 1 2; do echo "{\"type\":\"assistant\",$use,$same}"; done
     ;;
   ask*)
-    wish='"subtype":"can_use_tool","tool_name":"Bash","input":{"command":"make"}'
-    echo "{\"type\":\"control_request\",\"request_id\":\"r\",\"request\":{$wish}}"
+    request='"subtype":"can_use_tool","tool_name":"Bash","input":{"command":"make"}'
+    echo "{\"type\":\"control_request\",\"request_id\":\"r\",\"request\":{$request}}"
     read -r answer
     case "$answer" in *'"behavior":"allow"'*) told="$told, allowed" ;; esac
     ;;

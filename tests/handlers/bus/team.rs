@@ -117,9 +117,9 @@ async fn agents_vote_in_their_round_and_are_reminded() {
 
     let bob = bus.connect("bob", "team").await;
     for (prompt, ok) in [(" ", false), ("look at the build", true)] {
-        let wish = json!({"kind": "reminder", "room": "team", "agent": "bob",
+        let reminder = json!({"kind": "reminder", "room": "team", "agent": "bob",
             "prompt": prompt, "at": 1});
-        let request = ann.envelope("request", "web-gateway", wish);
+        let request = ann.envelope("request", "web-gateway", reminder);
         for _ in 0..2 {
             ok_body(bus.send(&request).await);
         }

@@ -86,7 +86,7 @@ fn details(input: &Value) -> Markup {
         } @else {
             @for (name, text) in fields(input) {
                 p.quiet { bdi { (name) } }
-                pre.wish.whole dir="ltr" {
+                pre.code-block.whole dir="ltr" {
                     @if name.rsplit('.').next() == Some("diff") { (coloured(&text)) }
                     @else { (text) }
                 }

@@ -57,7 +57,7 @@ fn submission(evidence: &Evidence) -> Markup {
             @if !evidence.output.is_empty() { (ui::user_text(&evidence.output)) }
             p { @for file in &evidence.files { code { (file) } " " } }
             @if !evidence.diff.is_empty() {
-                pre.wish tabindex="0" {
+                pre.code-block tabindex="0" {
                     @for line in evidence.diff.split_inclusive('\n') {
                         @if line.starts_with('+') { ins { (line) } }
                         @else if line.starts_with('-') { del { (line) } }

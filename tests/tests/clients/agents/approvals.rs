@@ -13,7 +13,7 @@ use crate::agents::terminal_client::{
 
 /// Waits until a machine lists an approval for this tool.
 pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
-    wait::until(&format!("a wish for {tool}"), CLIENT_TIMEOUT, async || {
+    wait::until(&format!("an approval request for {tool}"), CLIENT_TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
         let found = list["approvals"].as_array().cloned().unwrap_or_default();
         found.into_iter().find(|approval| approval["tool"] == tool).ok_or(list)
@@ -23,7 +23,7 @@ pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
 
 /// Waits until no approvals are pending.
 async fn settled(node: &Node) {
-    wait::until("no open wishes", TIMEOUT, async || {
+    wait::until("no pending approvals", TIMEOUT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
         if list["approvals"] == json!([]) { Ok(()) } else { Err(list) }
     })
