@@ -314,7 +314,7 @@ mod tests {
           `nexus agents allow laptop steer` on that machine grants the permission
         unknown_outcome: no answer came in time;
           retry with request id r-1, so that it takes effect only once, or check whether it was done
-        no_quorum: no majority of the voters answers (request id r-2);
+        no_quorum: no majority of the machines is reachable (request id r-2);
           retry after 2s
         conflict: desk runs an older nexus;
           run `nexus upgrade` on desk

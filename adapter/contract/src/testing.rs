@@ -304,7 +304,7 @@ pub fn sample_errors() -> [ApiError; 8] {
         ApiError::new(ErrorCode::UnknownOutcome, "no answer came in time")
             .with_hint(Hint::Repeat { request_id: "r-1".to_owned() })
             .with_request_id("r-1"),
-        ApiError::new(ErrorCode::NoQuorum, "no majority of the voters answers")
+        ApiError::new(ErrorCode::NoQuorum, "no majority of the machines is reachable")
             .with_retry_after(2)
             .with_request_id("r-2"),
         ApiError::because(Reason::NotSupported, "desk runs an older nexus")

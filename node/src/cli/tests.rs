@@ -213,7 +213,7 @@ fn errors_are_rendered_with_commands_and_flags() {
     hint: on that machine, run `nexus agents allow laptop steer`
     error: no answer came in time (unknown_outcome)
     hint: check whether it was done before you run the command again
-    error: no majority of the voters answers (no_quorum)
+    error: no majority of the machines is reachable (no_quorum)
     error: desk runs an older nexus (conflict)
     hint: run `nexus upgrade` on desk
     error: Rate limit exceeded: retry after 3s (rate_limited)
@@ -234,7 +234,7 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
     hint: `nexus agents allow laptop steer` on that machine grants the permission
     error: no answer came in time (unknown_outcome)
     hint: call again with --request-id r-1: it takes effect only once
-    error: no majority of the voters answers (no_quorum)
+    error: no majority of the machines is reachable (no_quorum)
     hint: call again with --request-id r-2: it takes effect only once
     error: desk runs an older nexus (conflict)
     hint: run `nexus upgrade` on desk

@@ -128,7 +128,7 @@ mod tests {
           <p class="quiet">On that machine, open Agents and allow laptop to steer.</p>
         <p class="bad">No answer came in time</p>
           <p class="quiet">Check whether it was done before you try again.</p>
-        <p class="bad">No majority of the voters answers</p>
+        <p class="bad">No majority of the machines is reachable</p>
         <p class="bad">Desk runs an older nexus</p>
           <p class="quiet">Run <code>nexus upgrade</code> on desk.
             <a href="/machines">All machines</a></p>
