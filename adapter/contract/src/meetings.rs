@@ -548,7 +548,9 @@ impl Tool for Stance {
     const TITLE: &'static str = "Take Stance";
     const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft passes once its \
         author and all required approvers endorse it.";
-    const HINTS: Hints = Hints::REPLACES;
+    // Like a vote, a stance changes only the caller's own answer. Clients ask their user before a
+    // destructive tool, which would stall the meeting.
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = StanceInput;
     type Output = StanceOutput;

@@ -121,7 +121,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
         ("reopen_meeting", "Reopen Meeting", REPLACES, false),
         ("join_meeting", "Join Meeting", ADDS_ONCE, false),
         ("leave_meeting", "Leave Meeting", REPLACES, false),
-        ("stance", "Take Stance", REPLACES, true),
+        ("stance", "Take Stance", ADDS, true),
         ("create_task", "Create Task", ADDS, false),
         ("get_task", "Get Task", READS, true),
         ("list_tasks", "List Tasks", READS, true),
@@ -166,8 +166,8 @@ fn catalog_matches_the_table_of_tools() {
     assert_eq!(whole, TABLE);
     let count = |is: fn(&[bool; 3]) -> bool| whole.iter().filter(|(_, _, h, _)| is(h)).count();
     assert_eq!(count(|hints| hints[0]), 12, "tools that only read");
-    assert_eq!(count(|hints| !hints[0] && !hints[1]), 14, "tools that only add");
-    assert_eq!(count(|hints| hints[1]), 17, "tools that replace or remove");
+    assert_eq!(count(|hints| !hints[0] && !hints[1]), 15, "tools that only add");
+    assert_eq!(count(|hints| hints[1]), 16, "tools that replace or remove");
     assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 15);
 }
 

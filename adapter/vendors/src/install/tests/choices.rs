@@ -66,6 +66,7 @@ fn allowed_tools_are_added_once_and_uninstall_restores_the_file() {
         let text = home.read(SETTINGS);
         assert_eq!(text.matches(&format!("\"{SEND}\"")).count(), 1, "{text}");
         assert!(text.contains("__listen\"") && !text.contains("coding_agents"), "{text}");
+        assert!(text.contains("__stance\"") && !text.contains("end_meeting"), "{text}");
         if text.contains("// mine") {
             assert!(text.starts_with('\u{feff}') && !text.replace("\r\n", "").contains('\n'));
         }
