@@ -90,7 +90,11 @@ pub(super) fn allow(
     ours.retain(|rule| !new.contains(rule));
     ours.extend(new.iter().cloned());
     let record = files::write(plugin.join(RECORD), &format!("{:#}\n", Value::from(ours.clone())))?;
-    let what = format!("add {} tools of nexus to permissions.allow", new.len());
+    // A tool has one rule for each server.
+    let is_new = |name: &str| new.iter().any(|rule| rule.rsplit("__").next() == Some(name));
+    let allowed = ToolSet::All.tools().filter(|tool| is_new(tool.name)).count();
+    let all = ToolSet::All.tools().count();
+    let what = format!("add {allowed} of the {all} tools of nexus to permissions.allow");
     let manual_fix = format!("add these to permissions.allow: {}", Value::from(new.clone()));
     let change = files::put(settings, &SettingsEntries { ours, new })?;
     // The record comes last, so that it never names a rule that nexus did not write.
