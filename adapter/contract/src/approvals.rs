@@ -81,6 +81,9 @@ pub struct ApprovalView {
     pub agent: String,
     /// The session.
     pub session_id: String,
+    /// The name under which the agent can be messaged, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The tool that needs approval.
     pub tool: String,
     /// The time of the request.

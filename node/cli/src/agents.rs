@@ -12,7 +12,7 @@ use nexus_contract::approvals::{
 use nexus_contract::coding::{PATH_SEARCH, SearchResult};
 use nexus_contract::http::Done;
 use nexus_contract::rights::{GrantList, PATH_GRANTS};
-use nexus_node_format::approval::{UNAVAILABLE, fields, one_line};
+use nexus_node_format::approval::{UNAVAILABLE, fields, one_line, requester, tool};
 use nexus_node_format::time::local_text;
 use serde_json::{Value, json};
 
@@ -171,12 +171,11 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Prints a pending approval, and the command that answers it.
 pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
-    let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
     let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
-    out.line(&format!("{agent} on {device} asks to use {tool}{folder}:"));
-    let is_question = tool == QUESTION_TOOL && !approval.input.is_null();
-    let text = if is_question { questions(&approval.input) } else { details(&approval.input) };
+    out.line(&format!("{} asks to use {}{folder}:", requester(approval), tool(approval)));
+    let is_question = approval.tool == QUESTION_TOOL && !approval.input.is_null();
+    let text = if is_question { questions(&approval.input) } else { details(approval) };
     text.lines().for_each(|line| out.line(&format!("  {line}")));
     let how = match list(&approval.input, "questions").len() {
         0 => "yes|no".to_owned(),
@@ -185,14 +184,14 @@ pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
     out.hint(&format!("nexus agents answer {} {how}", approval.id));
 }
 
-/// Returns every field of a tool's input. Continuation lines are marked, so that a value cannot
+/// Returns the fields of a tool's input. Continuation lines are marked, so that a value cannot
 /// imitate another field.
-fn details(input: &Value) -> String {
-    if input.is_null() {
+fn details(approval: &ApprovalView) -> String {
+    if approval.input.is_null() {
         return UNAVAILABLE.to_owned();
     }
     let line = |(name, text): (String, String)| format!("{name}: {}", text.replace('\n', "\n  | "));
-    fields(input).into_iter().map(line).collect::<Vec<_>>().join("\n")
+    fields(approval).into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the questions with their options.

@@ -8,10 +8,11 @@ use nexus_contract::approvals::{AnswerRequest, ApprovalView};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::Command;
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
+use nexus_domain::conversations::caller_row;
 use nexus_domain::events::{self, EventRow};
+use nexus_domain::{Command, Fault, Read};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, errors};
@@ -92,7 +93,7 @@ impl Approver {
             let mut found = Vec::new();
             for approval in agents::waiting(view)? {
                 if agents::level(view, approval.node, own, person)? == Some(Level::Steer) {
-                    found.push(approval_view(&approval, machines.name(approval.node)));
+                    found.push(approval_view(view, &approval, machines.name(approval.node))?);
                 }
             }
             Ok(found)
@@ -173,15 +174,21 @@ impl Approver {
     }
 }
 
-fn approval_view(approval: &Approval, device: String) -> ApprovalView {
-    ApprovalView {
+fn approval_view(
+    state: &impl Read,
+    approval: &Approval,
+    device: String,
+) -> Result<ApprovalView, Fault> {
+    let caller = caller_row(state, &format!("{}:{}", approval.agent, approval.session))?;
+    Ok(ApprovalView {
         id: approval.id.clone(),
         device,
         agent: approval.agent.clone(),
         session_id: approval.session.clone(),
+        name: caller.map(|caller| caller.name).filter(|name| !name.is_empty()),
         tool: approval.tool.clone(),
         asked_at: time::text(approval.asked_at),
         workspace: String::new(),
         input: Value::Null,
-    }
+    })
 }

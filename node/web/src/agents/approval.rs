@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
 use nexus_contract::browsers::PERSON;
-use nexus_node_format::approval::{UNAVAILABLE, fields, one_line};
+use nexus_node_format::approval::{UNAVAILABLE, fields, one_line, requester, tool};
 use nexus_node_format::time;
 use serde_json::{Map, Value};
 
@@ -25,9 +25,9 @@ pub(crate) fn approval_card(approval: &ApprovalView) -> Markup {
     html! {
         form.card method="post" action="/agents" id=(format!("approval-{}", approval.id)) {
             p {
-                a href=(link(&["agents", &target])) { (approval.agent) " on " (approval.device) }
+                a href=(link(&["agents", &target])) { bdi { (requester(approval)) } }
                 @if is_question { " asks" }
-                @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
+                @else { " wants to use " b { bdi { (tool(approval)) } } }
                 @if !approval.workspace.is_empty() {
                     ", in " code { (one_line(&approval.workspace)) }
                 }
@@ -42,7 +42,7 @@ pub(crate) fn approval_card(approval: &ApprovalView) -> Markup {
                     button name="do" value="deny" { "Refuse to answer" }
                 }
             } @else {
-                (details(&approval.input))
+                (details(approval))
                 div.row {
                     button.main name="do" value="allow" disabled[approval.input.is_null()] {
                         "Allow"
@@ -78,13 +78,13 @@ pub(crate) fn resolved_approvals(visit: &Visit<'_>) -> Result<Markup, ApiError> 
     })
 }
 
-/// Shows every field of a tool's input.
-fn details(input: &Value) -> Markup {
+/// Shows the fields of a tool's input.
+fn details(approval: &ApprovalView) -> Markup {
     html! {
-        @if input.is_null() {
+        @if approval.input.is_null() {
             p.quiet { (UNAVAILABLE) }
         } @else {
-            @for (name, text) in fields(input) {
+            @for (name, text) in fields(approval) {
                 p.quiet { bdi { (name) } }
                 pre.code-block.whole dir="ltr" {
                     @if name.rsplit('.').next() == Some("diff") { (coloured(&text)) }
