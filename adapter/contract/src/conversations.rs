@@ -11,6 +11,10 @@ use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 
+/// The key under which `GET /api/peers` adds the ids of the agents that wait for an approval, if
+/// there are any.
+pub const NEEDS_APPROVAL: &str = "needsApproval";
+
 /// The tools of this family. [`Listen`] is listed with the direct messages.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Peers>, ToolSpec::of::<SetProfile>];
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nexus_adapter::LocalNode;
-use nexus_contract::conversations::{PeersOutput, Profile, Status};
+use nexus_contract::conversations::{NEEDS_APPROVAL, PeersOutput, Profile, Status};
 use nexus_contract::http::PATH_PEERS;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
@@ -16,11 +16,12 @@ use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
 Statuses:
-  working    is busy, and sees a message at its next step
-  listening  is waiting, and reacts to a message at once
-  idle       sees a message at its next prompt
-  asleep     sees a message when its machine wakes
-  offline    has ended, or its machine is down
+  working         is busy, and sees a message at its next step
+  needs approval  waits for a person's answer: see `nexus inbox`
+  listening       is waiting, and reacts to a message at once
+  idle            sees a message at its next prompt
+  asleep          sees a message when its machine wakes
+  offline         has ended, or its machine is down
 
 An offline agent gets messages when it resumes. Address it by its id, which
 `nexus peers --all` shows.";
@@ -72,7 +73,9 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
         let with_id = args.verbose || args.all;
         let mut header = vec!["NAME", "STATUS", "CLIENT", "MACHINE", "ACTIVE", "TITLE", "NOTE"];
         header.extend(with_id.then_some("ID"));
-        out.table(&header, answer.peers.iter().map(|peer| row(peer, with_id)).collect());
+        let rows =
+            answer.peers.iter().map(|peer| row(peer, is_blocked(&result, &peer.id), with_id));
+        out.table(&header, rows.collect());
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
@@ -95,6 +98,21 @@ impl Names {
     }
 }
 
+/// Returns those of `ids` that wait for an approval.
+pub(crate) async fn needing_approval<'a>(
+    node: &LocalNode,
+    ids: &'a [String],
+) -> Result<Vec<&'a String>, Failure> {
+    let result = query(node, false).await?;
+    Ok(ids.iter().filter(|id| is_blocked(&result, id)).collect())
+}
+
+/// Returns whether the node's answer says that an agent waits for an approval.
+fn is_blocked(answer: &Map<String, Value>, id: &str) -> bool {
+    let ids = answer.get(NEEDS_APPROVAL).and_then(Value::as_array);
+    ids.is_some_and(|ids| ids.iter().any(|it| it.as_str() == Some(id)))
+}
+
 /// Returns whether this user has connected a client.
 fn is_installed() -> bool {
     let noted =
@@ -113,8 +131,9 @@ fn read(answer: &Map<String, Value>) -> Result<PeersOutput, Failure> {
     read.map_err(unreadable)
 }
 
-fn row(peer: &Profile, with_id: bool) -> Vec<String> {
+fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
     let status = match peer.status {
+        Status::Working | Status::Idle | Status::Listening if needs_approval => "needs approval",
         Status::Working => "working",
         Status::Idle => "idle",
         Status::Listening => "listening",

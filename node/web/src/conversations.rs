@@ -5,6 +5,7 @@ use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
 use nexus_contract::mail::Receipt;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::names::shown_name;
+use nexus_node_tools::messaging::conversations::{list_for_people, needing_approval};
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 
@@ -25,11 +26,7 @@ pub(crate) async fn list_others(
 
 /// Returns the list of [`list_others`], with the person included.
 async fn list_all(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
-    let found = nexus_node_tools::messaging::conversations::list_for_people(
-        &visit.node().context,
-        offline_too,
-    )
-    .await?;
+    let found = list_for_people(&visit.node().context, offline_too).await?;
     let found: PeersOutput = serde_json::from_value(Value::Object(found))
         .map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(found.peers)
@@ -49,6 +46,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (people, agents): (Vec<_>, Vec<_>) =
         found.iter().partition(|peer| peer.client == Program::Person);
     let focus = tasks::focus(visit).await?;
+    let blocked = needing_approval(&visit.node().context)?;
     let section = ["conversations"];
     let choices = [
         ("", link(&section), "Online"),
@@ -62,15 +60,24 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if agents.is_empty() {
             p.empty { "No agent is online. Start Claude Code or Codex, and it appears here." }
         } @else {
-            (table(&agents))
+            (table(&agents, &blocked))
         }
         (focus)
-        @if !people.is_empty() { h2 { "People" } (table(&people)) }
+        @if !people.is_empty() { h2 { "People" } (table(&people, &[])) }
     };
     Ok(View::new("Team", body))
 }
 
-fn table(peers: &[&Profile]) -> Markup {
+/// Renders a list of agents or people. `blocked` has the ids of those that wait for an approval.
+fn table(peers: &[&Profile], blocked: &[String]) -> Markup {
+    let status = |peer: &Profile| {
+        let is_online = !matches!(peer.status, Status::Asleep | Status::Offline);
+        if is_online && blocked.contains(&peer.id) {
+            ui::badge("bad", "needs approval")
+        } else {
+            ui::status(peer.status)
+        }
+    };
     html! {
         div.wide {
             table {
@@ -84,7 +91,7 @@ fn table(peers: &[&Profile]) -> Markup {
                     @for peer in peers {
                         tr id=(peer.id) {
                             th scope="row" { (ui::name(&peer.id, &peer.name)) }
-                            td { (ui::status(peer.status)) }
+                            td { (status(peer)) }
                             td { (works_on(peer)) }
                             td { (peer.node) @if !peer.cwd.is_empty() { " " code { (peer.cwd) } } }
                             td { (ui::time(&peer.last_active_at)) }

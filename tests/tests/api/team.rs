@@ -1,6 +1,7 @@
 //! Teams on running nodes, through tools, hooks, commands and the web UI. The rules themselves are
 //! tested by the scripts of `raft/domain`.
 
+mod approvals;
 mod board;
 mod documents;
 mod life_cycle;

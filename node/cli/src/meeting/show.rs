@@ -13,7 +13,7 @@ use serde_json::json;
 use super::lookup::{self, is_full_id, short_id};
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, call, chat};
+use crate::{Exit, Failure, call, chat, peers};
 
 const TOO_FEW_MEMBERS: &str = "a decision needs two required members: ask an agent or a person to \
                                join the meeting, then post the draft again";
@@ -108,6 +108,11 @@ async fn show_draft(
         for remark in remarks {
             out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));
         }
+    }
+    let node = caller.local.node()?;
+    for agent in peers::needing_approval(&node, &approvals.waiting).await? {
+        let name = name_in(meeting, agent);
+        out.hint(&format!("{name} needs approval to continue: see `nexus inbox`"));
     }
     if approvals.required.len() < 2 {
         out.warning(TOO_FEW_MEMBERS);

@@ -1,14 +1,14 @@
 //! Tools for conversations: `peers`, `set_profile` and `listen`.
 
 use nexus_contract::conversations::{
-    ListenInput, ListenOutput, Peers, PeersInput, PeersOutput, Profile, Program, SetProfileInput,
-    SetProfileOutput, Status,
+    ListenInput, ListenOutput, NEEDS_APPROVAL, Peers, PeersInput, PeersOutput, Profile, Program,
+    SetProfileInput, SetProfileOutput, Status,
 };
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{self, Client, ConversationCommand};
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Command, Fault, Reply, clock, limits, mail};
+use nexus_domain::{Command, Fault, Reply, agents, clock, limits, mail};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{
@@ -54,7 +54,24 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
 pub async fn list_for_people(context: &Context, include_offline: bool) -> ToolResult {
     let input = &PeersInput { include_offline };
     let call = Call::new(Peers::NAME, CallerState::Anonymous);
-    list_peers(context, &call, None, input).await
+    let mut result = list_peers(context, &call, None, input).await?;
+    let blocked = needing_approval(context)?;
+    if !blocked.is_empty() {
+        result.insert(NEEDS_APPROVAL.to_owned(), blocked.into());
+    }
+    Ok(result)
+}
+
+/// Returns the ids of the agents that wait for an approval, as this node knows them.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn needing_approval(context: &Context) -> Result<Vec<String>, ApiError> {
+    let ids = context.cluster.read_local(|view| {
+        let waiting = agents::waiting(view)?;
+        Ok(waiting.iter().map(|it| format!("{}:{}", it.agent, it.session)).collect())
+    });
+    ids.map_err(errors::read_failed)
 }
 
 async fn list_peers(
