@@ -166,13 +166,14 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
             caller.call::<JoinMeeting>(&input, out, show::joined).await
         }
         Verb::Say { meeting, text, draft } => {
+            let id = meeting.id(caller).await?;
             let input = SendMessageInput {
-                meeting_id: Some(meeting.id(caller).await?),
+                meeting_id: Some(id.clone()),
                 message: send::text(text)?,
                 category: None,
                 draft: draft.then_some(true),
             };
-            caller.call::<SendMessage>(&input, out, show::posted).await
+            caller.call::<SendMessage>(&input, out, |done, out| show::posted(&id, done, out)).await
         }
         Verb::Endorse { draft, note } => stance(caller, draft, Opinion::Endorse, &note, out).await,
         Verb::Object { draft, reason } => {

@@ -73,7 +73,7 @@ pub(super) async fn meeting(
     out.line("");
     chat::show_messages(&read.messages, out);
     if let Some(draft) = meeting.proposal.as_ref()
-        && meeting.status == MeetingStatus::Active
+        && (meeting.status == MeetingStatus::Active || is_decided(&meeting))
     {
         show_draft(caller, &meeting, draft, out).await?;
     }
@@ -81,7 +81,8 @@ pub(super) async fn meeting(
     Ok(Exit::Done)
 }
 
-/// Shows a draft's text, which may be older than the latest messages, and the stances on it.
+/// Shows the text of a draft or decision, which may be older than the latest messages, and the
+/// stances on it.
 async fn show_draft(
     caller: &CallerArgs,
     meeting: &Meeting,
@@ -92,7 +93,12 @@ async fn show_draft(
     let mut input = chat::latest(&meeting.id, 1);
     (input.latest, input.after_id) = (None, Some(number.saturating_sub(1)));
     let (read, _) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
-    out.line(&format!("\nDraft {number}, by {}:", name_in(meeting, &draft.author)));
+    let author = name_in(meeting, &draft.author);
+    out.line(&if is_decided(meeting) {
+        format!("\nDecision, drafted by {author}:")
+    } else {
+        format!("\nDraft {number}, by {author}:")
+    });
     for message in read.messages.iter().filter(|message| message.id == number) {
         message.text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
@@ -109,6 +115,9 @@ async fn show_draft(
             out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));
         }
     }
+    if is_decided(meeting) {
+        return Ok(());
+    }
     let node = caller.local.node()?;
     for agent in peers::needing_approval(&node, &approvals.waiting).await? {
         let name = name_in(meeting, agent);
@@ -116,7 +125,7 @@ async fn show_draft(
     }
     if approvals.required.len() < 2 {
         out.warning(TOO_FEW_MEMBERS);
-    } else {
+    } else if !approvals.endorsed.contains(&caller.person.id()) {
         out.hint(&format!(
             "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
         ));
@@ -143,10 +152,12 @@ pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
     }
 }
 
-pub(super) fn posted(done: SendMessageOutput, out: &mut Out) {
+pub(super) fn posted(meeting_id: &str, done: SendMessageOutput, out: &mut Out) {
     match done.current_proposal_id {
         Some(number) => {
-            out.line(&format!("Posted draft {number}. You must endorse it too."));
+            out.line(&format!("Posted draft {number}."));
+            let id = short_id(meeting_id);
+            out.hint(&format!("endorse it yourself with `nexus meeting endorse {id} {number}`"));
         }
         None => out.line(&done.message),
     }

@@ -30,7 +30,24 @@ async fn person_and_agent_decide_on_a_draft() {
     assert_has(&anna(&node, &["meeting", "endorse", short, &number]).await, "is decided");
     let shown: Value = anna(&node, &["meeting", "show", &id, "--json"]).await.parse().unwrap();
     assert_eq!(shown["meeting"]["endReason"], "consensus");
-    assert_has(&anna(&node, &["meeting", "show", &id]).await, "Release plan (decided)");
+    let shown = anna(&node, &["meeting", "show", &id]).await;
+    assert_has(&shown, "Release plan (decided)");
+    assert_has(&shown, "Decision, drafted by anna:\n  On Friday.\nEndorsed by ");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn endorsing_is_suggested_until_it_is_done() {
+    let node = desk().await;
+    let hints = async |words: &[&str], person: &str| {
+        node.nexus(&[&["meeting"], words, &["--as", person]].concat()).await.success().stderr
+    };
+    hints(&["start", "Plan"], "anna").await;
+    hints(&["join", "plan"], "ben").await;
+    let command = "`nexus meeting endorse ";
+    assert_has(&hints(&["say", "plan", "--draft", "On Friday."], "anna").await, command);
+    hints(&["endorse", "plan", "1"], "anna").await;
+    assert_eq!(hints(&["show", "plan"], "anna").await, "");
+    assert_has(&hints(&["show", "plan"], "ben").await, command);
 }
 
 #[tokio::test(flavor = "multi_thread")]
