@@ -1,7 +1,9 @@
-//! `nexus room`: lists, joins and leaves named rooms, and switches their rate limits.
+//! `nexus room`: lists, joins, leaves and closes named rooms, and switches their rate limits.
 
 use nexus_contract::chat::GLOBAL;
+use nexus_contract::meetings::{EndMeeting, EndMeetingInput};
 use nexus_contract::rooms::{Action, RoomView, Rooms, RoomsInput};
+use nexus_contract::{ApiError, ErrorCode, Listing};
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -15,7 +17,7 @@ Examples:
   nexus room                 list the rooms and their members
   nexus room join backend    join a room, or create it
   nexus chat --room backend \"@codex@shop are the tests green?\"
-  nexus meeting end backend  close a room
+  nexus room close backend   close a room
   nexus room rate-limit on   also limit agents in the global chat and meetings";
 
 /// Arguments of `nexus room`.
@@ -44,6 +46,11 @@ enum Verb {
         /// The room's name
         room: String,
     },
+    /// Close a room for everyone, until someone joins it again
+    Close {
+        /// The room's name
+        room: String,
+    },
     /// Turn rate limits and loop protection for agents on or off
     #[command(alias = "gates")]
     RateLimit {
@@ -65,6 +72,7 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::List => (Action::List, None),
         Verb::Join { room } => (Action::Join, Some(room)),
         Verb::Leave { room } => (Action::Leave, Some(room)),
+        Verb::Close { room } => return close(&args.caller, &room, out).await,
         Verb::RateLimit { state, room } if state.eq_ignore_ascii_case("on") => {
             (Action::GatesOn, Some(room))
         }
@@ -81,6 +89,22 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
             );
         })
         .await
+}
+
+async fn close(caller: &CallerArgs, given: &str, out: &mut Out) -> Result<Exit, Failure> {
+    let name = given.trim_start_matches('#').to_ascii_lowercase();
+    if name == GLOBAL {
+        return Err(Failure::Usage("the global chat cannot be closed".to_owned()));
+    }
+    // The tool that closes rooms would also end a meeting.
+    let (open, _) = caller.person.call::<Rooms>(&caller.local, &RoomsInput::default()).await?;
+    if open.rooms.iter().all(|room| room.name != name) {
+        let text = format!("room {given:?} does not exist or is already closed");
+        return Err(ApiError::new(ErrorCode::NotFound, text).with_hint(Listing::Rooms).into());
+    }
+    let done = format!("Closed room {name}.");
+    let input = EndMeetingInput { meeting_id: Some(name), summary: None };
+    caller.call::<EndMeeting>(&input, out, |_, out| out.line(&done)).await
 }
 
 fn row(room: RoomView) -> Vec<String> {

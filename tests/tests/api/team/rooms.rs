@@ -1,4 +1,4 @@
-//! Gates, mentions and focus.
+//! Gates, mentions, focus and closing.
 
 use futures::future::join_all;
 use nexus_tests::process::{three_voters, wait_upgraded};
@@ -76,4 +76,21 @@ async fn busy_agent_gets_only_mentions_until_it_submits() {
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");
     assert_has(&one.hook_text("Stop").await, "Room dev: 2 new messages");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn close_ends_a_room_but_not_a_meeting() {
+    let node = desk().await;
+    anna(&node, &["room", "join", "dev"]).await;
+    assert_eq!(anna(&node, &["room", "close", "#Dev"]).await, "Closed room dev.\n");
+    assert!(!anna(&node, &["room"]).await.contains("dev"));
+    let one = Agent::start(&node, "one").await;
+    let meeting = one.call("start_meeting", json!({"topic": "Plan"})).await;
+    for (name, says) in [
+        ("dev", "is already closed"),
+        (meeting["meetingId"].as_str().unwrap(), "does not exist"),
+        ("global", "cannot be closed"),
+    ] {
+        assert_has(&node.nexus(&["room", "close", name]).await.stderr, says);
+    }
 }
