@@ -67,13 +67,13 @@ enum Verb {
     /// Create, assign and review tasks
     #[command(alias = "tasks")]
     Task(task::TaskArgs),
-    /// List, join and leave chat rooms
+    /// List, join, leave and close chat rooms
     #[command(alias = "rooms")]
     Room(room::RoomArgs),
     /// Start a meeting, take part in it, and endorse its decision
     #[command(alias = "meetings")]
     Meeting(meeting::MeetingArgs),
-    /// List, show and write shared documents
+    /// List, show, write and delete shared documents
     #[command(alias = "docs")]
     Doc(doc::DocArgs),
     /// Open a vote, cast your vote, or settle the result

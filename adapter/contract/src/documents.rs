@@ -9,6 +9,10 @@ use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 use crate::{ids, limits, text};
 
+/// `DELETE` `/{id}?by=person:NAME` below it; returns [`crate::http::Done`]. No tool deletes
+/// documents.
+pub const PATH_DOCUMENTS: &str = "/api/documents";
+
 /// The tools of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<UpdateGlobalStrategy>,

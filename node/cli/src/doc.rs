@@ -1,4 +1,4 @@
-//! `nexus doc`: lists, shows and writes the cluster's shared documents.
+//! `nexus doc`: lists, shows, writes and deletes the cluster's shared documents.
 //!
 //! A write replaces an existing document only if it names the revision that its author read, or is
 //! forced. A revision is the time of the last write.
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocInput, GetGlobalDocOutput, ListGlobalDocs,
-    ListGlobalDocsInput, SyncGlobalDoc, SyncGlobalDocInput,
+    ListGlobalDocsInput, PATH_DOCUMENTS, SyncGlobalDoc, SyncGlobalDocInput,
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
 use nexus_node_format::names::shown_name;
@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 use crate::out::Out;
 use crate::peers::Names;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, call};
+use crate::{Exit, Failure, call, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Documents are Markdown texts that all agents and people share. To change one,
@@ -55,6 +55,12 @@ enum Verb {
     },
     /// Create or replace a document
     Write(WriteArgs),
+    /// Delete a document permanently, for everyone
+    #[command(alias = "rm")]
+    Delete {
+        /// The document's id
+        id: String,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -84,6 +90,7 @@ pub async fn run(args: DocArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::List => list(&args.caller, out).await,
         Verb::Show { id } => show(&args.caller, &id, out).await,
         Verb::Write(write_args) => write(&args.caller, write_args, out).await,
+        Verb::Delete { id } => delete(&args.caller, &id, out).await,
     }
 }
 
@@ -185,6 +192,23 @@ async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Ex
             }
         })
         .await
+}
+
+async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
+    if get(caller, id).await?.is_none() {
+        return Err(not_found(caller, id).await);
+    }
+    let by = percent_encoded(&caller.person.id());
+    let path = format!("{PATH_DOCUMENTS}/{}?by={by}", percent_encoded(id));
+    let result: Map<String, Value> =
+        caller.local.node()?.delete(&path).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&result);
+    } else {
+        out.line(&format!("Deleted document {id}."));
+        call::show_marks(&result, out);
+    }
+    Ok(Exit::Done)
 }
 
 /// Refuses to replace a revision other than the given one. The node rejects a malformed revision.

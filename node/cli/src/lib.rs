@@ -61,7 +61,7 @@ use std::process::ExitCode;
 use clap::Args;
 use error::Invocation;
 use nexus_adapter::{ClientError, EndpointSource, LocalNode};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;
 
@@ -157,6 +157,16 @@ impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
         Self::Failed(error)
     }
+}
+
+/// Adds a hint to restart if the node does not have the route.
+fn hint_restart_if_outdated(error: ClientError) -> Failure {
+    let error = error.into_api_error(None);
+    if !error.is(Reason::UnknownRoute) {
+        return error.into();
+    }
+    let outdated = error.wrap("the local node runs an older version of nexus than this command");
+    outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 
 /// Returns instructions for ending a process that does not answer.

@@ -9,6 +9,7 @@ mod bootstrap;
 mod cluster;
 pub mod compat;
 mod conditions;
+mod documents;
 mod guard;
 mod health;
 mod hook;
@@ -43,6 +44,7 @@ pub use limit::Limiter;
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::catalog::ToolSet;
+use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK,
     PATH_INVITES, PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS,
@@ -126,6 +128,8 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         .route(PATH_INVITES, get(invites::list).post(invites::create))
         // DELETE: Revoke an invite (internal)
         .route(&format!("{PATH_INVITES}/{{id}}"), delete(invites::withdraw))
+        // DELETE: Delete a document (internal)
+        .route(&format!("{PATH_DOCUMENTS}/{{id}}"), delete(documents::delete))
         // GET: Download a project file
         // PUT: Upload a project file
         // DELETE: Delete a project file

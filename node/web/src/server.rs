@@ -16,6 +16,7 @@ use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::browsers::PATH_BROWSERS;
 use nexus_contract::coding::{PATH_CODING, PATH_SOCKET};
+use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK, PATH_INVITES,
     PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA,
@@ -153,6 +154,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_DIGEST,
         PATH_MEMBERS,
         PATH_INVITES,
+        PATH_DOCUMENTS,
         PATH_PROJECTS,
         PATH_QUOTA,
         PATH_BACKUP,

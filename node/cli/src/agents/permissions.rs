@@ -2,20 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use nexus_adapter::ClientError;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
-use nexus_contract::{Hint, Reason};
 use nexus_node_config::value;
 use nexus_node_format::time::local_text;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, hint_restart_if_outdated};
 
 const AFTER_HELP: &str = "\
 Permissions:
@@ -183,16 +181,6 @@ fn absolute(folder: String) -> String {
     let in_home = Path::new(&folder).strip_prefix("~").ok().zip(nexus_node_config::home().ok());
     let path = in_home.map_or_else(|| PathBuf::from(&folder), |(below, home)| home.join(below));
     std::path::absolute(path).map_or(folder, |path| path.display().to_string())
-}
-
-/// Adds a hint to restart if the node does not have the route.
-fn hint_restart_if_outdated(error: ClientError) -> Failure {
-    let error = error.into_api_error(None);
-    if !error.is(Reason::UnknownRoute) {
-        return error.into();
-    }
-    let outdated = error.wrap("the local node runs an older version of nexus than this command");
-    outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 
 fn parse_permissions(word: &str) -> Result<Permissions, String> {

@@ -5,10 +5,12 @@ use nexus_contract::documents::{
     GetGlobalStrategyOutput, ListGlobalDocsInput, ListGlobalDocsOutput, SyncGlobalDocInput,
     SyncGlobalDocOutput, UpdateGlobalStrategyInput, UpdateGlobalStrategyOutput,
 };
+use nexus_contract::http::Done;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::documents::{self, Document};
-use nexus_domain::{DocumentCommand, Reply, limits};
+use nexus_domain::{Command, DocumentCommand, Reply, limits};
+use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::Committed;
@@ -35,6 +37,18 @@ pub(crate) async fn sync_global_doc(
     expect_written(call, &committed)?;
     let replaced = revisions::replaced(expected.as_ref(), &committed);
     write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id, replaced })
+}
+
+/// Deletes a document for a person.
+///
+/// # Errors
+/// If the document does not exist, or any other error of the log.
+pub async fn delete_document(context: &Context, person: &str, id: String) -> ToolResult {
+    let call = Call::new("delete_document", CallerState::Known(person_caller(person)));
+    let done = Done::new(format!("Deleted document {id}."));
+    let delete = Command::Document(DocumentCommand::Delete { id });
+    let committed = context.propose(&call, delete).await?;
+    write_marks(&committed).stamp(&done)
 }
 
 /// `update_global_strategy`.

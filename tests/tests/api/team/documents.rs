@@ -48,3 +48,20 @@ async fn write_does_not_replace_unread_changes_unless_forced() {
     assert_has(&forced.stderr, "replaced the text that ben wrote");
     assert_eq!(anna(&node, &["doc", "show", "style"]).await, "three");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_person_with_the_token_deletes_a_document() {
+    let node = desk().await;
+    let _created = write(&node, "one", &[]).await.success();
+    let http = node.http();
+    let token = http.token();
+    for (query, token, status) in
+        [("", &*token, 400), ("?by=codex:one", &*token, 400), ("?by=person:anna", "wrong", 401)]
+    {
+        let request = http.client().delete(format!("{}/api/documents/style{query}", http.url()));
+        assert_eq!(request.bearer_auth(token).send().await.unwrap().status(), status, "{query}");
+    }
+    assert_has(&node.nexus(&["doc", "delete", "styel"]).await.stderr, "did you mean style?");
+    assert_eq!(anna(&node, &["doc", "delete", "style"]).await, "Deleted document style.\n");
+    assert_eq!(anna(&node, &["doc"]).await, "No documents yet.\n");
+}
