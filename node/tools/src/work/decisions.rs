@@ -99,12 +99,16 @@ fn describe(decision: &Decision) -> String {
     } else {
         format!("the default applies: {default}")
     };
-    let votes = if asked == 0 {
-        "nobody else was online to vote".to_owned()
+    let room = decision.room.as_str();
+    let votes = if asked > 0 {
+        format!(": {voted} of {asked} have voted, {needed} must agree")
+    } else if room == GLOBAL {
+        ", but nobody else was online to vote".to_owned()
     } else {
-        format!("{voted} of {asked} have voted, {needed} must agree")
+        let kind = if rooms::is_named(room) { "room" } else { "meeting" };
+        format!(", but no other member of {kind} {room} was online to vote")
     };
-    format!("Vote {id} is open: {votes}. At {until}, {then}.")
+    format!("Vote {id} is open{votes}. At {until}, {then}.")
 }
 
 /// Converts a decision to the contract's type.

@@ -1,4 +1,4 @@
-//! Gates, mentions, focus and closing.
+//! Gates, mentions, focus, closing and votes.
 
 use futures::future::join_all;
 use nexus_tests::process::{three_voters, wait_upgraded};
@@ -93,4 +93,13 @@ async fn close_ends_a_room_but_not_a_meeting() {
     ] {
         assert_has(&node.nexus(&["room", "close", name]).await.stderr, says);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vote_without_voters_names_its_room() {
+    let node = desk().await;
+    Agent::start(&node, "outsider").await;
+    anna(&node, &["room", "join", "dev"]).await;
+    let opened = anna(&node, &["decide", "open", "Which?", "a", "b", "--room", "dev"]).await;
+    assert_has(&opened, "Vote 1 is open, but no other member of room dev was online to vote.");
 }
