@@ -1,6 +1,7 @@
 //! `nexus principles`: manages the lessons and principles that were learned from tasks.
 
 use nexus_contract::principles::{Action, Lesson, Principles, PrinciplesInput, Rank};
+use nexus_node_config::value;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -41,11 +42,13 @@ enum Verb {
     /// Make a lesson a principle now
     Pin {
         /// The lesson's id
+        #[arg(value_parser = value::whole_number)]
         id: u64,
     },
     /// Stop showing a principle to new agents
     Retire {
         /// The lesson's id
+        #[arg(value_parser = value::whole_number)]
         id: u64,
     },
 }

@@ -70,8 +70,8 @@ pub struct Flags {
     /// With --join: leave the current cluster first. The old data is kept next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
-    /// With a code from `nexus invite --mine`: grant steer to your other machines, which lets them
-    /// use this machine's agents and run any command as you
+    /// Let your other machines control this machine's agents, and so run any command as you (needs
+    /// a code from `nexus invite --mine`)
     #[arg(long, requires = "join")]
     pub mine: bool,
 }

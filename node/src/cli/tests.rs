@@ -161,6 +161,7 @@ fn invalid_value_errors_name_valid_values() {
     for (line, expected) in [
         ("nexus status --wait soon", "'--wait <INDEX>': give a whole number, 0 or more"),
         ("nexus status --wait -1", "'--wait <INDEX>': give a whole number, 0 or more"),
+        ("nexus principles pin Test", "'<ID>': give a whole number"),
         ("nexus bench --rounds -1", "'--rounds <N>': give a whole number"),
         ("nexus bench --seconds 1.5", "'--seconds <S>': give a whole number"),
         ("nexus bench --messages x", "'--messages <N>': give a whole number"),

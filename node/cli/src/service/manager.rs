@@ -149,8 +149,8 @@ impl Manager {
             Kind::Systemd { is_system: true } => "with the machine".to_owned(),
             Kind::Systemd { .. } if lingers() => "with the machine".to_owned(),
             Kind::Systemd { .. } => format!(
-                "when you log in, and ends when you log out; to have it run from the machine's \
-                 start on: sudo loginctl enable-linger {user}"
+                "when you log in, and stops when you log out. To start it at boot instead, run \
+                 `sudo loginctl enable-linger {user}`"
             ),
             Kind::Launchd { is_system: true } => "with the machine".to_owned(),
             Kind::Launchd { .. } => "when you log in".to_owned(),
