@@ -2,9 +2,9 @@
 
 use nexus_contract::decisions::{Action, Decide, DecideInput, DecideOutput, Decision, State};
 use nexus_contract::{ApiError, ErrorCode, Hint};
-use nexus_node_format::time::{local_text, local_times};
+use nexus_node_format::time::local_times;
 
-use crate::out::Out;
+use crate::out::{Out, date_cell};
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
@@ -182,7 +182,7 @@ fn row(decision: Decision) -> Vec<String> {
     let counted = |option: String| {
         format!("{option} ({})", votes.iter().filter(|vote| vote.option == option).count())
     };
-    let until = local_text(&decision.until.unwrap_or_default());
+    let until = date_cell(&decision.until.unwrap_or_default());
     let state = match decision.decided.zip(decision.decided_by) {
         Some((option, by)) if by == "quorum" => format!("{option}, by vote"),
         Some((option, by)) => format!("{option}, by {by}"),

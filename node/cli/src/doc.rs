@@ -16,7 +16,7 @@ use nexus_node_format::names::shown_name;
 use nexus_node_format::time::{self, local_text};
 use serde_json::{Map, Value, json};
 
-use crate::out::Out;
+use crate::out::{Out, age_cell};
 use crate::peers::Names;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call, hint_restart_if_outdated, percent_encoded};
@@ -109,7 +109,7 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
         let names = Names::load(&caller.local.node()?).await?;
         let row = |doc: DocumentEntry| {
             let by = names.of(&doc.updated_by).to_owned();
-            vec![doc.doc_id, doc.title, local_text(&doc.last_updated), by]
+            vec![doc.doc_id, doc.title, age_cell(&doc.last_updated), by]
         };
         out.table(&["ID", "TITLE", "CHANGED", "BY"], docs.into_iter().map(row).collect());
     }

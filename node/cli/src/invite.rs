@@ -8,7 +8,7 @@ use nexus_node_config::value::seconds;
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
 
-use crate::out::Out;
+use crate::out::{Out, age_cell, date_cell};
 use crate::{Exit, Failure, LocalArgs, prompt};
 
 const AFTER_HELP: &str = "\
@@ -225,8 +225,8 @@ fn row(invite: &InviteView) -> Vec<String> {
         invite.id.clone(),
         state.to_owned(),
         role.to_owned(),
-        local_text(&invite.created_at),
-        local_text(&invite.expires_at),
+        age_cell(&invite.created_at),
+        date_cell(&invite.expires_at),
         invite.joined.clone().unwrap_or_else(|| "-".to_owned()),
     ]
 }

@@ -10,7 +10,7 @@ use nexus_node_format::time::local_text;
 use tokio::time::{Instant, timeout};
 
 use crate::machine::MachineArgs;
-use crate::out::Out;
+use crate::out::{Out, age_cell};
 use crate::session_labels::short_id;
 use crate::{Exit, Failure};
 
@@ -132,7 +132,7 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
             let state = copy
                 .trouble
                 .clone()
-                .or_else(|| copy.as_of.as_deref().map(local_text))
+                .or_else(|| copy.as_of.as_deref().map(age_cell))
                 .unwrap_or_default();
             let (from, on, title) = (copy.from.clone(), copy.on.clone(), copy.title.clone());
             let id = short_id(&copy.session_id, &ids).to_owned();

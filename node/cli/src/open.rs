@@ -2,11 +2,10 @@
 
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS};
 use nexus_contract::http::Done;
-use nexus_node_format::time::local_text;
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
 
-use crate::out::Out;
+use crate::out::{Out, age_cell, date_cell};
 use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs};
 
@@ -146,7 +145,7 @@ async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let rows = list.browsers.into_iter().map(|browser| {
-        let (since, seen) = (local_text(&browser.since), local_text(&browser.last_seen_at));
+        let (since, seen) = (date_cell(&browser.since), age_cell(&browser.last_seen_at));
         vec![browser.id, browser.person, browser.device, since, seen]
     });
     out.table(&["ID", "PERSON", "BROWSER", "SINCE", "LAST SEEN"], rows.collect());

@@ -162,6 +162,19 @@ pub(crate) fn time_cell(millis: u64) -> String {
     }
 }
 
+/// Like [`time_cell`], for a timestamp. Other text is returned unchanged.
+pub(crate) fn age_cell(timestamp: &str) -> String {
+    time::millis(timestamp).map_or_else(|| timestamp.to_owned(), time_cell)
+}
+
+/// Formats a past or future timestamp for a table: briefly on a terminal, and in full in a pipe.
+pub(crate) fn date_cell(timestamp: &str) -> String {
+    match time::millis(timestamp).filter(|_| terminal_width(std::io::stdout()).is_some()) {
+        Some(millis) => time::short_time(millis, SystemClock.wall_millis()),
+        None => time::local_text(timestamp),
+    }
+}
+
 /// Wraps prose if the stream is a terminal.
 fn wrapped_for(stream: impl AsFd, text: &str, indent: usize) -> String {
     terminal_width(stream)

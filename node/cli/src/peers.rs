@@ -7,11 +7,10 @@ use nexus_adapter::LocalNode;
 use nexus_contract::conversations::{NEEDS_APPROVAL, PeersOutput, Profile, Status};
 use nexus_contract::http::PATH_PEERS;
 use nexus_node_format::names::shown_name;
-use nexus_node_format::time;
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
-use crate::out::{Out, time_cell};
+use crate::out::{Out, age_cell};
 use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
@@ -145,7 +144,7 @@ fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
         status.to_owned(),
         peer.client.as_str().to_owned(),
         peer.node.clone(),
-        time::millis(&peer.last_active_at).map_or_else(|| peer.last_active_at.clone(), time_cell),
+        age_cell(&peer.last_active_at),
         peer.title.clone(),
         peer.note.clone(),
     ];

@@ -5,10 +5,9 @@ use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::{PATH_PEERS, PATH_RECEIPTS, ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::spelling;
-use nexus_node_format::time::local_text;
 use serde_json::{Map, Value};
 
-use crate::out::Out;
+use crate::out::{Out, age_cell};
 use crate::peers::Names;
 use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, call, percent_encoded};
@@ -93,7 +92,7 @@ fn row(receipt: &ReceiptView, names: &Names) -> Vec<String> {
     vec![
         receipt.message_id.clone(),
         names.of(&receipt.to).to_owned(),
-        local_text(&receipt.created_at),
+        age_cell(&receipt.created_at),
         state.to_owned(),
         receipt.answered_by.clone().unwrap_or_default(),
     ]

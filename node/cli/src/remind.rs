@@ -1,10 +1,10 @@
 //! `nexus remind`: schedules a direct message for a later time.
 
 use nexus_contract::reminders::{Remind, RemindInput, Reminder};
-use nexus_node_format::time::{local_text, local_times};
+use nexus_node_format::time::local_times;
 use nexus_node_format::when;
 
-use crate::out::Out;
+use crate::out::{Out, date_cell};
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
@@ -51,7 +51,7 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
                 return out.line("No reminders.");
             }
             let row =
-                |it: Reminder| vec![it.id.to_string(), local_text(&it.at), it.to.name, it.text];
+                |it: Reminder| vec![it.id.to_string(), date_cell(&it.at), it.to.name, it.text];
             out.table(
                 &["ID", "WHEN", "FOR", "TEXT"],
                 found.reminders.into_iter().map(row).collect(),

@@ -47,6 +47,18 @@ pub fn local_time(millis: u64) -> String {
     }
 }
 
+/// Formats a time briefly in the user's time zone, such as `Jan 31, 09:00`. A time in another year
+/// than `now` is formatted as its date.
+pub fn short_time(millis: u64, now: u64) -> String {
+    let zoned = |millis: u64| {
+        let stamp = jiff::Timestamp::from_millisecond(i64::try_from(millis).ok()?).ok()?;
+        Some(stamp.to_zoned_datetime(jiff::tz::TimeZone::system()))
+    };
+    let (Some(time), Some(now)) = (zoned(millis), zoned(now)) else { return local_time(millis) };
+    let format = if time.year() == now.year() { "%b %-d, %H:%M" } else { "%Y-%m-%d" };
+    time.strftime(format).to_string()
+}
+
 /// Formats an age in milliseconds, such as `2 min ago`.
 pub fn ago(millis: u64) -> String {
     let minutes = millis / 60_000;
@@ -117,6 +129,16 @@ mod tests {
     fn ages_are_rounded_down() {
         let ages = [59_999, 150_000, 3_600_000, 172_800_000].map(ago);
         assert_eq!(ages, ["just now", "2 min ago", "1 h ago", "2 days ago"]);
+    }
+
+    #[test]
+    fn short_time_has_the_year_only_if_it_differs() {
+        let at = |text| millis(text).unwrap();
+        let june = at("2026-06-15T12:00:00Z");
+        let this_year = short_time(june, at("2026-03-01T12:00:00Z"));
+        assert!(this_year.starts_with("Jun 1") && this_year.len() == 13, "{this_year}");
+        let last_year = short_time(june, at("2027-03-01T12:00:00Z"));
+        assert!(last_year.starts_with("2026-06-1") && last_year.len() == 10, "{last_year}");
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod life_cycle;
 mod measure;
 mod meetings;
 mod rooms;
+mod terminal;
 mod timers;
 mod workers;
 

@@ -2,9 +2,8 @@
 
 use nexus_contract::audit::{Audit, AuditEntry, PATH_AUDIT};
 use nexus_node_config::value;
-use nexus_node_format::time::local_text;
 
-use crate::out::Out;
+use crate::out::{Out, date_cell};
 use crate::{Exit, Failure, LocalArgs};
 
 /// The maximum length of a message in a row.
@@ -40,6 +39,6 @@ fn row(entry: AuditEntry) -> Vec<String> {
     let text: String = entry.text.replace('\n', " ").chars().take(TEXT_CHARS).collect();
     let mut about = vec![entry.agent, entry.session, entry.run, text];
     about.retain(|part| !part.is_empty());
-    let at = local_text(&entry.at);
+    let at = date_cell(&entry.at);
     vec![at, entry.by, entry.from, entry.on, entry.action, entry.outcome, about.join(" ")]
 }

@@ -1,10 +1,10 @@
-//! The text of `nexus status`, computed from the cluster's view without any I/O.
+//! The text of `nexus status`, computed from the cluster's view.
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 use nexus_node_format::health::{self, HealthLevel};
-use nexus_node_format::time::{local_text, local_times, stale_notice};
+use nexus_node_format::time::{local_times, stale_notice};
 
-use crate::out::Out;
+use crate::out::{Out, date_cell};
 
 const COLUMNS: [&str; 8] = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
 const THIRD_MACHINE_HINT: &str =
@@ -109,7 +109,7 @@ fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
         format!("{}{mark}", member.name),
         role.to_owned(),
         state.to_owned(),
-        member.since.as_deref().map_or("-".to_owned(), local_text),
+        member.since.as_deref().map_or("-".to_owned(), date_cell),
         member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
         member.version.clone(),
         member.addresses.join(" "),

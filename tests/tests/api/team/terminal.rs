@@ -1,0 +1,37 @@
+//! Output on a narrow terminal.
+
+use std::process::Command;
+
+use nexus_tests::process::Node;
+use nexus_tests::terminal::Terminal;
+use nexus_tests::{command, skip};
+
+use crate::team::{Agent, anna, assert_has, desk};
+
+/// Runs a command as anna in a terminal of 50 columns, and returns the screen.
+async fn screen(node: &Node, arguments: &str) -> String {
+    let script = format!("\"$0\" {arguments} --as anna; echo ended; read -r line");
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", &script]).arg(command::binary());
+    shell.env("NEXUS_ROOT", node.data()).env("HOME", node.data()).env("COLUMNS", "50");
+    let terminal = Terminal::start(&shell);
+    terminal.shows("ended").await;
+    terminal.screen()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_have_short_times_on_a_terminal_and_full_ones_in_a_pipe() {
+    if let Some(why) = Terminal::missing() {
+        return skip("tables on a terminal", why);
+    }
+    let node = desk().await;
+    Agent::start(&node, "one").await;
+    anna(&node, &["send", "one", "hello"]).await;
+    let (shown, piped) = (screen(&node, "receipts").await, anna(&node, &["receipts"]).await);
+    assert!(shown.contains("just now") || shown.contains("min ago"), "{shown}");
+    assert_eq!(piped.matches(':').count(), 2, "{piped}");
+    anna(&node, &["remind", "in", "2h", "tea"]).await;
+    let shown = screen(&node, "remind").await;
+    assert_has(&shown, "tea");
+    assert!(shown.matches(':').count() < 2 && !shown.contains('…'), "{shown}");
+}
