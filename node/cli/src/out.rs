@@ -147,9 +147,14 @@ impl Out {
         }
     }
 
-    /// Writes why the command failed.
+    /// Writes why the command failed. Only the first line is wrapped on a terminal, because further
+    /// lines may be text to copy into a file.
     pub fn error(&mut self, text: &str) {
-        self.note(&format!("error: {text}"));
+        let Some((first, rest)) = text.split_once('\n') else {
+            return self.wrapped_note(&format!("error: {text}"));
+        };
+        self.wrapped_note(&format!("error: {first}"));
+        self.note(rest);
     }
 }
 

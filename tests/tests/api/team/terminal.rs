@@ -35,3 +35,16 @@ async fn tables_have_short_times_on_a_terminal_and_full_ones_in_a_pipe() {
     assert_has(&shown, "tea");
     assert!(shown.matches(':').count() < 2 && !shown.contains('…'), "{shown}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_are_wrapped_on_a_terminal() {
+    if let Some(why) = Terminal::missing() {
+        return skip("errors on a terminal", why);
+    }
+    let node = desk().await;
+    let shown = screen(&node, "room close backend").await;
+    assert_has(
+        &shown,
+        "error: room \"backend\" does not exist or is already\n  closed (not_found)\n",
+    );
+}
