@@ -239,6 +239,9 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
         if is_current == Some(false) {
             out.warning("this log is older than the running node, which may log to a terminal");
         }
+        if detached.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+            out.note(&format!("The log {} is empty.", detached.display()));
+        }
         manager::tail(args.lines, args.follow, &detached)
     } else {
         if !is_installed {

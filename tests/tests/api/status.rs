@@ -24,7 +24,10 @@ async fn status_prints_the_json_of_its_routes() {
 async fn logs_shows_the_log_of_a_detached_node() {
     let node = Node::bootstrap("desk").await;
     // This is where `nexus up --detach` sends the node's standard error.
-    std::fs::write(format!("{}.log", node.data().display()), "first\nsecond\n").unwrap();
+    let log = format!("{}.log", node.data().display());
+    std::fs::write(&log, "").unwrap();
+    assert!(node.nexus(&["logs"]).await.success().stderr.contains("is empty"));
+    std::fs::write(&log, "first\nsecond\n").unwrap();
     let shown = node.nexus(&["logs", "-n", "1"]).await.success();
     assert_eq!(shown.stdout, "second\n", "{shown}");
 }
