@@ -68,7 +68,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let here = visit.node().name();
     let body = html! {
         div.head {
-            h1 { "Agents" }
+            h1 { "Sessions" }
             (ui::filter_links("Filter", chosen.map_or("", AgentKind::id), &choices))
         }
         div.tiles { @for machine in &found.machines { (machine_card(machine)) } }
@@ -101,7 +101,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         (omitted)
     };
-    Ok(View::new("Agents", body))
+    Ok(View::new("Sessions", body))
 }
 
 /// Renders a note on omitted sessions, with a link to a longer list.

@@ -54,7 +54,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     ];
     let body = html! {
         div.head {
-            h1 { "Team" }
+            h1 { "Agents" }
             (ui::filter_links("Filter", if offline_too { "all" } else { "" }, &choices))
         }
         @if agents.is_empty() {
@@ -65,7 +65,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         (focus)
         @if !people.is_empty() { h2 { "People" } (table(&people, &[])) }
     };
-    Ok(View::new("Team", body))
+    Ok(View::new("Agents", body))
 }
 
 /// Renders a list of agents or people. `blocked` has the ids of those that wait for an approval.

@@ -136,13 +136,14 @@ fn online_list(online: &[Profile]) -> Markup {
         @if agents.is_empty() {
             p {
                 "No agent is online. To connect Claude Code, Codex and Cursor, run "
-                code { "nexus setup" } ", then start one of them."
+                code { "nexus setup" } ", then start one of them in a terminal, or "
+                a href=(link(&["agents"])) { "start a session here" } "."
             }
         } @else {
             p {
                 (agents.len()) @if agents.len() == 1 { " agent" } @else { " agents" }
                 ", " (working) " working: " (names(&agents)) " "
-                a href=(link(&["conversations"])) { "Show the team" }
+                a href=(link(&["conversations"])) { "Show all agents" }
             }
         }
         @if !people.is_empty() { p { "People: " (names(&people)) } }

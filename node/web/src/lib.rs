@@ -63,8 +63,8 @@ use visit::Visit;
 /// The sections in navigation order: first path segment, and title.
 const SECTIONS: [(&str, &str); 11] = [
     ("", "Inbox"),
-    ("agents", "Agents"),
-    ("conversations", "Team"),
+    ("conversations", "Agents"),
+    ("agents", "Sessions"),
     ("chat", "Chat"),
     ("meetings", "Meetings"),
     ("tasks", "Tasks"),

@@ -7,6 +7,7 @@ mod documents;
 mod life_cycle;
 mod measure;
 mod meetings;
+mod pages;
 mod rooms;
 mod terminal;
 mod timers;

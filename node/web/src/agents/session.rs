@@ -30,7 +30,7 @@ pub(crate) async fn one(visit: &Visit<'_>, target: &str) -> Result<View, ApiErro
         h1 { "Session unavailable" }
         (crate::error::render(&refused, visit.address))
         (resume_from_copy(visit, target))
-        p { a href=(super::link(&["agents"])) { "All agents" } }
+        p { a href=(super::link(&["agents"])) { "All sessions" } }
     };
     Ok(View::new("Session unavailable", body))
 }

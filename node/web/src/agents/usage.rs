@@ -63,7 +63,7 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
         @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
             p.quiet { "Not counted: " (trouble) "." }
         }
-        p { a href=(link(&["agents"])) { "All agents" } }
+        p { a href=(link(&["agents"])) { "All sessions" } }
     };
     Ok(View::new("Usage", body))
 }

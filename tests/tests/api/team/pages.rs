@@ -1,0 +1,21 @@
+//! The names and lists of the web UI.
+
+use nexus_tests::process::{Node, text};
+use nexus_tests::web::Session;
+use serde_json::Value;
+
+use crate::team::{anna, assert_has, desk};
+
+async fn sign_in(node: &Node) -> Session {
+    let link: Value = anna(node, &["open", "--json"]).await.parse().unwrap();
+    Session::sign_in(&text(&link["url"])).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_named_after_what_they_list() {
+    let node = desk().await;
+    let session = sign_in(&node).await;
+    assert_has(&session.get("/conversations").await.1, "<h1>Agents</h1>");
+    assert_has(&session.get("/agents").await.1, "<h1>Sessions</h1>");
+    assert_has(&session.get("/").await.1, "start a session here");
+}
