@@ -6,6 +6,7 @@ use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
 use nexus_contract::meetings::{
     Approver, EndReason, ListMeetings, ListMeetingsInput, Meeting, MeetingStatus, Proposal, Remark,
 };
+use nexus_domain::rooms::is_named;
 use nexus_node_format::to_u64;
 use nexus_node_tools::messaging::meetings;
 
@@ -38,15 +39,17 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         ("archived", of("archived"), "Archived"),
     ];
     let last = found.meetings.last().filter(|_| found.more);
+    // The tool lists rooms too, which the Chat page shows.
+    let listed: Vec<_> = found.meetings.iter().filter(|it| !is_named(&it.id)).collect();
     let body = html! {
         div.head { h1 { "Meetings" } (ui::filter_links("Filter", wanted, &choices)) }
-        @if found.meetings.is_empty() {
+        @if listed.is_empty() && !found.more {
             p.empty {
                 "No meetings yet. Start one below to discuss a topic and agree on a draft."
             }
         }
         ul.cards {
-            @for meeting in &found.meetings {
+            @for meeting in &listed {
                 li id=(meeting.id) {
                     a.title href=(link(&["meetings", &meeting.id])) { bdi { (meeting.topic) } }
                     " " (status_badge(meeting))
@@ -85,7 +88,7 @@ fn status_badge(meeting: &Meeting) -> Markup {
 
 /// `/meetings/{id}`
 pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    if nexus_domain::rooms::is_named(id) {
+    if is_named(id) {
         return chat::view(visit, id).await;
     }
     let (meeting, marks) = meetings::meeting(&visit.node().context, id).await?;

@@ -19,3 +19,12 @@ async fn pages_are_named_after_what_they_list() {
     assert_has(&session.get("/agents").await.1, "<h1>Sessions</h1>");
     assert_has(&session.get("/").await.1, "start a session here");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn meetings_page_does_not_list_rooms() {
+    let node = desk().await;
+    anna(&node, &["room", "join", "backend"]).await;
+    anna(&node, &["meeting", "start", "Release plan"]).await;
+    let page = sign_in(&node).await.get("/meetings").await.1;
+    assert!(page.contains("Release plan") && !page.contains("backend"), "{page}");
+}
