@@ -6,6 +6,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_node_format::names::shown_name;
 
 use crate::address::link;
 use crate::ui;
@@ -50,7 +51,9 @@ pub(super) fn summary(task: &Task) -> Markup {
             " · "
             @if let Some(machine) = &work.started_on {
                 a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
-                    "an agent on " (machine)
+                    @if owner.name == owner.id { "an agent" }
+                    @else { bdi { (shown_name(&owner.id, &owner.name)) } }
+                    " on " (machine)
                 }
             } @else { (ui::actor(owner)) }
         } @else if let Some(name) = task.owner_name() {

@@ -94,7 +94,8 @@ async fn work(new: Program, there: Program) {
         phone.shows(task[0]);
     }
     wait_for_marker(folder, "begun", &[&client]).await;
-    phone.shows("in progress · an agent on desk");
+    phone.shows("in progress · ");
+    phone.shows(" on desk");
     leader.kill();
     std::fs::write(folder.join("killed"), "").unwrap();
     wait_for_marker(folder, "second", &[&client]).await;
