@@ -1,5 +1,5 @@
 //! The service under a real systemd: it starts the node, again after a crash, and not after `nexus
-//! down`.
+//! down`. `nexus setup` installs it.
 //!
 //! Needs root and systemd; says so when it is skipped. systemd runs as that of a user, in
 //! namespaces of its own, which end with it.
@@ -8,14 +8,14 @@
 
 use std::process::Command;
 
-use nexus_tests::command::{binary, run, scratch};
+use nexus_tests::command::{Output, binary, run, scratch};
 use nexus_tests::skip;
 use serde_json::json;
 
 const SYSTEMD: &str = "/lib/systemd/systemd";
 
-/// A user's commands, with a check after each step. `await` polls for a state.
-const SCRIPT: &str = r#"
+/// Starts systemd. `await` polls for a state.
+const PRELUDE: &str = r#"
 set -eu
 mount -t tmpfs none /run
 mkdir -p /run/systemd/system "$XDG_RUNTIME_DIR"
@@ -27,11 +27,15 @@ await() {
     nexus service status --user >&2 || true
     exit 1
 }
+await systemctl --user is-system-running
+"#;
+
+/// A user's commands, with a check after each step.
+const LIFE_CYCLE: &str = r#"
 pid() { systemctl --user show --property MainPID --value nexus; }
 restarted() { [ "$(pid)" != 0 ] && [ "$(pid)" != "$1" ] && nexus status; }
 ended() { ! systemctl --user is-active nexus; }
 
-await systemctl --user is-system-running
 nexus service status --user && exit 1
 nexus service install --user
 nexus status
@@ -63,14 +67,26 @@ nexus service uninstall --user
 echo "all is as said"
 "#;
 
-#[tokio::test]
-async fn systemd_restarts_the_node_unless_it_was_stopped() {
+/// Runs setup twice. For root it would install the machine's service, outside of the test's home,
+/// so a user namespace makes it an ordinary user.
+const SETUP: &str = r#"
+setup() { unshare --map-user=1000 --map-group=1000 nexus setup --yes --no-open; }
+setup
+nexus service status --user
+systemctl --user is-enabled nexus
+nexus status
+setup
+nexus service uninstall --user
+"#;
+
+/// Runs a script in an empty home, beside a new systemd. Returns `None` if the test is skipped.
+async fn with_systemd(script: &str) -> Option<Output> {
     let home = tempfile::tempdir_in(scratch()).unwrap();
     let namespaces = ["--mount", "--pid", "--fork", "--mount-proc"];
     let can = Command::new("unshare").args(namespaces).arg("true").output();
     if !std::path::Path::new(SYSTEMD).exists() || !can.is_ok_and(|ended| ended.status.success()) {
         skip("the systemd service", "it needs root and systemd");
-        return;
+        return None;
     }
     let data = home.path().join(".local/share/n2n-nexus");
     std::fs::create_dir_all(&data).unwrap();
@@ -80,14 +96,28 @@ async fn systemd_restarts_the_node_unless_it_was_stopped() {
     let mut command = Command::new("unshare");
     command
         .args(namespaces)
-        .args(["sh", "-c", SCRIPT])
+        .args(["sh", "-c", &format!("{PRELUDE}{script}")])
         .env_clear()
         .env("PATH", format!("{programs}:/usr/bin:/bin"))
         .env("HOME", home.path())
         .env("USER", "tester")
         .env("XDG_RUNTIME_DIR", "/run/user/0");
-    let ended = run(command).await;
+    Some(run(command).await)
+}
+
+#[tokio::test]
+async fn systemd_restarts_the_node_unless_it_was_stopped() {
+    let Some(ended) = with_systemd(LIFE_CYCLE).await else { return };
     assert_eq!(ended.code(), 0, "{ended}");
     assert!(ended.stdout.contains("started again"), "{ended}");
     assert!(ended.stdout.ends_with("all is as said\n"), "{ended}");
+}
+
+#[tokio::test]
+async fn setup_installs_the_service_once() {
+    let Some(ended) = with_systemd(SETUP).await else { return };
+    assert_eq!(ended.code(), 0, "{ended}");
+    for line in ["Started the node as a service.", "The node is already running."] {
+        assert_eq!(ended.stdout.matches(line).count(), 1, "{line}: {ended}");
+    }
 }
