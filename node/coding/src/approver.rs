@@ -71,7 +71,7 @@ impl Approver {
             let read = self
                 .context
                 .cluster
-                .read_local(|view| events::list(view, Some(action), RESOLVED_MAX));
+                .read_local(|view| events::list_for_display(view, Some(action), RESOLVED_MAX));
             resolved.extend(read.map_err(errors::read_failed)?);
         }
         let since = self.context.clock.wall_millis().saturating_sub(RESOLVED_AGE_MILLIS_MAX);

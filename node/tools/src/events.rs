@@ -13,7 +13,7 @@ pub(crate) async fn list_events(
 ) -> ToolResult {
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
     let action = input.action.as_deref().filter(|action| !action.is_empty());
-    let fresh = context.read(|view| events::list(view, action, limit)).await?;
+    let fresh = context.read(|view| events::list_for_display(view, action, limit)).await?;
     let shown = |row: &events::EventRow| Event {
         timestamp: time::text(row.at),
         actor: row.actor.clone(),

@@ -4,6 +4,8 @@
 //! state: the newest 10,000 of the last 90 days. New events push out the oldest, and one timer
 //! deletes those that are too old.
 
+mod details;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -35,7 +37,7 @@ pub struct EventRow {
     /// The target of the action.
     #[n(4)]
     pub target: Option<String>,
-    /// Human-readable details.
+    /// Details, in a terse form that [`list_for_display`] rewords.
     #[n(5)]
     pub detail: Option<String>,
     /// The node that proposed the action.
@@ -88,6 +90,24 @@ pub fn list(state: &impl Read, action: Option<&str>, limit: usize) -> Result<Vec
         }
     }
     Ok(found)
+}
+
+/// Returns the same events as [`list`], with their details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn list_for_display(
+    state: &impl Read,
+    action: Option<&str>,
+    limit: usize,
+) -> Result<Vec<EventRow>, Fault> {
+    let mut events = list(state, action, limit)?;
+    for event in &mut events {
+        if let Some(detail) = event.detail.take() {
+            event.detail = details::describe(state, &event.action, detail)?;
+        }
+    }
+    Ok(events)
 }
 
 /// Returns all events that are kept, oldest first.
