@@ -145,12 +145,13 @@ impl TaskRunner {
             .cluster
             .read_local(|view| tasks::brief(view, &assignment.task, &assignment.work));
         let brief = brief.map_err(|error| error.to_string())?;
+        let title = assignment.task.title.as_deref().unwrap_or_default();
         let mut text = format!(
             "{}\n\n{brief}\n\nThis folder is a git worktree for this task only. Check what is \
              already done in it. When you end your turn, nexus commits your changes and submits \
              them with your final answer. In that answer, say what you did and what the tests \
              print.",
-            prompt_heading(assignment),
+            prompt_heading(assignment.task.id, title, assignment.work.epoch),
         );
         if !missing.is_empty() {
             let missing = missing.join(", ");
@@ -225,7 +226,7 @@ impl TaskRunner {
             self.router.ask(by, None, AgentRequest::Overview { fresh: false }).await?;
         let is_finished_run = |run: &Run| {
             run.status == RunStatus::Done
-                && run.text.starts_with(&prompt_heading(assignment))
+                && is_prompt_for(&run.text, assignment.task.id, assignment.work.epoch)
                 && Some(&run.workspace) == prompt.workspace.as_ref()
         };
         if let Some(run) = known.runs.into_iter().find(is_finished_run) {
@@ -247,10 +248,18 @@ impl TaskRunner {
     }
 }
 
-/// Returns the first line of the prompt, which identifies the run after a restart.
-fn prompt_heading(assignment: &Assignment) -> String {
-    let title = assignment.task.title.as_deref().unwrap_or_default();
-    format!("Task {}, epoch {}: {title}", assignment.task.id, assignment.work.epoch)
+/// Returns the opening of a prompt. Its first line becomes the session's title.
+fn prompt_heading(task: u64, title: &str, epoch: u64) -> String {
+    format!("Task {task}: {title}\nAttempt {epoch}")
+}
+
+/// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The
+/// title may have been edited since.
+fn is_prompt_for(prompt: &str, task: u64, epoch: u64) -> bool {
+    let has_heading = prompt.starts_with(&format!("Task {task}: "))
+        && prompt.lines().nth(1).is_some_and(|line| line == format!("Attempt {epoch}"));
+    // The heading of nexus 0.7, whose runs survive an upgrade.
+    has_heading || prompt.starts_with(&format!("Task {task}, epoch {epoch}: "))
 }
 
 fn agent_id(run: &Run) -> String {
@@ -286,4 +295,18 @@ fn submission(run: &Run, left: WorktreeChanges, tree: &Worktree, has_moved: bool
         output: run.output.chars().skip(before).collect(),
     };
     Observation::Ended { text, evidence }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prompt_identifies_its_assignment() {
+        let prompt = prompt_heading(7, "Add a cart", 12) + "\n\nAttempt 1";
+        assert!(is_prompt_for(&prompt, 7, 12));
+        assert!(!is_prompt_for(&prompt, 7, 1));
+        assert!(!is_prompt_for(&prompt, 70, 12));
+        assert!(is_prompt_for("Task 7, epoch 12: Add a cart", 7, 12));
+    }
 }

@@ -13,7 +13,7 @@ async fn wait_for_run(node: &Node, task: &str) -> String {
     wait::until("a run", TIMEOUT, async || {
         let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
         let is_it =
-            run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task},"));
+            run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task}:"));
         let has_begun =
             is_it && std::path::Path::new(&text(&run["workspace"])).join("done.txt").exists();
         if has_begun { Ok(text(&run["id"])) } else { Err(run) }
@@ -52,7 +52,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     node.start(&[]).await;
     let shown = wait_for_stage(&node, "4", "review").await;
     assert_eq!(shown["task"]["board"]["epoch"], 1);
-    assert_has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
+    assert_has(&text(&shown["evidence"]["diff"]), "+Task 4\n");
     anna(&node, &["task", "accept", "4"]).await;
     wait::until("only the worktree of the open task", TIMEOUT, async || {
         let left = git(&shop, &["worktree", "list"]).await;
