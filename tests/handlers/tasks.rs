@@ -209,7 +209,7 @@ async fn task_fails_when_its_ttl_expires() {
     assert_eq!((&failed["updated_by"], &failed["ttl"]), (&json!("n2n-nexus"), &json!(1)));
     let claim = json!({"taskId": made["task_id"], "progress": 1, "expected_status": "running"});
     let (_, said) = refused(&node, &by, "update_task", claim).await;
-    assert!(said.contains("is failed, set by n2n-nexus, updated_at "), "{said}");
+    assert!(said.contains("is failed, set by nexus, updated_at "), "{said}");
     let get = json!({"taskId": long["task_id"]});
     assert_eq!(call(&node, &by, "get_task", get).await["status"], "pending");
 }

@@ -1,5 +1,6 @@
 //! The context in which a command runs, and its early exits.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::clock::Clock;
@@ -9,6 +10,7 @@ use crate::entry::{Actor, NodeId};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
+use crate::wording::{self, Text};
 
 /// The context in which a command runs. If the command is refused, its writes and events are
 /// discarded.
@@ -36,6 +38,11 @@ impl<'a, S: Store> Context<'a, S> {
     /// Returns the actor's row, which the home check in `apply` has found.
     pub(crate) fn caller(&self) -> Result<&'a CallerRow, Rejection> {
         self.caller.ok_or(Rejection::NotHere { home: 0 })
+    }
+
+    /// Words a text for the cluster's state version.
+    pub(crate) fn render(&self, text: &impl Text) -> String {
+        wording::render(self.version, text)
     }
 
     /// Sets a timer, and wakes the leader for it.

@@ -23,7 +23,13 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{DECISIONS, OPEN_DECISIONS};
+use crate::wording::Refusal;
 use crate::{conversations, people, tally, texts};
+
+/// The decider of a decision that its voters made.
+pub(crate) const BY_VOTERS: &str = "quorum";
+/// The decider of a decision that ended with its default.
+pub(crate) const BY_DEFAULT: &str = "default";
 
 /// A decision.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -161,7 +167,7 @@ pub(crate) fn run(
     let decision = match command {
         DecisionCommand::Open(motion) => create(context, motion, by)?,
         DecisionCommand::Vote { decision, round, option, why } => {
-            let mut decision = undecided(context.state, *decision)?;
+            let mut decision = undecided(context, *decision)?;
             texts::check_length("text", why, team::LINE_CHARS_MAX)?;
             let option = resolve_option(&decision.motion.options, "option", option)?;
             rounds::vote(
@@ -174,7 +180,7 @@ pub(crate) fn run(
         }
         DecisionCommand::Settle { decision, option } => {
             people::check_person(context)?;
-            let mut decision = undecided(context.state, *decision)?;
+            let mut decision = undecided(context, *decision)?;
             let option = resolve_option(&decision.motion.options, "option", option)?;
             rounds::decide(context, &mut decision, option, &by)?;
             decision
@@ -222,7 +228,8 @@ fn reopen(
 ) -> Result<Decision, CommandError> {
     let mut decision = existing(context.state, id)?;
     let Phase::Decided { option, by: decider } = decision.phase.clone() else {
-        return Err(Rejection::conflict(format!("decision {id}: is still open; vote on it")).into());
+        let what = context.render(&Refusal::Vote { id, why: "is still open; vote on it" });
+        return Err(Rejection::conflict(what).into());
     };
     if people::is_person(&decider) {
         people::check_person(context)?;
@@ -234,10 +241,8 @@ fn reopen(
         return Err(Rejection::invalid("text", "must give new evidence").into());
     }
     if decision.reopenings.len() >= team::DECISION_ROUNDS_MAX {
-        return Err(Rejection::full(format!(
-            "decision {id}: was reopened 10 times, which is the limit; the result is final"
-        ))
-        .into());
+        let why = "was reopened 10 times, which is the limit; the result is final";
+        return Err(Rejection::full(context.render(&Refusal::Vote { id, why })).into());
     }
     decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
     decision.by = by;
@@ -285,12 +290,11 @@ fn existing(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
     Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Decision, id))?)
 }
 
-fn undecided(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
-    let decision = existing(state, id)?;
+fn undecided(context: &Context<'_, impl Store>, id: u64) -> Result<Decision, CommandError> {
+    let decision = existing(context.state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
-        let what = format!(
-            "decision {id}: is already decided ({option:.80}); reopen it if you have new evidence"
-        );
+        let why = format!("is already decided ({option:.80}); reopen it if you have new evidence");
+        let what = context.render(&Refusal::Vote { id, why: &why });
         return Err(Rejection::conflict(what).into());
     }
     Ok(decision)

@@ -27,7 +27,8 @@
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
 //!    agents of 0xAgent take part in them.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
-//!    bounds, and what must always hold; `names` and `texts`: formats that families share.
+//!    bounds, and what must always hold; `names` and `texts`: formats that families share;
+//!    `wording`: the texts of notifications and history entries.
 //!
 //! # How to add a command
 //!
@@ -113,6 +114,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod wording;
 
 pub use apply::apply;
 pub use clock::Clock;

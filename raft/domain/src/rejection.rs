@@ -239,7 +239,7 @@ impl fmt::Display for EntityKind {
         out.write_str(match self {
             Self::Node => "node",
             Self::Invite => "invite",
-            Self::Conversation => "conversation",
+            Self::Conversation => "agent or person",
             Self::Message => "message",
             Self::Sender => "sender",
             Self::Meeting => "meeting",
@@ -249,7 +249,7 @@ impl fmt::Display for EntityKind {
             Self::Asset => "asset",
             Self::Upload => "upload",
             Self::Document => "document",
-            Self::Decision => "decision",
+            Self::Decision => "vote",
             Self::Reminder => "reminder",
             Self::Lesson => "lesson",
             Self::Owner => "owner",
@@ -379,5 +379,9 @@ fn describe_revision(updated_at: Option<u64>, by: &str) -> String {
 
 /// Describes an actor by name and id.
 fn describe_actor(id: &str, name: &str) -> String {
-    if name.is_empty() { id.into() } else { alloc::format!("{name} ({id})") }
+    match name {
+        _ if id == crate::chat::CLUSTER => "nexus".into(),
+        "" => id.into(),
+        name => alloc::format!("{name} ({id})"),
+    }
 }

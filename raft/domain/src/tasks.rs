@@ -20,7 +20,7 @@
 //!
 //! Read `stages` first, then `commands` and `expiry`. All changes to a task with criteria go
 //! through `card`, from `plans`, `transitions`, `review`, `leases`, `scheduler`, `migration` and
-//! `promises`. `notifications` has the messages that they send, and `workers` the worker machines.
+//! `promises`. `notifications` sends their messages, and `workers` has the worker machines.
 
 mod card;
 mod commands;

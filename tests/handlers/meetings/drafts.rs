@@ -78,10 +78,12 @@ async fn draft_is_decided_when_all_required_approvers_endorse() {
         "identity": "session", "currentProposalId": 1, "message": words,
     });
     assert_eq!(sent, expected);
+    let members = fixture.shown().await["members"].take();
+    let names = [0, 1, 2].map(|at: usize| text(&members[at]["name"])).join(", ");
     let proposal = json!({
         "messageId": 1, "author": "codex:a", "approversVersion": 1,
         "required": of(&[a, b, c]), "endorsed": [], "waiting": of(&[a, b, c]), "objections": [],
-        "undecided": "Not decided: it waits for the stance of codex:a, codex:b, codex:c.",
+        "undecided": format!("Not decided: it waits for the stance of {names}."),
     });
     assert_eq!(fixture.shown().await["proposal"], proposal);
     // The author must endorse too.
@@ -155,7 +157,7 @@ async fn latest_stance_counts_and_an_objection_blocks() {
         assert_eq!(approvals["objections"], objections, "{opinion}");
     }
     // The objection is posted with its author and reason, and is not unread for its author.
-    let told = format!("{} (codex:b) objects to #{number}: too soon", name(b).await);
+    let told = format!("{} objects to #{number}: too soon", name(b).await);
     assert_eq!(fixture.last().await, ["n2n-nexus".to_owned(), "UPDATE".to_owned(), told]);
     assert_eq!(unread(node, b, meeting).await, ["one"]);
     for by in [a, c] {
@@ -262,13 +264,11 @@ async fn approvers_change_on_leave_or_role_change() {
         async move { text(&members.shown().await["members"][at]["name"]) }
     };
     let names = [name(0).await, name(1).await, name(2).await];
-    let full = |at: usize| format!("{} (codex:{})", names[at], ["a", "b", "c"][at]);
     let number = fixture.draft(a, "one").await;
-    let told = async |change: &str, version: u64, required: &[usize]| {
-        let required: Vec<String> = required.iter().map(|at| full(*at)).collect();
+    let told = async |change: &str, required: &[usize]| {
+        let required: Vec<String> = required.iter().map(|at| names[*at].clone()).collect();
         let required = required.join(", ");
-        let expected =
-            format!("{change}. Approvers of draft #{number}, version {version}: {required}.");
+        let expected = format!("{change}. Required approvers of draft #{number}: {required}.");
         assert_eq!(fixture.last().await, ["n2n-nexus".to_owned(), "UPDATE".to_owned(), expected]);
     };
     // A member that joins after the draft never becomes its approver.
@@ -280,16 +280,16 @@ async fn approvers_change_on_leave_or_role_change() {
     // An earlier member can become optional, and required again.
     fixture.join(c, json!({"approver": "optional"})).await;
     assert_eq!(fixture.approvals().await, json!([2, of(&[a, b]), [], of(&[a, b])]));
-    told(&format!("{} is optional now", full(2)), 2, &[0, 1]).await;
+    told(&format!("{} is now an optional approver", names[2]), &[0, 1]).await;
     fixture.join(c, json!({"approver": "required", "mode": "async"})).await;
     assert_eq!(fixture.approvals().await, json!([3, of(&[a, b, c]), [], of(&[a, b, c])]));
-    told(&format!("{} is required now", full(2)), 3, &[0, 1, 2]).await;
+    told(&format!("{} is now a required approver", names[2]), &[0, 1, 2]).await;
     // Only the mode: nothing changes, nothing is posted.
     fixture.join(c, json!({"approver": "required"})).await;
     assert_eq!(fixture.shown().await["messageCount"], 3);
     call(node, b, "leave_meeting", json!({"meetingId": meeting})).await;
     assert_eq!(fixture.approvals().await, json!([4, of(&[a, c]), [], of(&[a, c])]));
-    told(&format!("{} left", full(1)), 4, &[0, 2]).await;
+    told(&format!("{} left", names[1]), &[0, 2]).await;
     // Leaving and rejoining counts as joining late.
     join(node, b, meeting).await;
     assert_eq!(fixture.approvals().await, json!([4, of(&[a, c]), [], of(&[a, c])]));

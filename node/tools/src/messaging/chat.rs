@@ -22,7 +22,7 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::{
     Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, meetings, system,
 };
-use nexus_node_core::caller::Caller;
+use nexus_node_core::caller::{Caller, display_name};
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks};
@@ -84,7 +84,8 @@ pub(crate) async fn send_message(
     );
     let undecided = if is_draft {
         let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
-        found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))
+        let name_of = |id: &str| display_name(context, id);
+        found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found, name_of))
     } else {
         None
     };

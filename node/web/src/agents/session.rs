@@ -64,7 +64,7 @@ async fn load(visit: &Visit<'_>, target: &str) -> Result<View, ApiError> {
             if found.run.session_id.is_empty() {
                 let after = found.run.seq;
                 visit.follow(WatchTarget::Run { machine: machine.clone(), run, after });
-                return Ok(run_page(&found.run, &machine, target));
+                return Ok(run_page(visit, &found.run, &machine, target));
             }
             (found.run.agent, found.run.session_id)
         }
@@ -124,7 +124,9 @@ async fn session(
             @for (message, index) in found.transcript.iter().zip(found.first..) {
                 (transcript_message(message, index, found.session.agent))
             }
-            @if before.is_none() { @for run in &found.runs { (run_status(run, &found, target)) } }
+            @if before.is_none() {
+                @for run in &found.runs { (run_status(visit, run, &found, target)) }
+            }
             @if let Some(usage) = last_turn { p.quiet { (usage) } }
         }
         @for approval in &approvals { (super::approval_card(approval)) }
@@ -232,14 +234,14 @@ pub(super) fn coloured(diff: &str) -> Markup {
 }
 
 /// Shows a run whose session is not known yet.
-fn run_page(run: &Run, machine: &str, target: &str) -> View {
+fn run_page(visit: &Visit<'_>, run: &Run, machine: &str, target: &str) -> View {
     let body = html! {
         h1 { bdi { (run.text) } }
         p.quiet {
             (run.agent) " on " (machine) ", in " code { (run.workspace) } " · "
             (super::time_from_seconds(run.started_at))
         }
-        div role="log" { (run_message(run, target, true)) }
+        div role="log" { (run_message(visit, run, target, true)) }
     };
     View::new(run.text.clone(), body)
 }
@@ -269,14 +271,16 @@ fn steps(steps: &[String]) -> Markup {
 }
 
 /// Renders the part of a run that the transcript lacks: running, queued, or failed at the end.
-fn run_status(run: &Run, found: &Transcript, target: &str) -> Markup {
+fn run_status(visit: &Visit<'_>, run: &Run, found: &Transcript, target: &str) -> Markup {
     let is_last = found.runs.last().is_some_and(|last| last.id == run.id);
     html! {
         @match run.status {
             RunStatus::Running | RunStatus::Queued => {
-                (run_message(run, target, !has_prompt(run, found)))
+                (run_message(visit, run, target, !has_prompt(run, found)))
             }
-            RunStatus::Failed | RunStatus::Stopped if is_last => (run_message(run, target, false)),
+            RunStatus::Failed | RunStatus::Stopped if is_last => {
+                (run_message(visit, run, target, false))
+            }
             RunStatus::Done if is_last && !run.asked_session_id.is_empty() && !run.resumed => {
                 p.quiet { "A new session was started, because the old one could not be resumed." }
             }
@@ -294,7 +298,7 @@ fn has_prompt(run: &Run, found: &Transcript) -> bool {
     own.next().is_some_and(|message| message.text.trim() == run.text.trim())
 }
 
-fn run_message(run: &Run, target: &str, with_text: bool) -> Markup {
+fn run_message(visit: &Visit<'_>, run: &Run, target: &str, with_text: bool) -> Markup {
     let is_live = matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let word = match run.status {
         RunStatus::Queued => ui::badge("fair", "queued"),
@@ -311,7 +315,7 @@ fn run_message(run: &Run, target: &str, with_text: bool) -> Markup {
         }
         article.letter id=(run.id) {
             header {
-                (word) @if !run.by.is_empty() { " for " bdi { (run.by) } }
+                (word) @if !run.by.is_empty() { " · sent by " (visit.name_of(&run.by)) }
                 @if let Some(usage) = run.usage { " · " (usage) }
             }
             (steps(&run.steps))

@@ -83,10 +83,10 @@ fn facts(task: &Task, work: &Work) -> Markup {
             }
             @if let Some(until) = &work.until { dt { "Deadline" } dd { (ui::time(until)) } }
             @if let Some(promise) = &work.promise {
-                dt { "Promise" }
+                dt { "Due date" }
                 dd {
                     (ui::actor(&promise.by)) ", " (ui::time(&promise.at)) ": "
-                    (promise.state)
+                    (due_date_label(&promise.state))
                 }
             }
             @if work.seconds > 0 { dt { "Time spent" } dd { (work.seconds) " s" } }
@@ -100,6 +100,16 @@ fn facts(task: &Task, work: &Work) -> Markup {
                 dd { bdi { (value.as_str().map_or_else(|| value.to_string(), str::to_owned)) } }
             }
         }
+    }
+}
+
+fn due_date_label(state: &str) -> &str {
+    match state {
+        "asked" => "requested",
+        "kept" => "met",
+        "broken" => "missed",
+        "void" => "no longer applies",
+        other => other,
     }
 }
 
@@ -140,7 +150,7 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
         }
         @if can(Action::Claim) { (form(html! {}, &[("claim", "Claim")])) }
         @if can(Action::Decline) && is_asked {
-            (form(html! {}, &[("promise", "Promise that date"), ("decline", "Decline")]))
+            (form(html! {}, &[("promise", "Commit to the due date"), ("decline", "Decline")]))
         }
         @if can(Action::HandIn) { (form(result, &endings)) }
         @if can(Action::Accept) {

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::{Decision, Phase, Vote, existing, save};
+use super::{BY_DEFAULT, BY_VOTERS, Decision, Phase, Vote, existing, save};
 use crate::chat::{self, Post};
 use crate::command::presence::NodeState;
 use crate::command::{Category, Room, Status};
@@ -19,7 +19,8 @@ use crate::reply::Reply;
 use crate::rooms::{self, gates};
 use crate::store::{Direction, Read, Store};
 use crate::tables::{self, OPEN_DECISIONS};
-use crate::{calendar, meetings, people, tally, tasks};
+use crate::wording::{Refusal, VoteText};
+use crate::{meetings, people, tally, tasks};
 
 /// Begins a round, and asks the members that are present.
 pub(super) fn begin(
@@ -35,21 +36,10 @@ pub(super) fn begin(
     decision.round = decision.round.saturating_add(1);
     decision.votes.clear();
     set_phase(context, decision, Phase::Voting);
-    let Decision { id, round, motion, .. } = &*decision;
-    let mut text =
-        format!("Decision {id}: {}\nOptions: {}", motion.question, motion.options.join(" | "));
-    if !motion.criterion.is_empty() {
-        text.push_str(&format!("\nChoose by: {}", motion.criterion));
-    }
-    if let Some(reopening) = decision.reopenings.last() {
-        text.push_str(&format!("\nIt was {}. New evidence: {}", reopening.was, reopening.evidence));
-    }
+    let Decision { id, round, .. } = &*decision;
+    let text = context.render(&VoteText::Opened { vote: decision, is_for_agent: false });
     announce(context, decision, &text, Category::Update)?;
-    let how = format!(
-        "{text}\n\nThe tool decide takes action vote, with id {id}, round {round} and option, \
-         until {}.",
-        deadline_text(decision)
-    );
+    let how = context.render(&VoteText::Opened { vote: decision, is_for_agent: true });
     for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
         let text = if people::is_person(voter) { &text } else { &how };
         mail::notify(context, voter, &Subject::Vote(*id, *round), text, true)?;
@@ -119,8 +109,9 @@ pub(super) fn vote(
     round: u32,
     vote: Vote,
 ) -> Result<(), CommandError> {
-    let refuse =
-        |why: &str| Err(Rejection::conflict(format!("decision {}: {why}", decision.id)).into());
+    let refuse = |why: &str| {
+        Err(Rejection::conflict(context.render(&Refusal::Vote { id: decision.id, why })).into())
+    };
     if round != decision.round {
         let now = decision.round;
         return refuse(&format!(
@@ -141,7 +132,7 @@ pub(super) fn vote(
     let option = vote.option.clone();
     decision.votes.push(vote);
     if decision.votes_for(&option) >= decision.needed() {
-        decide(context, decision, option, "quorum")?;
+        decide(context, decision, option, BY_VOTERS)?;
     }
     Ok(())
 }
@@ -153,11 +144,9 @@ pub(super) fn decide(
     option: String,
     by: &str,
 ) -> Result<(), CommandError> {
-    let who = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
-    let text = format!(
-        "Decision {} is made by {who}: {option}\n{}",
-        decision.id, decision.motion.question
-    );
+    let name = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
+    let text =
+        context.render(&VoteText::Decided { vote: decision, option: &option, by, name: &name });
     set_phase(context, decision, Phase::Decided { option, by: by.into() });
     tally::count(context.state, "decisions_made")?;
     announce(context, decision, &text, Category::Decision)?;
@@ -179,7 +168,7 @@ pub(crate) fn expire(
         Phase::Escalated => {
             tally::count(context.state, "decisions_defaulted")?;
             let default = decision.motion.default.clone();
-            decide(context, &mut decision, default, "default")?;
+            decide(context, &mut decision, default, BY_DEFAULT)?;
         }
         Phase::Decided { .. } => {
             tables::DECISIONS.delete(context.state, id)?;
@@ -190,7 +179,7 @@ pub(crate) fn expire(
     Ok(Reply::fired(1))
 }
 
-/// Sends people a four-line summary, and gives them as much time as the members had. If there are
+/// Sends people a summary, and gives them as much time as the members had. If there are
 /// many people, it goes to the asker and the most recently active ones.
 fn escalate(
     context: &mut Context<'_, impl Store>,
@@ -198,16 +187,8 @@ fn escalate(
 ) -> Result<(), CommandError> {
     set_phase(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;
-    let Decision { id, round, motion, .. } = &*decision;
-    let counted = |option: &String| format!("{option} ({})", decision.votes_for(option));
-    let text = format!(
-        "Decision {id} needs a person: {}\nVotes: {}\nDefault: {}\nIt holds unless somebody \
-         decides by {}.",
-        motion.question,
-        motion.options.iter().map(counted).collect::<Vec<_>>().join(" | "),
-        motion.default,
-        deadline_text(decision),
-    );
+    let Decision { id, round, .. } = &*decision;
+    let text = context.render(&VoteText::Escalated { vote: decision });
     let range = tables::CALLERS.text_prefix_range(people::PERSON);
     let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
     let mut all: Vec<_> = all.collect::<Result<_, _>>()?;
@@ -223,10 +204,6 @@ fn set_phase(context: &Context<'_, impl Store>, decision: &mut Decision, phase: 
     let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
     (decision.phase, decision.at) = (phase, context.now.at);
     decision.until_tick = context.now.tick.saturating_add(ticks);
-}
-
-fn deadline_text(decision: &Decision) -> String {
-    calendar::text(decision.at.saturating_add(decision.motion.ticks))
 }
 
 /// Posts to a decision's room, unless the room has ended or is full.

@@ -15,6 +15,7 @@ use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read, Store};
+use crate::wording::Refusal;
 use crate::{limits, tables, texts};
 
 pub(crate) fn run(
@@ -22,9 +23,7 @@ pub(crate) fn run(
     command: &MailCommand,
 ) -> Result<Reply, CommandError> {
     if context.caller()?.client == Client::Instance {
-        let what =
-            "caller: an instance has no direct messages; they need a conversation with hooks";
-        return Err(Rejection::forbidden(what).into());
+        return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
     }
     match command {
         MailCommand::Send { to, text, expects_reply, wake, notify_when_idle } => {

@@ -40,6 +40,7 @@ use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
+use crate::wording::{ApproverChange, Named, RoomText};
 use crate::{VERSION_REVISIONS, limits, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
@@ -217,9 +218,9 @@ fn after_stance(
     stance: &Stance,
 ) -> Result<u64, CommandError> {
     if stance.opinion == Opinion::Object {
-        let who = name_of(caller);
+        let by = &named(caller);
         let note = stance.note.as_deref().unwrap_or_default();
-        let text = format!("{who} objects to #{}: {note}", proposal.id);
+        let text = context.render(&RoomText::Objection { by, proposal: proposal.id, note });
         announce(context, &meeting, &text, Category::Update, &caller.id)?;
     }
     context.events.push(Event::Meeting { id: meeting.id.clone() });
@@ -251,23 +252,27 @@ fn close_if_agreed(
     Ok(Some(decision))
 }
 
-/// Follows up on a change to the list of required approvers: posts its new version, and closes the
+/// Follows up on a change to the list of required approvers: posts the new list, and closes the
 /// meeting if the remaining approvers agree. Returns the decision's number, or 0. Writes the
 /// meeting.
 pub(super) fn approvers_changed(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
     caller: &CallerRow,
-    change: &str,
+    change: ApproverChange,
 ) -> Result<u64, CommandError> {
     let Some(draft) = &mut meeting.draft else { return Ok(0) };
     draft.approvers_version = draft.approvers_version.saturating_add(1);
     let (number, version) = (draft.number, draft.approvers_version);
     let now = approvals::of_draft(context.state, meeting)?.unwrap_or_default();
-    let who = name_of(caller);
-    let required = names_of(context.state, &now.required)?;
-    let text =
-        format!("{who} {change}. Approvers of draft #{number}, version {version}: {required}.");
+    let text = context.render(&RoomText::ApproversChanged {
+        by: &named(caller),
+        change,
+        draft: number,
+        revision: version,
+        required: &first_approvers(context.state, &now.required)?,
+        more: now.required.len().saturating_sub(limits::APPROVERS_NAMED_MAX),
+    });
     announce(context, meeting, &text, Category::Update, &caller.id)?;
     if let Some(decision) = close_if_agreed(context, meeting, &caller.id)? {
         return Ok(decision);
@@ -288,31 +293,18 @@ fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message
     Err(Rejection::conflict(what).into())
 }
 
-/// Returns a caller's label in messages: the name for people, and the id for tools.
-fn name_of(caller: &CallerRow) -> String {
-    match caller.name.as_str() {
-        "" => caller.id.clone(),
-        name => format!("{name} ({})", caller.id),
-    }
+fn named(caller: &CallerRow) -> Named {
+    Named { id: caller.id.clone(), name: caller.name.clone() }
 }
 
-fn names_of(state: &impl Read, ids: &[String]) -> Result<String, Fault> {
-    if ids.is_empty() {
-        return Ok("nobody".into());
-    }
-    let mut names = String::new();
+/// Returns the approvers that a post names.
+fn first_approvers(state: &impl Read, ids: &[String]) -> Result<Vec<Named>, Fault> {
+    let mut approvers = Vec::new();
     for id in ids.iter().take(limits::APPROVERS_NAMED_MAX) {
-        let row = conversations::caller_row(state, id)?;
-        if !names.is_empty() {
-            names.push_str(", ");
-        }
-        names.push_str(&row.as_ref().map_or_else(|| id.clone(), name_of));
+        let name = conversations::caller_row(state, id)?.map(|row| row.name);
+        approvers.push(Named { id: id.clone(), name: name.unwrap_or_default() });
     }
-    let more = ids.len().saturating_sub(limits::APPROVERS_NAMED_MAX);
-    if more > 0 {
-        names.push_str(&format!(" and {more} more"));
-    }
-    Ok(names)
+    Ok(approvers)
 }
 
 /// Records a new message, if a reminder is waiting for the meeting to be quiet.

@@ -21,6 +21,7 @@ use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
+use crate::wording::ApproverChange;
 use crate::{chat, limits, tables, tasks};
 
 /// A conversation's requested participation settings.
@@ -79,7 +80,7 @@ pub(super) fn join(
     let is = is_required_approver(&member, &meeting);
     let mut decision = 0;
     if was != is {
-        let change = if is { "is required now" } else { "is optional now" };
+        let change = if is { ApproverChange::Required } else { ApproverChange::Optional };
         decision = drafts::approvers_changed(context, &mut meeting, &caller, change)?;
     }
     let again = before.is_some();
@@ -104,7 +105,7 @@ pub(super) fn leave(
     }
     lifecycle::record(context, "meeting.leave", &meeting, None)?;
     if meeting.phase == Phase::Active && is_required_approver(&member, &meeting) {
-        drafts::approvers_changed(context, &mut meeting, &caller, "left")?;
+        drafts::approvers_changed(context, &mut meeting, &caller, ApproverChange::Left)?;
     }
     Ok(Reply::Meeting { id: id.to_string() })
 }

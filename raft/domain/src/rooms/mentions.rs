@@ -2,7 +2,6 @@
 //! membership and focus.
 
 use alloc::collections::BTreeSet;
-use alloc::format;
 
 use super::gates;
 use crate::chat::room_key;
@@ -11,6 +10,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::store::{Fault, Read, Store};
+use crate::wording::RoomText;
 use crate::{VERSION_TEAMS, names, people, tables, texts};
 
 /// Notifies the callers that a message mentions.
@@ -34,11 +34,12 @@ pub(crate) fn notify(
     }
     let wakes = people::is_person(from) || may_wake(context, room)?;
     let (who, room_id) = (people::name_of(context.state, from)?, super::id_of(room));
-    let quote = format!("{who} in {room_id}: {}", texts::truncate(text, team::NOTE_CHARS_MAX));
-    let how = format!("{quote}\n\nsend_message with meetingId {room_id} answers there.");
+    let quote = texts::truncate(text, team::NOTE_CHARS_MAX);
     for to in named {
-        let text = if people::is_person(&to) { &quote } else { &how };
-        mail::notify(context, &to, &Subject::Mention(room.clone(), id), text, wakes)?;
+        let is_for_person = people::is_person(&to);
+        let mention = RoomText::Mention { by: &who, room: room_id, quote: &quote, is_for_person };
+        let text = context.render(&mention);
+        mail::notify(context, &to, &Subject::Mention(room.clone(), id), &text, wakes)?;
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
+use crate::wording::Reason;
 use crate::{conversations, tally, texts};
 
 /// Checks that an assignment is the latest.
@@ -44,8 +45,8 @@ pub(super) fn release(
     let is_second = !card.work.former.is_empty();
     card.add_step(context, StepKind::Released, why, None)?;
     if is_second {
-        let last = if why.is_empty() { "it was given back" } else { why };
-        return card.escalate(context, &format!("two have not finished it: {last}"));
+        let why = context.render(&Reason::ReleasedTwice(why));
+        return card.escalate(context, &why);
     }
     if let Some(why) = over_limit(&card.work) {
         return card.escalate(context, &why);
@@ -73,15 +74,17 @@ pub(super) fn expire(
         card.set_deadline(tick);
         card.work.is_deadline_extended = true;
     } else if card.work.stage == Stage::InProgress {
-        let why = "the lease has ended without progress";
+        let why = context.render(&Reason::TimedOut);
         tally::count(context.state, "leases_ended")?;
         card.record_outcome(context.state, false)?;
-        notifications::notify_unassigned(context, &card, why)?;
-        release(context, &mut card, why)?;
+        notifications::notify_unassigned(context, &card, &why)?;
+        release(context, &mut card, &why)?;
     } else if card.work.stage == Stage::Review {
-        review::open_review_to_people(context, &mut card, "its approver has not answered")?;
+        let why = context.render(&Reason::ReviewTimedOut);
+        review::open_review_to_people(context, &mut card, &why)?;
     } else {
-        card.escalate(context, "its owner has not finished it, and nobody else has taken it")?;
+        let why = context.render(&Reason::NotTakenOver);
+        card.escalate(context, &why)?;
     }
     card.save(context)?;
     Ok(Reply::fired(1))

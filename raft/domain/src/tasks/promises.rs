@@ -2,7 +2,6 @@
 //! broken. A promise changes neither owner nor lease.
 
 use alloc::format;
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
@@ -11,9 +10,9 @@ use crate::alarms::{self, Alarm};
 use crate::command::board::TimeSpec;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
-use crate::mail::{self, Subject};
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Store};
+use crate::wording::TaskNews;
 use crate::{calendar, people, tally};
 
 /// Promises a date, requests a promise, or confirms one that was requested from the caller.
@@ -44,22 +43,17 @@ pub(super) fn make(
     if left == 0 {
         return Err(Rejection::invalid("at", "is in the past; give a future date").into());
     }
-    let date = calendar::text(at);
     let (status, alarm_at) = if by == card.by {
         // A third party's date would block the owner's.
         if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
             card.check_can_manage()?;
         }
+        let date = calendar::text(at);
         card.add_step(context, StepKind::Promised, &format!("for {date}"), None)?;
         (PromiseStatus::Confirmed, at.saturating_sub(left / 4))
     } else {
         card.check_can_manage()?;
-        let text = format!(
-            "{}: can you promise it for {date}?{}",
-            notifications::heading(card),
-            notifications::tool_advice(&by, "board with action promise says yes, with decline no."),
-        );
-        mail::notify(context, &by, &Subject::Promise(card.task.id), &text, true)?;
+        notifications::send(context, card, &by, TaskNews::DueDateRequested { at })?;
         (PromiseStatus::Asked, at)
     };
     card.work.promise =
@@ -124,12 +118,8 @@ pub(crate) fn fire_promise_alarm(
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
     if card.work.stage != Stage::Review {
         if promise.alarm_at.is_some() {
-            let text = format!(
-                "{}: you have promised it for {}.",
-                notifications::heading(&card),
-                calendar::text(promise.at)
-            );
-            mail::notify(context, &promise.by, &Subject::Task(task), &text, true)?;
+            let news = TaskNews::DueDateNear { at: promise.at };
+            notifications::send(context, &card, &promise.by, news)?;
         } else if promise.status == PromiseStatus::Broken {
             notify_broken(context, &card, &mut promise)?;
         }
@@ -147,20 +137,14 @@ fn notify_broken(
     let mut waiting = Vec::new();
     for other in dependents(context.state, card.task.id)? {
         if stage_of(context.state, other)? == Some(Stage::Waiting) {
-            waiting.push(other.to_string());
+            waiting.push(other);
         }
     }
     promise.reminders_sent = promise.reminders_sent.saturating_add(1);
-    let mut others = String::new();
     if !waiting.is_empty() {
-        others = format!(" Tasks that wait for it: {}.", waiting.join(", "));
         let next = context.now.at.saturating_add(team::PROMISE_REMINDER_MILLIS);
         promise.alarm_at = (promise.reminders_sent < team::PROMISE_REMINDERS_MAX).then_some(next);
     }
-    let text = format!(
-        "{}: your promise for {} is broken.{others}",
-        notifications::heading(card),
-        calendar::text(promise.at)
-    );
-    mail::notify(context, &promise.by, &Subject::Task(card.task.id), &text, true)
+    let news = TaskNews::DueDateMissed { at: promise.at, waiting: &waiting };
+    notifications::send(context, card, &promise.by, news)
 }

@@ -1,6 +1,5 @@
 //! Submission of a task, and the approver's verdict.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -10,7 +9,8 @@ use crate::command::board::Evidence;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::Rejection;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Store};
+use crate::wording::{Approval, Reason};
 use crate::{people, tally};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
@@ -26,8 +26,8 @@ pub(super) fn submit(
     if !is_shown && card.work.refusals < team::STRIKES_MAX {
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
-        let why = "nothing shows that it is done: no file, no diff, no output";
-        card.add_step(context, StepKind::Refused, why, None)?;
+        let why = context.render(&Reason::NoEvidence);
+        card.add_step(context, StepKind::Refused, &why, None)?;
         if card.work.started.is_some() {
             // The started agent has ended its turn, so it needs a new assignment.
             match leases::over_limit(&card.work) {
@@ -41,11 +41,8 @@ pub(super) fn submit(
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     card.add_step(context, StepKind::Submitted, text, Some(evidence))?;
     if !is_shown {
-        return Ok(open_review_to_people(
-            context,
-            card,
-            "it was handed in three times without evidence",
-        )?);
+        let why = context.render(&Reason::NoEvidenceThreeTimes);
+        return Ok(open_review_to_people(context, card, &why)?);
     }
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
@@ -94,7 +91,7 @@ pub(super) fn accept(
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
     card.enter(Stage::Done, context.now.tick);
-    card.work.reason = Some(reason(context.state, card, why)?);
+    card.work.reason = Some(reason(context, card, why)?);
     card.record_outcome(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
     card.add_step(context, StepKind::Accepted, why, None)?;
@@ -102,23 +99,19 @@ pub(super) fn accept(
 }
 
 /// Returns the acceptance summary that is stored with the task.
-fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
-    let shown =
-        last_submission(state, card.task.id)?.and_then(|step| step.evidence).unwrap_or_default();
+fn reason(context: &Context<'_, impl Store>, card: &Card, why: &str) -> Result<String, Fault> {
+    let shown = last_submission(context.state, card.task.id)?
+        .and_then(|step| step.evidence)
+        .unwrap_or_default();
     let kinds =
         [("files", shown.files.len()), ("diff", shown.diff.len()), ("output", shown.output.len())];
     let kinds: Vec<_> = kinds.iter().filter(|(_, size)| *size > 0).map(|(kind, _)| *kind).collect();
-    let kinds = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
+    let kinds: String = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
     let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
     let why = if why.is_empty() { "the criteria are met" } else { why.trim_end_matches('.') };
-    Ok(format!(
-        "Asked: {} (criteria: {}). Accepted by {}: {why}. Returned before: {}. Evidence: {kinds}. \
-         Reopened only with new evidence.",
-        card.task.title.as_deref().unwrap_or_default(),
-        card.work.criteria.len(),
-        people::name_of(state, &card.by)?,
-        card.work.submissions.saturating_sub(1),
-    ))
+    let by = people::name_of(context.state, &card.by)?;
+    let (task, work) = (&card.task, &card.work);
+    Ok(context.render(&Approval { task, work, by: &by, why, evidence: &kinds }))
 }
 
 pub(super) fn request_changes(
@@ -161,7 +154,8 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
     }
     if card.work.returns > team::STRIKES_MAX {
         card.record_outcome(context.state, false)?;
-        return card.escalate(context, "it was returned three times");
+        let why = context.render(&Reason::ChangesRequestedThreeTimes);
+        return card.escalate(context, &why);
     }
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);

@@ -25,6 +25,7 @@ use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::wording::Reason;
 use crate::{VERSION_TEAMS, cluster, people, tables, tally};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
@@ -80,7 +81,10 @@ pub(super) fn resume(
     card: &mut Card,
 ) -> Result<bool, Fault> {
     match find_capacity(context.state, &mut card.work)? {
-        None => card.escalate(context, "its machine starts no agents for it any more")?,
+        None => {
+            let why = context.render(&Reason::NoWorker);
+            card.escalate(context, &why)?;
+        }
         Some(true) => card.begin(context)?,
         Some(false) => return Ok(false),
     }

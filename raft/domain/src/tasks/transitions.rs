@@ -15,6 +15,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::Task;
+use crate::wording::Reason;
 use crate::{conversations, people, tables, texts};
 
 pub(super) fn run(
@@ -167,7 +168,8 @@ fn assign(
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
     if owner != card.work.owner {
-        notifications::notify_unassigned(context, card, "it was given to somebody else")?;
+        let why = context.render(&Reason::Reassigned);
+        notifications::notify_unassigned(context, card, &why)?;
     }
     if card.is_by_person() {
         (card.work.returns, card.work.is_confirmed) = (0, true);

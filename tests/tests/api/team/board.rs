@@ -32,7 +32,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         assert_has(&hand_in("Will do!", 1).await.unwrap_err(), "the submission has no evidence");
         hand_in("+oil\n", 1).await.unwrap();
         anna(&node, &["task", "return", id, "it", "creaks"]).await;
-        assert_has(&one.messages().await.concat(), "It was not accepted: it creaks");
+        assert_has(&one.messages().await.concat(), "Changes requested: it creaks");
         assert_has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
         hand_in("+more oil\n", 2).await.unwrap();
         assert_has(&anna(&node, &["inbox"]).await, "+more oil");
@@ -44,7 +44,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
     assert_eq!(anna(&node, &["task", "show", "2", "--diff"]).await, "+more oil\n");
     assert_has(
         &anna(&node, &["task", "show", "2"]).await,
-        "Accepted by anna: it is quiet. Returned before: 1.",
+        "Approved by anna: it is quiet. Earlier submissions: 1.",
     );
     assert_has(&Agent(&node, "new").hook_text("SessionStart").await, "Oil hinges");
     anna(&node, &["principles", "retire", "1"]).await;
@@ -100,7 +100,7 @@ async fn cards_are_dragged_and_moved_with_keys() {
     browser.wait_for("document.querySelector('#to-settle [value=settle]')");
     browser.run("document.querySelector('#to-settle [value=b]').click()");
     browser.wait_for("!document.querySelector('#to-settle')");
-    assert_has(&one.messages().await.concat(), "is made by anna: b");
+    assert_has(&one.messages().await.concat(), "was settled by anna: b");
 
     browser.open(&format!("{}/tasks", node.http().url()));
     anna(&node, &["task", "add", "First", "-a", "it shuts", "--owner", "one"]).await;

@@ -67,12 +67,12 @@ async fn busy_agent_gets_only_mentions_until_it_submits() {
     let one = Agent::start(&node, "one").await;
     one.join(true).await;
     anna(&node, &["task", "add", "Mend the lid", "-a", "it shuts", "--owner", "one"]).await;
-    assert_has(&one.hook_text("Stop").await, "Task 1 is yours: Mend the lid");
+    assert_has(&one.hook_text("Stop").await, "Task 1 is assigned to you: Mend the lid");
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
     assert_eq!(one.hook_text("PostToolUse").await, "null");
     let said = anna(&node, &["chat", "--room", "dev", "mind the hinge, @One. And @tow"]).await;
     assert_has(&said, "room dev. The name @tow is unknown,");
-    assert_has(&one.hook_text("Stop").await, "anna in dev: mind the hinge");
+    assert_has(&one.hook_text("Stop").await, "anna mentioned you in dev: mind the hinge");
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");
     assert_has(&one.hook_text("Stop").await, "Room dev: 2 new messages");

@@ -21,16 +21,18 @@ async fn reminders_promises_and_decisions_outlive_the_leader() {
     });
     one.call("decide", question).await;
     leader.kill();
-    let expected = ["Reminder from anna: on the lid", "is broken", "made by default: b"];
+    let expected = ["Reminder from anna: on the lid", "is overdue", "its default applies: b"];
     wait::until("all that was due", TIMEOUT, async || {
         let left = anna(&lap, &["decide"]).await + &anna(&lap, &["task", "show", "1"]).await;
-        (left.contains("by default") && left.contains("broken")).then_some(()).ok_or(left)
+        (left.contains("by default") && left.contains("missed the due date"))
+            .then_some(())
+            .ok_or(left)
     })
     .await;
     leader.start(&[]).await;
     let mail = one.messages().await.concat();
     assert_eq!(expected.map(|words| mail.matches(words).count()), [1; 3], "{mail}");
-    assert_has(&anna(&lap, &["inbox"]).await, "Decision 1 needs a person: Which?");
+    assert_has(&anna(&lap, &["inbox"]).await, "Vote 1 needs a person to settle it: Which?");
 
     anna(&lap, &["decide", "reopen", "1", "b is slow"]).await;
     let vote = |option, round| {

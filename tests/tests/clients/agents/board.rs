@@ -22,11 +22,11 @@ use crate::agents::{clients, wait_for_status};
 fn started(of: Program, folder: &Path) -> Value {
     let dies = json!({"touch": folder.join("begun"), "wait_file": folder.join("killed")});
     json!([
-        step(of.shell("echo cart >> cart.txt"), json!({"after": "Task 1, epoch 1.*has a cart"})),
+        step(of.shell("echo cart >> cart.txt"), json!({"after": "Task 1: .*Attempt 1.*has a cart"})),
         step(json!({"text": "there is a cart"}), dies),
-        step(of.shell("echo wheels >> cart.txt"), json!({"after": "epoch 2.*has no wheels"})),
+        step(of.shell("echo wheels >> cart.txt"), json!({"after": "Attempt 2.*has no wheels"})),
         {"text": "it has wheels", "wait_file": folder.join("returned")},
-        step(of.shell("cat cart.txt till.txt >> shop.txt"), json!({"after": "Task 3, epoch 1"})),
+        step(of.shell("cat cart.txt till.txt >> shop.txt"), json!({"after": "Task 3: .*Attempt 1"})),
         {"text": "the shop is open"},
     ])
 }
@@ -42,7 +42,7 @@ fn reviewer_script(of: Program, folder: &Path) -> Value {
                 git add . && git --no-pager diff --cached";
     let hand_in = of.tool("board", json!({"action": "hand_in", "taskId": "2", "epoch": 1}));
     // The next task may be announced before this turn is over, or begin another.
-    let next = step(of.tool("read", json!({})), json!({"until": "Task 2 is yours"}));
+    let next = step(of.tool("read", json!({})), json!({"until": "Task 2 is assigned to you"}));
     json!([
         of.tool("set_profile", json!({"name": "judge"})),
         {"text": "ready"},
@@ -110,7 +110,7 @@ async fn work(new: Program, there: Program) {
     assert_eq!(result, "cart\nwheels\ntill\n");
     assert_eq!(desk.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 3);
     phone.open("/tasks/1");
-    phone.shows("Accepted by judge: it rolls. Returned before: 1.");
+    phone.shows("Approved by judge: it rolls. Earlier submissions: 1.");
     let costs = lap.nexus(&["usage", "--by", "task", "--json"]).await.json();
     assert!((0..3).all(|row| costs["rows"][row]["sum"].as_u64() > Some(0)), "{costs}");
     assert_only_core_tools(new, &model);
@@ -143,10 +143,10 @@ async fn moves(of: Program) {
     let here = json!([
         adds("cart"),
         of.shell(&format!("touch '{}/begun'; tail -f /dev/null", folder.display())),
-        step(adds("brakes"), json!({"after": "epoch 3"})),
+        step(adds("brakes"), json!({"after": "Attempt 3"})),
         {"text": "it has brakes"},
     ]);
-    let there = json!([step(adds("wheels"), json!({"after": "epoch 2"})), {"text": "it rolls"}]);
+    let there = json!([step(adds("wheels"), json!({"after": "Attempt 2"})), {"text": "it rolls"}]);
     let made = async |name: &'static str, steps: Value| {
         let (home, model) = (Home::new(folder, name), Model::start(folder, name, &steps).await);
         repository(&folder.join(name).join("shop")).await;

@@ -39,11 +39,12 @@ pub(crate) fn joined_late(draft: u64) -> String {
     )
 }
 
-/// Returns the reason, if any, why a draft cannot be decided regardless of stances.
-pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
+/// Returns the reason, if any, why a draft cannot be decided regardless of stances. `name_of`
+/// returns the name for an id.
+pub(crate) fn undecidable(found: &Approvals, name_of: impl Fn(&str) -> String) -> Option<String> {
     let missing = match found.required.as_slice() {
         [] => "and it has none".to_owned(),
-        [only] => format!("and it has one, {only}"),
+        [only] => format!("and it has one, {}", name_of(only)),
         _ => return None,
     };
     Some(format!(
@@ -55,13 +56,17 @@ pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
 
 /// Returns why a proposal of an active meeting is not decided yet. `is_draft` is set if it is the
 /// current draft.
-pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
+pub(crate) fn undecided(
+    found: &Approvals,
+    is_draft: bool,
+    name_of: impl Fn(&str) -> String,
+) -> Option<String> {
     if !is_draft {
         let text = "Only the meeting's current draft can be decided: post this proposal with draft \
                     true.";
         return Some(text.to_owned());
     }
-    if let Some(reason) = undecidable(found) {
+    if let Some(reason) = undecidable(found, &name_of) {
         return Some(reason);
     }
     let objecting: Vec<&str> =
@@ -69,19 +74,20 @@ pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
     let waiting: Vec<&str> = found.waiting.iter().map(String::as_str).collect();
     let mut reasons = Vec::new();
     if !objecting.is_empty() {
-        let who = name_list(&objecting);
+        let who = name_list(&objecting, &name_of);
         reasons.push(format!("{who} objects: resolve the objection, or post another draft"));
     }
     if !waiting.is_empty() {
-        reasons.push(format!("it waits for the stance of {}", name_list(&waiting)));
+        reasons.push(format!("it waits for the stance of {}", name_list(&waiting, &name_of)));
     }
     (!reasons.is_empty()).then(|| format!("Not decided: {}.", reasons.join("; ")))
 }
 
-fn name_list(all: &[&str]) -> String {
+fn name_list(all: &[&str], name_of: impl Fn(&str) -> String) -> String {
     let (shown, rest) = all.split_at(all.len().min(NAMED_MAX));
     let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-    format!("{}{more}", shown.join(", "))
+    let names: Vec<String> = shown.iter().copied().map(name_of).collect();
+    format!("{}{more}", names.join(", "))
 }
 
 #[cfg(test)]
@@ -90,15 +96,16 @@ mod tests {
 
     use super::*;
 
+    fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
+        super::undecided(found, is_draft, |id| id.replace("claude:1", "ada"))
+    }
+
     #[test]
     fn every_reason_includes_advice() {
         let ids = |all: &[&str]| all.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
         let alone = Approvals { required: ids(&["claude:1"]), ..Approvals::default() };
         let text = undecided(&alone, true).unwrap();
-        assert!(
-            text.contains("and it has one, claude:1") && text.contains("post it again"),
-            "{text}"
-        );
+        assert!(text.contains("and it has one, ada") && text.contains("post it again"), "{text}");
         assert!(undecided(&Approvals::default(), true).unwrap().contains("and it has none"));
         let two = Approvals { required: ids(&["a", "b"]), endorsed: ids(&["a"]), ..alone };
         let waits = Approvals { waiting: ids(&["b"]), ..two.clone() };

@@ -10,6 +10,7 @@ use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Approvals, StanceNote};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, MeetingCommand, Reply};
+use nexus_node_core::caller::display_name;
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{AfterWrite, Call, Context, ToolResult};
 
@@ -56,7 +57,9 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         apply_stance(&mut found, &caller.id, opinion, &note);
     }
     let is_open = decision == 0;
-    let undecided = is_open.then(|| reasons::undecided(&found, draft == message_id)).flatten();
+    let name_of = |id: &str| display_name(context, id);
+    let undecided =
+        is_open.then(|| reasons::undecided(&found, draft == message_id, name_of)).flatten();
     marks.stamp(&StanceOutput {
         ok: true,
         meeting_id,

@@ -46,7 +46,7 @@ pub fn meeting(found: &View, machines: &Machines) -> Meeting {
             message_id: found.message_id,
             author: found.author.clone(),
             approvers_version: found.approvers_version,
-            approvals: approvals(found, undecided(meeting, found)),
+            approvals: approvals(found, undecided(meeting, members, found)),
         }),
     }
 }
@@ -87,8 +87,16 @@ pub(super) fn approvals(found: &meetings::Approvals, undecided: Option<String>) 
 }
 
 /// Returns why the draft of an active meeting is not decided.
-fn undecided(meeting: &meetings::Meeting, draft: &meetings::Approvals) -> Option<String> {
-    (meeting.phase == Phase::Active).then(|| reasons::undecided(draft, true)).flatten()
+fn undecided(
+    meeting: &meetings::Meeting,
+    members: &[MemberView],
+    draft: &meetings::Approvals,
+) -> Option<String> {
+    let name_of = |id: &str| {
+        let member = members.iter().find(|member| member.id == id);
+        member.and_then(|member| member.name.clone()).unwrap_or_else(|| id.to_owned())
+    };
+    (meeting.phase == Phase::Active).then(|| reasons::undecided(draft, true, name_of)).flatten()
 }
 
 /// Converts remarks. Each note is shown in full or not at all.

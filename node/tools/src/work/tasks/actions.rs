@@ -11,6 +11,7 @@ use nexus_domain::command::board::{Evidence, Move};
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::tasks::{self, Action, Stage, Task};
 use nexus_domain::{Command, Rejection, limits, people};
+use nexus_node_core::caller::shown_name;
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context};
 
@@ -65,7 +66,7 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
         let stages: Vec<_> = allowed.iter().map(|stage| stage.words()).collect();
         format!("this needs a task that {}", stages.join(" or "))
     };
-    let by = if by_name.is_empty() { by } else { by_name };
+    let by = shown_name(by, by_name);
     let text = format!("task {task}: {}, last changed by {by}; {advice}", stage.words());
     ApiError::new(ErrorCode::Conflict, text)
 }
@@ -154,10 +155,10 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
         Move::Renew if task.stage() == Stage::InProgress => return Ok(None),
         Move::Accept => return unsupported("it needs no review; it is done once it is submitted"),
         Move::Return => return unsupported("it has no review; reopen it instead"),
-        Move::Renew => return unsupported("it has no lease"),
+        Move::Renew => return unsupported("it has no idle timeout"),
         Move::Confirm => return unsupported("it needs no confirmation"),
         Move::Depend(_) => return unsupported("it cannot depend on other tasks"),
-        Move::Promise { .. } | Move::Decline => return unsupported("it takes no promises"),
+        Move::Promise { .. } | Move::Decline => return unsupported("it has no due date"),
     }))
 }
 

@@ -74,10 +74,19 @@ pub fn describe(task: &Task) -> String {
         Stage::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let promise = work.promise.as_ref().map(|Promise { by, at, state }| {
-        format!(" The promise of {} for {at} is {state}.", by.name)
-    });
-    format!("Task {id} {predicate}{trouble}.{}", promise.unwrap_or_default())
+    let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
+    format!("Task {id} {predicate}{trouble}.{due_date}")
+}
+
+fn describe_due_date(Promise { by, at, state }: &Promise) -> String {
+    let did = match state.as_str() {
+        "asked" => "was asked to commit to",
+        "confirmed" => "committed to",
+        "kept" => "met",
+        "broken" => "missed",
+        _ => return format!(" The due date {at} no longer applies."),
+    };
+    format!(" {} {did} the due date {at}.", by.name)
 }
 
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.

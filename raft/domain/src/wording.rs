@@ -1,0 +1,30 @@
+//! The texts that the state machine stores or sends: notifications, posts and history entries.
+//!
+//! A command describes a text as a value, and [`render`] words it. The texts are replicated, so
+//! changing one needs a new state version. `legacy` has the wording of the versions before 9.
+//!
+//! To add a text, add a variant and its wording to its family's file. In `legacy`, add the variant
+//! to the arm that returns `None`.
+
+mod legacy;
+mod rooms;
+mod tasks;
+
+use alloc::string::String;
+
+use crate::VERSION_REPOSITORIES;
+use crate::wording::legacy::Legacy;
+pub(crate) use crate::wording::rooms::{ApproverChange, Named, Refusal, RoomText, VoteText};
+pub(crate) use crate::wording::tasks::{Approval, Brief, Reason, TaskNews, TaskNotification};
+
+/// A text that the state machine stores or sends.
+pub(crate) trait Text: Legacy {
+    /// Returns the wording of the newest state version.
+    fn current(&self) -> String;
+}
+
+/// Words a text for a state version.
+pub(crate) fn render(version: u32, text: &impl Text) -> String {
+    let legacy = if version < VERSION_REPOSITORIES { text.legacy() } else { None };
+    legacy.unwrap_or_else(|| text.current())
+}
