@@ -25,13 +25,17 @@ pub struct Pending {
     pub tasks: Vec<Task>,
     /// Decisions to vote on or settle.
     pub decisions: Vec<Decision>,
+    /// The ids of unread notifications that ask for a review or a person's attention. Their task is
+    /// in `tasks` for as long as it waits, so an inbox hides them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub review_notifications: Vec<String>,
 }
 
 impl Pending {
     /// Returns the number of items.
     #[must_use]
     pub fn count(&self) -> usize {
-        let Self { approvals, access_requests, drafts, tasks, decisions } = self;
+        let Self { approvals, access_requests, drafts, tasks, decisions, .. } = self;
         approvals.len() + access_requests.len() + drafts.len() + tasks.len() + decisions.len()
     }
 }

@@ -36,11 +36,14 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     // First, so that a failure here leaves the messages unread.
     let pending = pending(&args, out).await?;
     let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
-    let (read, mut result) = args.person.call::<Read>(&args.local, &input).await?;
+    let (mut read, mut result) = args.person.call::<Read>(&args.local, &input).await?;
     if out.is_json() {
         result.extend(pending.map(|pending| ("pending".to_owned(), json!(pending))));
         out.value(&result);
         return Ok(Exit::Done);
+    }
+    if let Some(pending) = &pending {
+        read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
     }
     if read.messages.is_empty() {
         out.line(&format!("No new messages for {}.", args.person.name()));
@@ -104,6 +107,9 @@ fn show_pending(pending: &Pending, out: &mut Out) {
 fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
     out.line(&format!("Task {id} ({}): {}", stage.label(), task.display_title()));
+    if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
+        out.line(&format!("  {why}"));
+    }
     let next = if task.allows(Action::Accept) {
         format!(", then nexus task approve {id} or nexus task request-changes {id}")
     } else if task.allows(Action::Claim) {

@@ -26,5 +26,6 @@ pub async fn pending(
         drafts,
         tasks,
         decisions: decisions::decisions_for(context, person),
+        review_notifications: people::review_notifications(context, person)?,
     })
 }

@@ -134,6 +134,21 @@ pub(crate) async fn pending_items(
     Ok(context.read(query).await?.value)
 }
 
+/// Returns the ids of the notifications about reviews among the messages that a person reads next.
+pub(crate) fn review_notifications(
+    context: &Context,
+    person: &str,
+) -> Result<Vec<String>, ApiError> {
+    let query = |view: &View<'_>| {
+        let next = mail::next(view, person, limits::MAIL_READ_MAX)?;
+        let range = IdRange { after: next.again.after, upto: next.fresh.upto };
+        let mut unread = mail::load(view, person, range, usize::MAX)?;
+        unread.retain(|message| matches!(message.envelope.subject, Some(Subject::Review(_))));
+        Ok(unread.iter().map(|message| message_id(message.envelope.id)).collect::<Vec<_>>())
+    };
+    context.cluster.read_local(query).map_err(errors::read_failed)
+}
+
 /// Returns the texts of a person's queued messages to a meeting or the global chat.
 pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<String> {
     let room = meeting.map_or(Address::Global, |id| Address::Meeting(id.to_owned()));

@@ -35,7 +35,10 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         assert_has(&one.messages().await.concat(), "Changes requested: it creaks");
         assert_has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
         hand_in("+more oil\n", 2).await.unwrap();
-        assert_has(&anna(&node, &["inbox"]).await, "+more oil");
+        // The first submission's notification is obsolete, and the second one repeats the task.
+        let inbox = anna(&node, &["inbox"]).await;
+        assert_has(&inbox, &format!("Task {id} (in review)"));
+        assert!(!inbox.contains("ready for your review"), "{inbox}");
         anna(&node, &["task", "accept", id, "it is quiet"]).await;
         assert!(!Agent(&node, id).hook_text("SessionStart").await.contains("Oil hinges"));
         one.call("principles", json!({"action": "learn", "taskId": id, "text": "Oil hinges"}))
