@@ -21,4 +21,5 @@ mod node;
 mod projects;
 mod rate_limits;
 mod suggestions;
+mod task_edits;
 mod tasks;

@@ -149,6 +149,12 @@ pub struct Step {
     pub did: String,
     /// The comment.
     pub text: String,
+    /// The file that a comment is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The line in that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u64>,
 }
 
 /// The submission for a task.
@@ -198,6 +204,10 @@ pub enum Action {
     Promise,
     /// Refuse to promise.
     Decline,
+    /// Change the title, details, criteria, idle timeout or token budget.
+    Edit,
+    /// Add a comment to the history.
+    Comment,
 }
 
 /// Arguments of `board`.
@@ -211,11 +221,11 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub task_id: Option<String>,
-    /// The expected assignment. The call is refused if that assignment has ended.
+    /// From your assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub epoch: Option<u64>,
-    /// Summary or reason.
+    /// Summary, reason or comment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::REMARK_CHARS_MAX), transform = brief)]
     pub text: Option<String>,
@@ -232,16 +242,16 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::OUTPUT_CHARS_MAX), transform = brief)]
     pub output: Option<String>,
-    /// The new owner, or the owner who is asked to promise a date.
+    /// For assign or promise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    #[schemars(with = "Option<KnownId>")]
     pub owner: Option<String>,
     /// The tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
     #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
-    /// Promised date, or 2h.
+    /// Due date, or 2h.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     pub at: Option<String>,
@@ -249,6 +259,32 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub max_tokens: Option<u64>,
+    /// The new title.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::TASK_TITLE_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub title: Option<String>,
+    /// New description.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
+    pub details: Option<String>,
+    /// The new acceptance criteria, which replace all others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
+    #[schemars(transform = no_description)]
+    pub criteria: Option<Vec<String>>,
+    /// Idle timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    pub lease: Option<String>,
+    /// For comment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
+    pub file: Option<String>,
+    /// The line in the file that a comment is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1), transform = brief, transform = no_description)]
+    pub line: Option<u64>,
 }
 
 /// Result of `board`.
@@ -287,8 +323,8 @@ pub struct Board;
 impl Tool for Board {
     const NAME: &'static str = "board";
     const TITLE: &'static str = "Task Board";
-    const DESCRIPTION: &'static str = "Lists, claims, submits (hand_in) and reviews tasks. With \
-        criteria, submit files, diff or output. Any tool call renews your claim.";
+    const DESCRIPTION: &'static str = "Lists, edits, claims, submits (hand_in) and reviews tasks. \
+        With criteria, submit files, diff or output. Any tool call renews your claim.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = BoardInput;

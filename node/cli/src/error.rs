@@ -7,9 +7,10 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use crate::out::Out;
 
 /// Fields whose flag has another name. A flag is shown only if the failed command has it.
-const FLAGS: [(&str, &str); 13] = [
+const FLAGS: [(&str, &str); 14] = [
     ("criteria", "criterion"),
     ("depends_on", "after"),
+    ("details", "text"),
     ("expectedUpdatedAt", "revision"),
     ("files", "file"),
     ("folders", "folder"),

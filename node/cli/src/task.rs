@@ -55,6 +55,22 @@ enum Verb {
         #[arg(long)]
         diff: bool,
     },
+    /// Change a task that is not finished
+    Edit(Box<EditArgs>),
+    /// Comment on a task; its owner is notified
+    Comment {
+        /// The task's id
+        id: String,
+        /// The comment
+        #[arg(required = true)]
+        text: Vec<String>,
+        /// Name the file that the comment is about
+        #[arg(long, value_name = "PATH")]
+        file: Option<String>,
+        /// Name the line in that file
+        #[arg(long, value_name = "N", requires = "file")]
+        line: Option<u64>,
+    },
     /// Let a high-risk task start, or let a worker take a task that an agent created
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
@@ -174,6 +190,28 @@ struct AddArgs {
     max_tokens: Option<u64>,
 }
 
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+struct EditArgs {
+    /// The task's id
+    id: String,
+    /// Set the title
+    #[arg(long, group = "change")]
+    title: Option<String>,
+    /// Set the description; `-` reads standard input
+    #[arg(long, group = "change")]
+    text: Option<String>,
+    /// Replace all acceptance criteria (repeatable)
+    #[arg(long, short, value_name = "TEXT", group = "change")]
+    criterion: Vec<String>,
+    /// Reassign it after this time without progress
+    #[arg(long, value_name = "TIME", group = "change")]
+    idle_timeout: Option<String>,
+    /// Stop and ask a person after this many tokens
+    #[arg(long, value_name = "N", group = "change")]
+    max_tokens: Option<u64>,
+}
+
 /// Runs the command.
 ///
 /// # Errors
@@ -201,6 +239,10 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
         Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
         Verb::Machines => return offer::change(caller, None, None, out).await,
+        Verb::Edit(edit) => edit_input(*edit)?,
+        Verb::Comment { id, text, file, line } => {
+            BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
+        }
         Verb::Confirm(task) => with_comment(Action::Confirm, task),
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
@@ -227,6 +269,19 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.line(&show::summary(&done.message, done.task.as_ref()));
         })
         .await
+}
+
+fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
+    Ok(BoardInput {
+        action: Action::Edit,
+        task_id: Some(edit.id),
+        title: edit.title,
+        details: text_or_stdin(edit.text)?,
+        criteria: Some(edit.criterion).filter(|criteria| !criteria.is_empty()),
+        lease: edit.idle_timeout,
+        max_tokens: edit.max_tokens,
+        ..BoardInput::default()
+    })
 }
 
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {

@@ -17,7 +17,12 @@ pub fn step_text(step: &Step) -> String {
         other => other,
     };
     let colon = if step.text.is_empty() { "" } else { ": " };
-    format!("{did}{colon}{}", step.text)
+    let location = match (&step.file, step.line) {
+        (Some(file), Some(line)) => format!(" on {file}:{line}"),
+        (Some(file), None) => format!(" on {file}"),
+        (None, _) => String::new(),
+    };
+    format!("{did}{location}{colon}{}", step.text)
 }
 
 /// Describes a step about a due date, whose text is `for DATE`, `declined` or `broken`.

@@ -46,8 +46,10 @@ fn can_start_agent(action: Action) -> bool {
     match action {
         Action::Accept
         | Action::Assign
+        | Action::Comment
         | Action::Confirm
         | Action::Depend
+        | Action::Edit
         | Action::Release
         | Action::Reopen
         | Action::Return => true,

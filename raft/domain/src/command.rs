@@ -181,6 +181,9 @@ impl Command {
                 crate::VERSION_TEMPORARY_GRANTS
             }
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
+            Self::Board(BoardCommand::Edit { .. } | BoardCommand::Comment { .. }) => {
+                crate::VERSION_REPOSITORIES
+            }
             Self::Room(_)
             | Self::Board(_)
             | Self::Decision(_)

@@ -19,11 +19,13 @@
 //! succeeds.
 //!
 //! Read `stages` first, then `commands` and `expiry`. All changes to a task with criteria go
-//! through `card`, from `plans`, `transitions`, `review`, `leases`, `scheduler`, `migration` and
-//! `promises`. `notifications` sends their messages, and `workers` has the worker machines.
+//! through `card`, from `plans`, `transitions`, `edits`, `review`, `leases`, `scheduler`,
+//! `migration` and `promises`. `notifications` sends their messages, and `workers` has the worker
+//! machines.
 
 mod card;
 mod commands;
+mod edits;
 mod evidence;
 mod expiry;
 mod leases;
@@ -54,6 +56,7 @@ use crate::tables;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
 pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, run};
+pub use crate::tasks::edits::comments_for_owner;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};
@@ -255,6 +258,10 @@ pub(crate) fn run_board(
         }
         BoardCommand::Observe { task, epoch, tokens, what } => {
             leases::observe(context, *task, *epoch, *tokens, what)
+        }
+        BoardCommand::Edit { task, epoch, edit } => edits::edit(context, *task, *epoch, edit),
+        BoardCommand::Comment { task, epoch, comment } => {
+            edits::comment(context, *task, *epoch, comment)
         }
         BoardCommand::Offer(offer) => workers::offer(context, offer),
         BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),

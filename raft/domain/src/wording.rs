@@ -15,7 +15,9 @@ use alloc::string::String;
 use crate::VERSION_REPOSITORIES;
 use crate::wording::legacy::Legacy;
 pub(crate) use crate::wording::rooms::{ApproverChange, Named, Refusal, RoomText, VoteText};
-pub(crate) use crate::wording::tasks::{Approval, Brief, Reason, TaskNews, TaskNotification};
+pub(crate) use crate::wording::tasks::{
+    Approval, Brief, Reason, TaskNews, TaskNotification, comment_list,
+};
 
 /// A text that the state machine stores or sends.
 pub(crate) trait Text: Legacy {

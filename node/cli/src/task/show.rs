@@ -80,6 +80,8 @@ fn subcommand(action: Action) -> Option<&'static str> {
         Action::Reopen => "reopen",
         Action::Promise => "promise",
         Action::Decline => "decline",
+        Action::Edit => "edit",
+        Action::Comment => "comment",
     })
 }
 

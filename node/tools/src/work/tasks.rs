@@ -6,6 +6,7 @@
 
 mod actions;
 pub(crate) mod board;
+mod edits;
 pub mod view;
 
 use nexus_contract::tasks::{

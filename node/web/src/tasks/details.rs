@@ -6,7 +6,7 @@ use nexus_contract::board::{Action, Board, BoardInput, Evidence, Risk, Stage, Wo
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::tasks::step_text;
 
-use super::cards;
+use super::{cards, forms};
 use crate::address::link;
 use crate::layout::View;
 use crate::ui;
@@ -31,7 +31,7 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         }
         @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::user_text(result)) }
         @if let Some(evidence) = &found.evidence { (submission(evidence)) }
-        section #act { (actions(visit, &task, &work)) }
+        section #act { (actions(visit, &task, &work)) (edit_and_comment(&task)) }
         (facts(&task, &work))
         h2 { "History" }
         ol.steps {
@@ -113,19 +113,39 @@ fn due_date_label(state: &str) -> &str {
     }
 }
 
-fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
+/// Renders a form with a button for each pair of action and label.
+fn action_form(task: &Task, fields: &Markup, buttons: &[(&str, &str)]) -> Markup {
     let to = link(&["tasks", &task.id]);
-    let form = |fields: Markup, buttons: &[(&str, &str)]| {
-        html! {
-            form.say method="post" action=(to) id=[buttons.first().map(|(action, _)| action)] {
-                (cards::epoch(task))
-                (fields)
-                div.row {
-                    @for (action, label) in buttons { button name="do" value=(action) { (label) } }
-                }
+    html! {
+        form.say method="post" action=(to) id=[buttons.first().map(|(action, _)| action)] {
+            (cards::epoch(task))
+            (fields)
+            div.row {
+                @for (action, label) in buttons { button name="do" value=(action) { (label) } }
             }
         }
-    };
+    }
+}
+
+fn edit_and_comment(task: &Task) -> Markup {
+    html! {
+        @if task.board.is_some() {
+            details #commenting {
+                summary { "Add a comment" }
+                (action_form(task, &forms::comment_fields(), &[("comment", "Comment")]))
+            }
+        }
+        @if matches!(task.status, TaskStatus::Pending | TaskStatus::Running) {
+            details #editing {
+                summary { "Edit" }
+                (action_form(task, &forms::edit_fields(task), &[("edit", "Save")]))
+            }
+        }
+    }
+}
+
+fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
+    let form = |fields: Markup, buttons: &[(&str, &str)]| action_form(task, &fields, buttons);
     let can = |action| cards::is_allowed(task, visit.person, action);
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
     let is_asked = work.promise.as_ref().is_some_and(|promise| promise.by.id == visit.person);

@@ -1,8 +1,10 @@
 //! The form for a new task, and the handlers of all task forms.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Board, BoardInput, Risk};
-use nexus_contract::tasks::{CreateTask, CreateTaskInput, TaskStatus, UpdateTask, UpdateTaskInput};
+use nexus_contract::board::{Action, Board, BoardInput, Risk};
+use nexus_contract::tasks::{
+    CreateTask, CreateTaskInput, Task, TaskStatus, UpdateTask, UpdateTaskInput,
+};
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::address::Form;
@@ -39,6 +41,37 @@ pub(super) fn new_task(names: &[&str]) -> Markup {
                     button.main name="do" value="create" { "Create" }
                 }
             }
+        }
+    }
+}
+
+/// Renders the fields for editing a task, with its current values.
+pub(super) fn edit_fields(task: &Task) -> Markup {
+    html! {
+        label {
+            span { "Title" }
+            input name="title" value=(task.display_title()) required dir="auto" autocomplete="off";
+        }
+        label {
+            span { "Details" }
+            textarea name="details" rows="3" dir="auto" { (task.text.as_deref().unwrap_or("")) }
+        }
+        @if let Some(work) = &task.board {
+            label {
+                span { "Acceptance criteria (one per line)" }
+                textarea name="criteria" rows="3" required dir="auto" { (work.criteria.join("\n")) }
+            }
+        }
+    }
+}
+
+/// Renders the fields of a comment.
+pub(super) fn comment_fields() -> Markup {
+    html! {
+        (ui::lines_field("text", "Comment"))
+        div.fields {
+            (ui::line_field("file", "File (optional)", false))
+            (ui::line_field("line", "Line (optional)", false))
         }
     }
 }
@@ -81,8 +114,9 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         };
         return visit.call::<UpdateTask>(form.request_id("fail"), &input).await.map(drop);
     }
+    let action: Action = form.action()?;
     let input = BoardInput {
-        action: form.action()?,
+        action,
         task_id: Some(id.to_owned()),
         epoch: form.number("epoch")?,
         text: form.optional("text"),
@@ -91,6 +125,12 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         depends_on: numbers(form),
         at: form.optional("at"),
         max_tokens: form.number("tokens")?,
+        title: form.optional("title"),
+        // An empty field deletes the description.
+        details: (action == Action::Edit).then(|| form.get("details").to_owned()),
+        criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
+        file: form.optional("file"),
+        line: form.number("line")?,
         ..BoardInput::default()
     };
     visit.call::<Board>(form.request_id("move"), &input).await.map(drop)

@@ -50,6 +50,43 @@ pub struct Plan {
     pub metadata: Option<Metadata>,
 }
 
+/// A change to a task. An absent field keeps its value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Edit {
+    /// The title.
+    #[n(0)]
+    pub title: Option<String>,
+    /// The description; an empty one deletes it.
+    #[n(1)]
+    pub details: Option<String>,
+    /// All acceptance criteria.
+    #[n(2)]
+    pub criteria: Option<Vec<String>>,
+    /// The maximum time without progress from the owner, from the next renewal on.
+    #[n(3)]
+    pub lease_ticks: Option<u64>,
+    /// The token budget. Only a person may change it.
+    #[n(4)]
+    pub tokens_max: Option<u64>,
+    /// The reason for the change; may be empty.
+    #[n(5)]
+    pub reason: String,
+}
+
+/// A comment on a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Comment {
+    /// The text.
+    #[n(0)]
+    pub text: String,
+    /// The file that the comment is about.
+    #[n(1)]
+    pub file: Option<String>,
+    /// The line in that file, from 1.
+    #[n(2)]
+    pub line: Option<u64>,
+}
+
 /// The evidence that a task is done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Evidence {
@@ -238,15 +275,44 @@ pub enum BoardCommand {
     /// Reports whether the daily budget is used up; from the node itself.
     #[n(5)]
     SetOverBudget(#[n(0)] bool),
+    /// Edits a task that is not finished. State version 9.
+    #[n(6)]
+    Edit {
+        /// The task's number.
+        #[n(0)]
+        task: u64,
+        /// The expected epoch.
+        #[n(1)]
+        epoch: Option<u64>,
+        /// The change.
+        #[n(2)]
+        edit: Box<Edit>,
+    },
+    /// Adds a comment to a task's history. State version 9.
+    #[n(7)]
+    Comment {
+        /// The task's number.
+        #[n(0)]
+        task: u64,
+        /// The expected epoch.
+        #[n(1)]
+        epoch: Option<u64>,
+        /// The comment.
+        #[n(2)]
+        comment: Comment,
+    },
 }
 
 impl BoardCommand {
     /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
-            Self::Create(_) | Self::Move { .. } | Self::Offer(_) | Self::SetTokenLimit(_) => {
-                Origin::Caller
-            }
+            Self::Create(_)
+            | Self::Move { .. }
+            | Self::Offer(_)
+            | Self::SetTokenLimit(_)
+            | Self::Edit { .. }
+            | Self::Comment { .. } => Origin::Caller,
             Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
         }
     }
@@ -260,6 +326,8 @@ impl BoardCommand {
             Self::Offer(_) => "board_offer",
             Self::SetTokenLimit(_) => "board_limit",
             Self::SetOverBudget(_) => "board_rest",
+            Self::Edit { .. } => "board_edit",
+            Self::Comment { .. } => "board_comment",
         }
     }
 }

@@ -46,6 +46,10 @@ pub const IN_PROGRESS_MAX: usize = 4;
 pub const OFFERS_MAX: usize = 32;
 /// Steps that are kept in a task's history, newest first.
 pub const STEPS_MAX: u64 = 40;
+/// Comments since a task's latest submission, which has to stay among the steps that are kept.
+pub const COMMENTS_MAX: usize = 25;
+/// Characters of the comments in a brief. With the other parts, they fit one message.
+pub const COMMENTS_CHARS_MAX: usize = 12_000;
 /// The default for the maximum time without progress from a task's owner.
 pub const LEASE_TICKS: u64 = 30 * MINUTE_TICKS;
 /// The maximum duration of one assignment, however often its lease is renewed.

@@ -80,12 +80,25 @@ impl Card {
         evidence: Option<&Evidence>,
     ) -> Result<(), Fault> {
         let (by, evidence) = (self.by.clone(), evidence.cloned());
-        let step = Step { at: context.now.at, by, kind, text: text.into(), evidence };
+        let step = Step {
+            at: context.now.at,
+            by,
+            kind,
+            text: text.into(),
+            evidence,
+            file: None,
+            line: None,
+        };
+        self.push_step(context.state, &step)
+    }
+
+    /// Appends a step to the history, and deletes the oldest one if there are too many.
+    pub(super) fn push_step(&mut self, state: &mut impl Store, step: &Step) -> Result<(), Fault> {
         self.work.steps = self.work.steps.saturating_add(1);
         if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
-            tables::STEPS.delete_if_present(context.state, (self.task.id, oldest))?;
+            tables::STEPS.delete_if_present(state, (self.task.id, oldest))?;
         }
-        tables::STEPS.put(context.state, (self.task.id, self.work.steps), &step)
+        tables::STEPS.put(state, (self.task.id, self.work.steps), step)
     }
 
     /// Moves the task to a stage, and clears the state of the previous one.

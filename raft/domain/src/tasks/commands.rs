@@ -56,7 +56,7 @@ fn check_title_and_text(title: Option<&str>, text: Option<&str>) -> Result<(), R
 }
 
 /// Writes a task's text; an empty one deletes it.
-fn save_text(state: &mut impl Store, id: u64, text: Option<&str>) -> Result<(), Fault> {
+pub(super) fn save_text(state: &mut impl Store, id: u64, text: Option<&str>) -> Result<(), Fault> {
     match text {
         None => Ok(()),
         Some("") => tables::TASK_TEXTS.delete(state, id),

@@ -4,7 +4,7 @@
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Stage, StepKind, Work, steps};
+use super::{Stage, Step, StepKind, Work, comments_for_owner, steps};
 use crate::command::board::Evidence;
 use crate::context::Context;
 use crate::mail::{self, Subject};
@@ -13,7 +13,8 @@ use crate::tasks::{self, Task};
 use crate::wording::{self, Brief, TaskNews, TaskNotification};
 use crate::{people, system};
 
-/// Returns the brief for a task's owner: the latest feedback, the text and the criteria.
+/// Returns the brief for a task's owner: the latest feedback and comments, the text and the
+/// criteria.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -24,8 +25,10 @@ pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Faul
         .find(|step| !step.as_ref().is_ok_and(|step| !is_rejection(step.kind)))
         .transpose()?;
     let description = tasks::text(state, task.id)?;
+    let comments = comments_for_owner(state, task.id)?;
     let brief = Brief {
         rejection: rejection.as_ref(),
+        comments: comments.as_deref(),
         description: description.as_deref(),
         criteria: &work.criteria,
     };
@@ -47,6 +50,9 @@ pub(super) fn send(
         TaskNews::DueDateRequested { .. } => (Subject::Promise(task.id), true),
         TaskNews::DueDateNear { .. } | TaskNews::DueDateMissed { .. } => {
             (Subject::Task(task.id), true)
+        }
+        TaskNews::Edited { .. } | TaskNews::Commented { .. } => {
+            (Subject::Task(task.id), work.stage == Stage::InProgress)
         }
         TaskNews::Unassigned { .. } | TaskNews::Approved => (Subject::Task(task.id), false),
     };
@@ -93,6 +99,33 @@ pub(super) fn notify_submitted(
 pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
     let Some(to) = owner(card) else { return Ok(()) };
     send(context, card, to, TaskNews::Approved)
+}
+
+/// Sends the new brief to a working owner. That includes a started agent, whose prompt is fixed.
+pub(super) fn notify_edited(
+    context: &mut Context<'_, impl Store>,
+    card: &Card,
+    summary: &str,
+) -> Result<(), Fault> {
+    let is_working = card.work.stage == Stage::InProgress;
+    let Some(to) = card.work.owner.as_ref().filter(|owner| is_working && **owner != card.by) else {
+        return Ok(());
+    };
+    let by = people::name_of(context.state, &card.by)?;
+    let brief = brief(context.state, &card.task, &card.work)?;
+    send(context, card, to, TaskNews::Edited { by: &by, summary, brief: &brief })
+}
+
+pub(super) fn notify_commented(
+    context: &mut Context<'_, impl Store>,
+    card: &Card,
+    comment: &Step,
+) -> Result<(), Fault> {
+    let Some(to) = card.work.owner.as_ref().filter(|owner| **owner != card.by) else {
+        return Ok(());
+    };
+    let by = people::name_of(context.state, &card.by)?;
+    send(context, card, to, TaskNews::Commented { by: &by, comment })
 }
 
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every

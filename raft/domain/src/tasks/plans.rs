@@ -37,9 +37,7 @@ pub(super) fn create(
         ..Work::default()
     };
     check_owner(&work, work.owner.as_deref())?;
-    if !(1_000..=team::ASSIGNMENT_TICKS_MAX).contains(&work.lease_ticks) {
-        return Err(Rejection::invalid("lease", "must be between 1 second and 1 day").into());
-    }
+    check_lease(work.lease_ticks)?;
     let wanted = NewTask {
         source_meeting: plan.room.as_deref(),
         metadata: plan.metadata.as_ref(),
@@ -92,7 +90,15 @@ pub(super) fn project(given: &str) -> Result<String, Rejection> {
     Ok(name.to_ascii_lowercase())
 }
 
-fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
+pub(super) fn check_lease(ticks: u64) -> Result<(), Rejection> {
+    if (1_000..=team::ASSIGNMENT_TICKS_MAX).contains(&ticks) {
+        return Ok(());
+    }
+    Err(Rejection::invalid("lease", "must be between 1 second and 1 day"))
+}
+
+/// Checks acceptance criteria, and returns them trimmed.
+pub(super) fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
     if !(1..=team::CRITERIA_MAX).contains(&given.len()) {
         let rule = "must be 1 to 20 acceptance criteria, one line each";
         return Err(Rejection::invalid("criteria", rule));

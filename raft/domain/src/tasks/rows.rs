@@ -179,6 +179,12 @@ pub struct Step {
     /// The submitted evidence.
     #[n(4)]
     pub evidence: Option<Evidence>,
+    /// The file that a comment is about.
+    #[n(5)]
+    pub file: Option<String>,
+    /// The line in that file, from 1.
+    #[n(6)]
+    pub line: Option<u64>,
 }
 
 /// An action in a task's history.
@@ -218,6 +224,12 @@ pub enum StepKind {
     /// A promise was made, or has ended.
     #[n(10)]
     Promised,
+    /// The task was edited. State version 9.
+    #[n(11)]
+    Edited,
+    /// A comment was added. State version 9.
+    #[n(12)]
+    Commented,
 }
 
 /// A date by which a task is to be submitted.

@@ -67,6 +67,7 @@ impl Legacy for TaskNotification<'_> {
                 }
                 text
             }
+            TaskNews::Edited { .. } | TaskNews::Commented { .. } => return None,
         })
     }
 }

@@ -33,6 +33,8 @@ pub(crate) enum TaskNews<'a> {
     DueDateRequested { at: u64 },
     DueDateNear { at: u64 },
     DueDateMissed { at: u64, waiting: &'a [u64] },
+    Edited { by: &'a str, summary: &'a str, brief: &'a str },
+    Commented { by: &'a str, comment: &'a Step },
 }
 
 impl Text for TaskNotification<'_> {
@@ -60,6 +62,12 @@ impl TaskNotification<'_> {
                 criteria(&self.work.criteria),
                 submission(comment, evidence)
             ),
+            TaskNews::Edited { by, summary, brief } => {
+                format!("{task} was edited by {by}: {summary}\n\n{brief}")
+            }
+            TaskNews::Commented { by, comment } => {
+                format!("{task} has a comment by {}", comment_line(by, comment))
+            }
             TaskNews::Approved => format!("{task} was approved."),
             TaskNews::Escalated { why } => format!("{task} needs a person: {why}"),
             TaskNews::DueDateRequested { at } => {
@@ -98,6 +106,8 @@ impl TaskNotification<'_> {
                  decline."
             ),
             TaskNews::Unassigned { .. }
+            | TaskNews::Edited { .. }
+            | TaskNews::Commented { .. }
             | TaskNews::Escalated { .. }
             | TaskNews::DueDateNear { .. }
             | TaskNews::DueDateMissed { .. } => return None,
@@ -125,10 +135,26 @@ fn submission(comment: &str, evidence: &Evidence) -> String {
     text
 }
 
+/// Returns a paragraph that lists comments, each with the name of its author.
+pub(crate) fn comment_list(comments: &[(String, Step)]) -> String {
+    let lines: Vec<_> = comments.iter().map(|(by, step)| comment_line(by, step)).collect();
+    texts::truncate(&format!("Comments:\n- {}", lines.join("\n- ")), team::COMMENTS_CHARS_MAX)
+}
+
+fn comment_line(by: &str, comment: &Step) -> String {
+    let text = &comment.text;
+    match (&comment.file, comment.line) {
+        (Some(file), Some(line)) => format!("{by} on {file}:{line}: {text}"),
+        (Some(file), None) => format!("{by} on {file}: {text}"),
+        (None, _) => format!("{by}: {text}"),
+    }
+}
+
 /// The instructions for a task's owner.
 pub(crate) struct Brief<'a> {
     /// The latest step that sent the task back to its owner.
     pub(crate) rejection: Option<&'a Step>,
+    pub(crate) comments: Option<&'a str>,
     pub(crate) description: Option<&'a str>,
     pub(crate) criteria: &'a [String],
 }
@@ -146,6 +172,7 @@ impl Text for Brief<'_> {
             };
             parts.push(format!("{label}: {text}"));
         }
+        parts.extend(self.comments.map(String::from));
         parts.extend(self.description.map(|text| texts::truncate(text, team::OUTPUT_CHARS_MAX)));
         parts.push(criteria(self.criteria));
         parts.join("\n\n")

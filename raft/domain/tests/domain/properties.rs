@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..19;
 
 /// The commands that must be done in them.
-const DONE: [&str; 87] = [
+const DONE: [&str; 89] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -97,6 +97,8 @@ const DONE: [&str; 87] = [
     "board_offer",
     "board_limit",
     "board_rest",
+    "board_edit",
+    "board_comment",
     "decision_open",
     "decision_vote",
     "decision_settle",

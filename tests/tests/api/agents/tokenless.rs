@@ -35,7 +35,9 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
     }
     assert_eq!(call(&agent, "coding_agents", run).await, 401);
     assert_eq!(call(&agent, "coding_agents", json!({"action": "sessions"})).await, 401);
-    for action in ["accept", "assign", "confirm", "depend", "release", "reopen", "return"] {
+    for action in
+        ["accept", "assign", "comment", "confirm", "depend", "edit", "release", "reopen", "return"]
+    {
         let args = json!({"action": action, "taskId": "1", "text": "do something else"});
         assert_eq!(call(&agent, "board", args).await, 401, "{action}");
     }

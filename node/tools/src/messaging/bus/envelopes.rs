@@ -202,7 +202,9 @@ impl Reader<'_> {
             let step = step?;
             if matches!(step.kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused) {
                 let payload = with_field(payload, "action", "rework".into());
-                return Ok(Some(with_field(payload, "note", step.text.into())));
+                let comments = tasks::comments_for_owner(self.view, id)?;
+                let note: Vec<_> = [step.text].into_iter().chain(comments).collect();
+                return Ok(Some(with_field(payload, "note", note.join("\n\n").into())));
             }
         }
         Ok(Some(payload))

@@ -13,7 +13,7 @@ use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::actions::{self, Request};
 use super::{
-    LISTING, checked_metadata, duplicate_note, parse_task_id, task_with_text, to_task, view,
+    LISTING, checked_metadata, duplicate_note, edits, parse_task_id, task_with_text, to_task, view,
 };
 use crate::messaging::rooms;
 use crate::work::deadlines::{parse_at, parse_duration};
@@ -83,6 +83,9 @@ pub(crate) async fn board(
         return context.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
     }
     let task = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
+    if matches!(input.action, Action::Edit | Action::Comment) {
+        return edits::run(context, call, task, input).await;
+    }
     let (epoch, text) = (input.epoch, input.text.clone().unwrap_or_default());
     let Some(what) = to_move(context, call, input)? else {
         return show(context, call, task).await;
@@ -206,14 +209,14 @@ fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<u64>, A
     given.iter().map(parse).collect()
 }
 
-/// Converts a call to a board action; `None` if it only reads.
+/// Converts a call to a step in the life cycle; `None` if its action is not one.
 fn to_move(
     context: &Context,
     call: &Call<'_>,
     input: BoardInput,
 ) -> Result<Option<Move>, ApiError> {
     Ok(Some(match input.action {
-        Action::List | Action::Show => return Ok(None),
+        Action::List | Action::Show | Action::Edit | Action::Comment => return Ok(None),
         Action::Claim => Move::Claim,
         Action::Renew => Move::Renew,
         Action::Release => Move::Release,

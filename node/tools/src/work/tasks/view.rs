@@ -144,13 +144,15 @@ pub(super) fn unknown_project_note(
 pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
-        let tasks::Step { at, by, kind, text, evidence } = step?;
+        let tasks::Step { at, by, kind, text, evidence, file, line } = step?;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
             by: participant(state, &by)?,
             did: step_label(kind).into(),
             text,
+            file,
+            line,
         });
     }
     steps.reverse();
@@ -243,5 +245,7 @@ fn step_label(kind: StepKind) -> &'static str {
         StepKind::Cancelled => "cancelled",
         StepKind::Reopened => "reopened",
         StepKind::Promised => "promise",
+        StepKind::Edited => "edited",
+        StepKind::Commented => "commented",
     }
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
-use crate::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use crate::command::board::{Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec};
 use crate::command::bus::{BusAction, ReadPositions};
 use crate::command::decisions::Motion;
 use crate::command::meetings::Mode;
@@ -17,7 +17,7 @@ use crate::command::{
 };
 use crate::entry::{Actor, NodeId, Proposal};
 use crate::tasks::{Stage, Work};
-use crate::{VERSION_TEAMS, conversations, decisions, system, tables, tasks};
+use crate::{VERSION_REPOSITORIES, VERSION_TEAMS, conversations, decisions, system, tables, tasks};
 
 const PERSON: &str = "person:0";
 
@@ -222,12 +222,34 @@ impl Sequence {
         BoardCommand::Observe { task, epoch, tokens: Some(self.random.below(150)), what }
     }
 
+    fn edit_or_comment(&mut self, task: u64) -> BoardCommand {
+        let number = self.random.below(4);
+        if self.random.chance(50) {
+            let (text, file) = ("look here".into(), Some("cart.rs".into()));
+            let comment = Comment { text, file, line: Some(number) };
+            return BoardCommand::Comment { task, epoch: None, comment };
+        }
+        let edit = Edit {
+            title: Some(format!("Build part {number}")),
+            details: self.random.chance(30).then(|| "Use cents.".into()),
+            criteria: self.random.chance(30).then(|| vec!["it is fast".into()]),
+            lease_ticks: self.random.chance(20).then_some(120_000),
+            tokens_max: self.random.chance(10).then_some(200),
+            reason: String::new(),
+        };
+        BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
+    }
+
     fn task_command(&mut self, task: u64, work: &Work, by: &mut String) -> Command {
         let asked = if work.stage == Stage::InProgress { &work.owner } else { &work.reviewer };
         if let Some(asked) = asked
             && self.random.chance(80)
         {
             by.clone_from(asked);
+        }
+        let version = system::state_version(&self.state).unwrap_or_default();
+        if version >= VERSION_REPOSITORIES && self.random.chance(10) {
+            return Command::Board(self.edit_or_comment(task));
         }
         let what = match (self.random.below(24), work.stage) {
             (0, _) => Move::Renew,

@@ -1,6 +1,8 @@
 //! Generators of commands about rooms, the board, decisions, reminders and principles.
 
-use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use nexus_domain::command::board::{
+    Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec,
+};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
@@ -122,6 +124,26 @@ fn step() -> BoxedStrategy<Move> {
     .boxed()
 }
 
+fn edit() -> BoxedStrategy<BoardCommand> {
+    let words = (maybe(text()), maybe(text()), maybe(vec(text(), 0..3).boxed()), text());
+    (number(), words, maybe(number()), maybe(number()))
+        .prop_map(|(task, (title, details, criteria, reason), lease_ticks, tokens_max)| {
+            let edit = Edit { title, details, criteria, lease_ticks, tokens_max, reason };
+            BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
+        })
+        .boxed()
+}
+
+fn comment() -> BoxedStrategy<BoardCommand> {
+    (number(), maybe(number()), text(), maybe(text()), maybe(number()))
+        .prop_map(|(task, epoch, text, file, line)| BoardCommand::Comment {
+            task,
+            epoch,
+            comment: Comment { text, file, line },
+        })
+        .boxed()
+}
+
 fn board() -> BoxedStrategy<BoardCommand> {
     let observation = prop_oneof![
         Just(Observation::Progress),
@@ -149,6 +171,8 @@ fn board() -> BoxedStrategy<BoardCommand> {
     prop_oneof![
         3 => plan().prop_map(|plan| BoardCommand::Create(Box::new(plan))),
         8 => moves,
+        1 => edit(),
+        1 => comment(),
         2 => observe,
         1 => offer.prop_map(BoardCommand::Offer),
         1 => maybe(number()).prop_map(BoardCommand::SetTokenLimit),

@@ -17,8 +17,9 @@ use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
 use super::{Call, base, v4};
 
-/// The number of team commands, counting each `Move` and `Observation`.
-pub(crate) const COMMANDS: usize = 34;
+/// The number of team commands, counting each `Move` and `Observation`, and those of later state
+/// versions.
+pub(crate) const COMMANDS: usize = 36;
 
 const ANNA: &str = "person:anna";
 const ADA: &str = "claude:ada";
@@ -61,6 +62,8 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
         BoardCommand::Offer(_) => 12,
         BoardCommand::SetTokenLimit(_) => 13,
         BoardCommand::SetOverBudget(_) => 14,
+        BoardCommand::Edit { .. } => 34,
+        BoardCommand::Comment { .. } => 35,
         BoardCommand::Observe { what, .. } => match what {
             Observation::Progress => 15,
             Observation::Cost => 16,

@@ -1,17 +1,53 @@
-//! A log of state version 9.
+//! A log of state version 9: a task that is edited and commented on, with its notifications.
 
 use nexus_domain::Entry;
-use nexus_domain::command::{Command, SystemCommand};
+use nexus_domain::command::board::{Comment, Edit, Evidence, Move, Plan};
+use nexus_domain::command::{BoardCommand, Client, Command, ConversationCommand, SystemCommand};
 
 use super::{Call, base, v4};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    base::entries((2u64..).zip(begin()), u64::MAX)
+    base::entries((2u64..).zip([begin(), task()].concat()), u64::MAX)
 }
 
 /// Founds a cluster of state version 9, with the person anna.
 pub(super) fn begin() -> Vec<Call> {
     let upgrades = (5..=9).map(|to| ("", Command::System(SystemCommand::Upgrade { to })));
     v4::begin(9).into_iter().chain(upgrades).collect()
+}
+
+fn task() -> Vec<Call> {
+    let (client, cwd) = (Client::Claude, "/shop".into());
+    let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
+    let plan = Plan {
+        title: "Cart".into(),
+        criteria: vec!["it sums".into()],
+        owner: Some("claude:ada".into()),
+        ..Plan::default()
+    };
+    let edit = Edit {
+        title: Some("Till".into()),
+        details: Some("Use cents.".into()),
+        criteria: Some(vec!["it rings".into()]),
+        lease_ticks: Some(60_000),
+        tokens_max: Some(500),
+        reason: "new scope".into(),
+    };
+    let comment =
+        Comment { text: "it overflows".into(), file: Some("till.rs".into()), line: Some(12) };
+    let evidence = Evidence { files: vec!["till.rs".into()], ..Evidence::default() };
+    let step = |what| BoardCommand::Move { task: 1, epoch: None, text: "see above".into(), what };
+    let anna = |command| ("person:anna", Command::Board(command));
+    let ada = |command| ("claude:ada", Command::Board(command));
+    vec![
+        ("claude:ada", Command::Conversation(register)),
+        anna(BoardCommand::Create(Box::new(plan))),
+        anna(BoardCommand::Edit { task: 1, epoch: Some(1), edit: Box::new(edit) }),
+        ada(step(Move::Submit(evidence.clone()))),
+        anna(BoardCommand::Comment { task: 1, epoch: Some(1), comment }),
+        anna(step(Move::Return)),
+        ada(step(Move::Submit(evidence))),
+        anna(step(Move::Accept)),
+    ]
 }

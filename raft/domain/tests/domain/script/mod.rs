@@ -35,10 +35,10 @@ const HINTS_MAX: usize = 3;
 /// global chat unless `in=` names a meeting. After each command the invariants must hold, and a
 /// refusal must not have changed the content.
 ///
-/// A script that begins with `team` has state version 5, the person pia, and the conversations ada,
-/// bob and cy in `/shop`. There `as=` takes names too, each answer follows its command's word, and
-/// in the place of hints (unless `hints` asks for them) come the first lines of the cluster's
-/// notifications.
+/// A script that begins with `team` has state version 5 (or `version=`), the person pia, and the
+/// conversations ada, bob and cy in `/shop`. There `as=` takes names too, each answer follows its
+/// command's word, and in the place of hints (unless `hints` asks for them) come the first lines of
+/// the cluster's notifications.
 #[derive(Debug)]
 pub(crate) struct Runner {
     store: MemoryStore,
@@ -102,7 +102,7 @@ impl goldenscript::Runner for Runner {
             "cluster-7" => self.upgraded(7)?,
             "cluster-8" => self.upgraded(8)?,
             "cluster-9" => self.upgraded(9)?,
-            "team" => self.team()?,
+            "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
             "hints" => {
                 self.shows_hints = true;
                 String::new()

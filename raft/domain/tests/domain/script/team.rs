@@ -3,7 +3,9 @@
 //! Lists are written as `"one|two"`, moments as `after=` (from now) or `at=`, in milliseconds.
 
 use goldenscript::ArgumentConsumer;
-use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use nexus_domain::command::board::{
+    Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec,
+};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
@@ -15,8 +17,8 @@ use super::{Result, Runner, key, meetings, position, text};
 
 impl Runner {
     /// Creates the team with which its scripts begin.
-    pub(super) fn team(&mut self) -> Result<String> {
-        self.upgraded(5)?;
+    pub(super) fn team(&mut self, version: u32) -> Result<String> {
+        self.upgraded(version)?;
         for (program, name) in
             [("person", "pia"), ("claude", "ada"), ("claude", "bob"), ("claude", "cy")]
         {
@@ -148,6 +150,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             max_agents: key(args, "most")?.unwrap_or(1),
             skips_approvals: false,
         }),
+        "edit" | "comment" => edit_or_comment(name, args)?,
         "day-limit" => BoardCommand::SetTokenLimit(key(args, "tokens")?),
         "rest" => BoardCommand::SetOverBudget(words(args) == "on"),
         _ => {
@@ -156,6 +159,25 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             BoardCommand::Move { task, epoch, text: words(args), what }
         }
     }))
+}
+
+fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardCommand> {
+    let (task, epoch) = (position(args, "task")?, key(args, "epoch")?);
+    if name == "comment" {
+        let (file, line) = (args.take_key("file").map(text), key(args, "line")?);
+        let comment = Comment { text: words(args), file, line };
+        return Ok(BoardCommand::Comment { task, epoch, comment });
+    }
+    let split = |lines: &str| lines.split_terminator('|').map(String::from).collect::<Vec<_>>();
+    let edit = Edit {
+        title: args.take_key("title").map(text),
+        details: args.take_key("details").map(text),
+        criteria: args.take_key("criteria").map(split),
+        lease_ticks: key(args, "lease")?,
+        tokens_max: key(args, "tokens")?,
+        reason: words(args),
+    };
+    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
 }
 
 fn step(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Move>> {

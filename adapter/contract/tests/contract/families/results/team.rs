@@ -36,7 +36,10 @@ pub(super) fn board(coverage: &mut Coverage, task: &Task) {
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
         "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"}, "more": true,
         "more_in": ["ready"],
-        "steps": [{"at": TIME, "by": anna(), "did": "accepted", "text": ""}],
+        "steps": [
+            {"at": TIME, "by": anna(), "did": "accepted", "text": ""},
+            {"at": TIME, "by": anna(), "did": "commented", "text": "x", "file": "a.rs", "line": 3},
+        ],
     })));
 }
 

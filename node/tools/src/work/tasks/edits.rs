@@ -1,0 +1,79 @@
+//! The actions `edit` and `comment` of the `board` tool.
+
+use nexus_contract::board::{Action, BoardInput, BoardOutput};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::BoardCommand;
+use nexus_domain::command::board::{Comment, Edit};
+use nexus_domain::command::tasks::{Expected, TaskChange, TaskCommand};
+use nexus_domain::rejection::EntityKind;
+use nexus_domain::tasks::{self, Task};
+use nexus_domain::{Command, Fault};
+use nexus_node_core::{Call, Context, ToolResult, errors};
+use nexus_raft::View;
+
+use super::to_task;
+use crate::work::deadlines::parse_duration;
+
+/// Edits a task or comments on it, and returns the task.
+pub(super) async fn run(
+    context: &Context,
+    call: &Call<'_>,
+    task: u64,
+    input: BoardInput,
+) -> ToolResult {
+    let did = if input.action == Action::Edit { "Edited" } else { "Commented on" };
+    let known = context.read(|view| tasks::task(view, task)).await?.value;
+    let command = match known.filter(|known| known.work.is_none()) {
+        Some(to_do) => to_do_command(&to_do, input)?,
+        None => Command::Board(board_command(call, task, input)?),
+    };
+    let committed = context.propose(call, command).await.map_err(errors::explain_missing)?;
+    let query = |view: &View<'_>| -> Result<_, Fault> {
+        tasks::task(view, task)?.map(|row| to_task(view, &row)).transpose()
+    };
+    let after = context.read_after_write(call, &committed, query).await?;
+    if !after.includes_write {
+        let text =
+            format!("task {task} was changed, but this machine is too far behind to show it");
+        return Err(errors::visible_later(&text, call.request_id, "get_task"));
+    }
+    let changed = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
+    let message = format!("{did} task {task}.");
+    after.marks.stamp(&BoardOutput { message, task: Some(changed), ..BoardOutput::default() })
+}
+
+fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardCommand, ApiError> {
+    let (epoch, text) = (input.epoch, input.text.unwrap_or_default());
+    if input.action == Action::Comment {
+        let comment = Comment { text, file: input.file, line: input.line };
+        return Ok(BoardCommand::Comment { task, epoch, comment });
+    }
+    let edit = Edit {
+        title: input.title,
+        details: input.details,
+        criteria: input.criteria,
+        lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
+        tokens_max: input.max_tokens,
+        reason: text,
+    };
+    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
+}
+
+/// Returns the update for a task without criteria, which has only a title and a description.
+fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
+    let refuse =
+        |why: &str| Err(ApiError::new(ErrorCode::Conflict, format!("task {}: {why}", task.id)));
+    if input.action == Action::Comment {
+        return refuse("has no acceptance criteria, so it has no history for comments");
+    }
+    if task.status.is_finished() {
+        return refuse("a finished task cannot be edited");
+    }
+    let has_other_fields =
+        input.criteria.is_some() || input.lease.is_some() || input.max_tokens.is_some();
+    if has_other_fields || (input.title.is_none() && input.details.is_none()) {
+        return refuse("has no acceptance criteria, so only its title and description can change");
+    }
+    let change = TaskChange { title: input.title, text: input.details, ..TaskChange::default() };
+    Ok(Command::Task(TaskCommand::Update { task: task.id, expected: Expected::default(), change }))
+}

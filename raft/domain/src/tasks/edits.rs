@@ -1,0 +1,188 @@
+//! Edits of a task, and comments on it. Neither changes the task's stage.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::{Step, StepKind, commands, leases, notifications, plans, steps};
+use crate::command::board::{Comment, Edit};
+use crate::context::{CommandError, Context};
+use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Read, Store};
+use crate::{conversations, people, tasks, texts, wording};
+
+/// Changes the given fields. If they already have these values, nothing is recorded.
+pub(super) fn edit(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: Option<u64>,
+    given: &Edit,
+) -> Result<Reply, CommandError> {
+    let edit = validated(given)?;
+    let mut card = Card::load(context, task)?;
+    epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
+    check_editor(context, &card, &edit)?;
+    conversations::mark_active(context)?;
+    let old_details = tasks::text(context.state, task)?.unwrap_or_default();
+    let details = edit.details.filter(|details| *details != old_details);
+    commands::save_text(context.state, task, details.as_deref())?;
+    let changes = [
+        ("title", replace(&mut card.task.title, edit.title.map(Some))),
+        ("description", details.is_some()),
+        ("acceptance criteria", replace(&mut card.work.criteria, edit.criteria)),
+        ("idle timeout", replace(&mut card.work.lease_ticks, edit.lease_ticks)),
+        ("token budget", replace(&mut card.work.tokens_max, edit.tokens_max.map(Some))),
+    ];
+    let changed: Vec<_> =
+        changes.iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| *field).collect();
+    if changed.is_empty() {
+        return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+    }
+    let mut summary = changed.join(", ");
+    if !edit.reason.is_empty() {
+        summary.push_str(&format!(" ({})", edit.reason));
+    }
+    card.add_step(context, StepKind::Edited, &summary, None)?;
+    notifications::notify_edited(context, &card, &summary)?;
+    card.save(context)
+}
+
+/// Checks the fields as for a new task, and returns them trimmed.
+fn validated(given: &Edit) -> Result<Edit, Rejection> {
+    if *given == (Edit { reason: given.reason.clone(), ..Edit::default() }) {
+        let rule = "must change at least one of title, details, criteria, lease and max_tokens";
+        return Err(Rejection::invalid("edit", rule));
+    }
+    let title = given.title.as_deref();
+    let title = title.map(|title| texts::trimmed_line("title", title, TASK_TITLE_CHARS_MAX));
+    let title = title.transpose()?.map(String::from);
+    let details = given.details.as_deref().unwrap_or_default();
+    texts::check_length("details", details, TASK_TEXT_CHARS_MAX)?;
+    let criteria = given.criteria.as_deref().map(plans::criteria).transpose()?;
+    given.lease_ticks.map_or(Ok(()), plans::check_lease)?;
+    texts::check_length("text", &given.reason, team::NOTE_CHARS_MAX)?;
+    let reason = given.reason.trim_matches(texts::is_blank).into();
+    Ok(Edit { title, criteria, reason, ..given.clone() })
+}
+
+fn check_editor(
+    context: &Context<'_, impl Store>,
+    card: &Card,
+    edit: &Edit,
+) -> Result<(), Rejection> {
+    card.check_can_manage()?;
+    if card.work.stage.status().is_finished() {
+        return Err(card.conflict("a finished task cannot be edited"));
+    }
+    // Workers start agents only for what a person has written or confirmed.
+    if card.work.is_confirmed && !card.is_by_person() {
+        return Err(Rejection::forbidden(
+            "caller: only a person may edit a task that a person wrote or confirmed; add a comment \
+             instead",
+        ));
+    }
+    if edit.tokens_max.is_some() {
+        people::check_person(context)?;
+    }
+    Ok(())
+}
+
+/// Replaces a field if a value is given, and returns whether the field changed.
+fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
+    let Some(value) = value.filter(|value| *value != *field) else { return false };
+    *field = value;
+    true
+}
+
+/// Adds a comment to the history.
+pub(super) fn comment(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: Option<u64>,
+    comment: &Comment,
+) -> Result<Reply, CommandError> {
+    check_comment(comment)?;
+    let mut card = Card::load(context, task)?;
+    epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
+    if card.work.owner.as_ref() != Some(&card.by) && card.check_can_manage().is_err() {
+        let what = "caller: only a person or the task's author, approver or owner may comment";
+        return Err(Rejection::forbidden(what).into());
+    }
+    if recent_comments(context.state, task)?.steps.len() >= team::COMMENTS_MAX {
+        return Err(Rejection::full(format!(
+            "task {task}: has 25 comments since its latest submission, which is the limit; send a \
+             message instead"
+        ))
+        .into());
+    }
+    conversations::mark_active(context)?;
+    let step = Step {
+        at: context.now.at,
+        by: card.by.clone(),
+        kind: StepKind::Commented,
+        text: comment.text.trim_matches(texts::is_blank).into(),
+        evidence: None,
+        file: comment.file.clone(),
+        line: comment.line,
+    };
+    card.push_step(context.state, &step)?;
+    notifications::notify_commented(context, &card, &step)?;
+    card.save(context)
+}
+
+fn check_comment(comment: &Comment) -> Result<(), Rejection> {
+    if comment.text.chars().all(texts::is_blank) {
+        return Err(Rejection::invalid("text", "is blank; give the text of the comment"));
+    }
+    texts::check_length("text", &comment.text, team::NOTE_CHARS_MAX)?;
+    match (&comment.file, comment.line) {
+        (_, Some(0)) => Err(Rejection::invalid("line", "must be at least 1")),
+        (None, Some(_)) => Err(Rejection::invalid("line", "needs a file; give its path too")),
+        (Some(file), _) => texts::check_line("file", file, team::LINE_CHARS_MAX),
+        (None, None) => Ok(()),
+    }
+}
+
+/// The comments since a task's latest submission, or all if it has none.
+struct RecentComments {
+    /// The comments, oldest first.
+    steps: Vec<Step>,
+    follow_submission: bool,
+}
+
+fn recent_comments(state: &impl Read, task: u64) -> Result<RecentComments, Fault> {
+    let mut comments = RecentComments { steps: Vec::new(), follow_submission: false };
+    for step in steps(state, task) {
+        let step = step?;
+        if step.kind == StepKind::Submitted {
+            comments.follow_submission = true;
+            break;
+        }
+        if step.kind == StepKind::Commented {
+            comments.steps.push(step);
+        }
+    }
+    comments.steps.reverse();
+    Ok(comments)
+}
+
+/// Returns a paragraph with the comments since a task's latest submission, for its owner.
+///
+/// Before the first submission only those of people count. Otherwise an agent could add to the
+/// prompt that a person has confirmed.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn comments_for_owner(state: &impl Read, task: u64) -> Result<Option<String>, Fault> {
+    let comments = recent_comments(state, task)?;
+    let mut named = Vec::new();
+    for step in comments.steps {
+        if comments.follow_submission || people::is_person(&step.by) {
+            named.push((people::name_of(state, &step.by)?, step));
+        }
+    }
+    Ok((!named.is_empty()).then(|| wording::comment_list(&named)))
+}
