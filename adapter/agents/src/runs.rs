@@ -193,6 +193,7 @@ impl Runs {
             seq: 0,
             freedom: request.freedom,
             usage: None,
+            outage: None,
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();

@@ -302,6 +302,30 @@ pub struct Run {
     /// The usage so far, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
+    /// Present if the run failed because its model was unavailable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+}
+
+/// A failure of an agent's model provider. The same prompt can succeed later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outage {
+    /// True for a usage or rate limit, and false for a server or connection error.
+    pub is_usage_limit: bool,
+    /// The time at which the limit resets, in seconds since 1970, if the agent reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resets_at: Option<u64>,
+}
+
+impl Outage {
+    /// A server or connection error.
+    pub const UNAVAILABLE: Self = Self { is_usage_limit: false, resets_at: None };
+
+    /// Returns a usage or rate limit.
+    #[must_use]
+    pub fn usage_limit(resets_at: Option<u64>) -> Self {
+        Self { is_usage_limit: true, resets_at }
+    }
 }
 
 /// The usage of a run, as its agent counts it. nexus knows no prices.

@@ -326,7 +326,7 @@ impl Progress {
             Event::Session { .. } | Event::Tool { .. } | Event::ApprovalRequested(_) => {
                 self.has_started = true;
             }
-            Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) => {}
+            Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) | Event::Outage(_) => {}
             Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_output = true,
             Event::Warning(text) => self.warning.clone_from(text),
             Event::Finished(_) if self.result == Some(Ok(())) => {}

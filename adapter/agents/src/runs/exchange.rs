@@ -106,6 +106,7 @@ impl Exchange {
                 | Event::Answer(_)
                 | Event::Tool { .. }
                 | Event::Usage(_)
+                | Event::Outage(_)
                 | Event::Warning(_) => {}
             }
         }

@@ -83,6 +83,7 @@ impl Record {
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) => {}
             Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),
+            Event::Outage(outage) => self.run.outage = Some(outage),
             Event::Warning(text) => self.tool(Phase::Note, text),
             Event::Finished(Ok(text)) => {
                 if !without_whitespace(&self.run.output).contains(&without_whitespace(&text)) {
@@ -126,6 +127,7 @@ impl Record {
             Outcome::Stopped => (RunStatus::Stopped, self.run.error.clone()),
         };
         self.run.status = status;
+        self.run.outage = self.run.outage.filter(|_| status == RunStatus::Failed);
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
         let repeats = |vendor: VendorRef| vendor.driver().repeats_answer_at_end();

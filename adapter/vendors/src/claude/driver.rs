@@ -1,5 +1,6 @@
 //! Runs Claude Code: `claude -p` with streamed JSON, and permission requests on its pipes.
 
+mod outage;
 mod policy;
 mod usage;
 
@@ -15,6 +16,7 @@ use crate::driver::events::{failure, message_text, result, text_at, tool_label};
 use crate::driver::{
     ApprovalRequest, BackgroundUi, Confinement, Decision, Driver, Event, Protocol, Sandbox, Turn,
 };
+use outage::OutageDetector;
 use policy::{Policy, REGISTRATION};
 
 /// Any number of terminals can attach to a background session, and their input counts as the
@@ -59,6 +61,7 @@ impl Driver for ClaudeDriver {
             sent: 0,
             acknowledged: 0,
             is_interrupted: false,
+            outages: OutageDetector::default(),
         })
     }
 
@@ -98,6 +101,7 @@ struct StreamJson {
     sent: u32,
     acknowledged: u32,
     is_interrupted: bool,
+    outages: OutageDetector,
 }
 
 impl StreamJson {
@@ -133,6 +137,7 @@ impl Protocol for StreamJson {
         }
         self.acknowledged += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
         let mut events: Vec<_> = usage::of(line).map(Event::Usage).into_iter().collect();
+        events.extend(self.outages.on_line(line).map(Event::Outage));
         events.extend(read(line));
         if self.acknowledged > 0 && self.acknowledged < self.sent && !self.is_interrupted {
             events.retain(|events| !matches!(events, Event::Finished(_)));

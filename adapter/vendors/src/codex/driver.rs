@@ -5,6 +5,7 @@
 
 mod approvals;
 pub(crate) mod exec;
+mod outage;
 mod profile;
 pub(super) mod server;
 
@@ -98,6 +99,8 @@ struct AppServerTurn {
     approvals: Approvals,
     /// The thread's latest token total.
     tokens: u64,
+    /// The time at which the account's usage limit resets, while it is exhausted.
+    resets_at: Option<u64>,
 }
 
 /// The purpose of a pending request.
@@ -145,6 +148,7 @@ impl AppServerTurn {
             is_shared: turn.is_shared,
             approvals: Approvals::default(),
             tokens: 0,
+            resets_at: None,
         }
     }
 
@@ -257,6 +261,10 @@ impl AppServerTurn {
     }
 
     fn on_notification(&mut self, method: &str, params: &Value) -> Vec<Event> {
+        if method == "account/rateLimits/updated" {
+            self.resets_at = outage::reset_time(params);
+            return Vec::new();
+        }
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {
             // Output of a subagent is addressed to its parent agent.
@@ -294,7 +302,9 @@ impl AppServerTurn {
                         Err(reason.unwrap_or_default().to_owned())
                     }
                 });
-                return self.unsubscribe();
+                let error = params.pointer("/turn/error");
+                let outage = error.and_then(|error| outage::of(error, self.resets_at));
+                return outage.map(Event::Outage).into_iter().chain(self.unsubscribe()).collect();
             }
             _ => None,
         };

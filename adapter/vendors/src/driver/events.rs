@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use nexus_contract::agents::{Phase, Usage};
+use nexus_contract::agents::{Outage, Phase, Usage};
 use serde_json::Value;
 
 /// The meaning of a line of an agent's output.
@@ -38,6 +38,8 @@ pub enum Event {
     Warning(String),
     /// Tokens used since the last such event.
     Usage(Usage),
+    /// The model is unavailable, so the turn is about to fail.
+    Outage(Outage),
     /// A line that must be sent to the agent.
     Send(String),
     /// The turn ended, with its final text or an error.

@@ -26,6 +26,7 @@ fn record() -> Record {
         seq: 0,
         freedom: nexus_contract::agents::PermissionMode::Edit,
         usage: None,
+        outage: None,
         endpoint: None,
     })
 }

@@ -6,7 +6,7 @@ use nexus_contract::agents::{Phase, Usage};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::{is_unknown_session, sandbox, tool};
+use super::{is_unknown_session, outage, sandbox, tool};
 use crate::driver::events::text_at;
 use crate::driver::{Driver, Event, Protocol, Turn};
 
@@ -47,7 +47,9 @@ impl Protocol for OutputParser {
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
         // Codex's field names match those of `Usage`.
         let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
-        usage.map(Event::Usage).into_iter().chain(read(line)).collect()
+        let error = line.get("error").filter(|_| text_at(line, "/type") == "turn.failed");
+        let outage = error.and_then(|error| outage::of(error, None)).map(Event::Outage);
+        usage.map(Event::Usage).into_iter().chain(outage).chain(read(line)).collect()
     }
 }
 

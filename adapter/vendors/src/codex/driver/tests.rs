@@ -1,5 +1,6 @@
 //! Exchanges with Codex's server, as recorded from the real one.
 
+use nexus_contract::agents::Outage;
 use nexus_contract::approvals::QUESTION_TOOL;
 
 use super::*;
@@ -72,6 +73,18 @@ fn a_thread_starts_in_its_folder_and_resumes_by_id() {
     assert_eq!(methods(&sent)[2], "thread/resume");
     assert_eq!(sent[2]["params"]["threadId"], "t-1");
     assert_eq!(sent[2]["params"]["sandbox"], "workspace-write");
+}
+
+#[test]
+fn a_usage_limit_is_reported_with_its_reset_time() {
+    let (mut protocol, _) = mid_turn(None);
+    let limits = json!({"rateLimits": {"primary": {"usedPercent": 100, "resetsAt": 7}}});
+    protocol.on_line(&json!({"method": "account/rateLimits/updated", "params": limits}));
+    let error = json!({"message": "limit", "codexErrorInfo": "usageLimitExceeded"});
+    let turn = json!({"turn": {"id": "u-1", "status": "failed", "error": error}});
+    let events = protocol.on_line(&event("turn/completed", &turn));
+    assert_eq!(events[0], Event::Outage(Outage::usage_limit(Some(7))));
+    assert_eq!(leave(protocol.as_mut(), &events), [Event::Finished(Err("limit".to_owned()))]);
 }
 
 #[test]

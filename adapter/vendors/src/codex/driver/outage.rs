@@ -1,0 +1,78 @@
+//! Recognizes usage limits and outages of the model in Codex's errors.
+
+use nexus_contract::agents::Outage;
+use serde_json::Value;
+
+use crate::driver::events::text_at;
+
+/// Phrases of errors that have no code: those of `codex exec`, and of a broken connection.
+const LIMIT_PHRASES: [&str; 2] = ["hit your usage limit", "last status: 429"];
+const UNAVAILABLE_PHRASES: [&str; 3] =
+    ["stream disconnected before completion", "unexpected status 5", "experiencing high demand"];
+
+/// Returns the time at which all exhausted limits of an `account/rateLimits/updated` have reset.
+pub(super) fn reset_time(params: &Value) -> Option<u64> {
+    let reset_of = |name: &str| {
+        let window = params.get("rateLimits")?.get(name)?;
+        let is_exhausted = window.get("usedPercent")?.as_f64()? >= 100.0;
+        window.get("resetsAt")?.as_u64().filter(|_| is_exhausted)
+    };
+    reset_of("primary").max(reset_of("secondary"))
+}
+
+/// Returns the outage that caused the error of a failed turn, if one did.
+pub(super) fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
+    // The code is a string, or the only key of an object that holds an HTTP status.
+    let details = error.get("codexErrorInfo").and_then(|info| info.as_object()?.values().next());
+    let status = details.and_then(|details| details.get("httpStatusCode")).map(Value::as_u64);
+    let mentions = |phrases: &[&str]| {
+        phrases.iter().any(|phrase| text_at(error, "/message").contains(phrase))
+    };
+    match (text_at(error, "/codexErrorInfo"), status) {
+        ("usageLimitExceeded", _) | (_, Some(Some(429))) => Some(Outage::usage_limit(resets_at)),
+        // The status is null if no server answered.
+        ("internalServerError" | "serverOverloaded", _) | (_, Some(None | Some(500..))) => {
+            Some(Outage::UNAVAILABLE)
+        }
+        _ if mentions(&LIMIT_PHRASES) => Some(Outage::usage_limit(resets_at)),
+        _ => mentions(&UNAVAILABLE_PHRASES).then_some(Outage::UNAVAILABLE),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn limits_and_server_errors_are_outages_and_bad_requests_are_not() {
+        let http = |status: Value| json!({"httpConnectionFailed": {"httpStatusCode": status}});
+        let (limit, unavailable) = (Some(Outage::usage_limit(Some(7))), Some(Outage::UNAVAILABLE));
+        for (info, message, expected) in [
+            (json!("usageLimitExceeded"), "", limit),
+            (json!({"responseTooManyFailedAttempts": {"httpStatusCode": 429}}), "", limit),
+            (Value::Null, "You’ve hit your usage limit. Upgrade to Pro", limit),
+            (json!("internalServerError"), "", unavailable),
+            (http(json!(503)), "", unavailable),
+            (http(Value::Null), "", unavailable),
+            (json!("other"), "stream disconnected before completion: error sending", unavailable),
+            (http(json!(401)), "unexpected status 401 Unauthorized", None),
+            (json!("contextWindowExceeded"), "", None),
+        ] {
+            let error = json!({"codexErrorInfo": info, "message": message});
+            assert_eq!(of(&error, Some(7)), expected, "{error}");
+        }
+    }
+
+    #[test]
+    fn the_reset_time_is_that_of_the_last_exhausted_limit() {
+        let reset = |primary: u32, secondary: u32| {
+            reset_time(&json!({"rateLimits": {
+                "primary": {"usedPercent": primary, "resetsAt": 10},
+                "secondary": {"usedPercent": secondary, "resetsAt": 20},
+            }}))
+        };
+        assert_eq!([reset(99, 80), reset(100, 80), reset(100, 100)], [None, Some(10), Some(20)]);
+    }
+}
