@@ -143,6 +143,9 @@ impl AgentMachine {
 pub struct SendRequest {
     /// The agent: `claude`, `codex`, `cursor`, or an endpoint of the target machine.
     pub agent: String,
+    /// The model that a task asks for. Only the node's own worker sets it, so it is never sent.
+    #[serde(skip)]
+    pub model: Option<String>,
     /// The prompt.
     pub text: String,
     /// The session to resume; `None` starts a new one.

@@ -33,10 +33,19 @@ pub struct Turn<'a> {
     pub freedom: PermissionMode,
     /// The prompt.
     pub text: &'a str,
+    /// The model, in the agent's own spelling; `None` for the agent's default.
+    pub model: Option<&'a str>,
     /// True if the turn runs in a [`SharedServer`], where the session keeps its own permissions.
     pub is_shared: bool,
     /// Restrictions that override the settings of the owner and of the folder.
     pub confinement: Option<&'a Arc<Confinement>>,
+}
+
+impl Turn<'_> {
+    /// Returns the option that selects the model. As one word, it cannot be read as two options.
+    pub(crate) fn model_option(&self) -> Option<String> {
+        self.model.map(|model| format!("--model={model}"))
+    }
 }
 
 /// Runs turns of one agent.

@@ -125,7 +125,7 @@ impl Runner<'_> {
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
-        let turn = self.turn(&task.folder, Some(session), text, true);
+        let turn = turn(task, &task.folder, Some(session), text, true);
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
@@ -161,7 +161,7 @@ impl Runner<'_> {
             Ok(confinement) => confinement,
             Err(reason) => return Attempt::refused(driver, reason),
         };
-        let turn = self.turn(&folder, session, text, false);
+        let turn = turn(task, &folder, session, text, false);
         let turn = driver::Turn { confinement: confinement.as_ref(), ..turn };
         let arguments = driver.arguments(&turn);
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
@@ -216,17 +216,17 @@ impl Runner<'_> {
         }
         Ok(Some(Arc::new(confinement)))
     }
+}
 
-    fn turn<'a>(
-        &self,
-        folder: &'a Path,
-        session: Option<&'a str>,
-        text: &'a str,
-        is_shared: bool,
-    ) -> driver::Turn<'a> {
-        let freedom = self.task.request.freedom;
-        driver::Turn { session, folder, freedom, text, is_shared, confinement: None }
-    }
+fn turn<'a>(
+    task: &'a Task,
+    folder: &'a Path,
+    session: Option<&'a str>,
+    text: &'a str,
+    is_shared: bool,
+) -> driver::Turn<'a> {
+    let (freedom, model) = (task.request.freedom, task.request.model.as_deref());
+    driver::Turn { session, folder, freedom, text, model, is_shared, confinement: None }
 }
 
 /// Returns the arguments that point an agent at the relay of an added model.

@@ -20,6 +20,8 @@ pub struct RunRequest {
     pub agent: AgentKind,
     /// The added model to use in place of the agent's own.
     pub endpoint: Option<Box<Endpoint>>,
+    /// The model that the agent uses in place of its default.
+    pub model: Option<String>,
     /// The message.
     pub text: String,
     /// The session to resume; `None` starts a new one.

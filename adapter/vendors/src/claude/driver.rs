@@ -45,6 +45,8 @@ impl Driver for ClaudeDriver {
         all.extend(["--verbose", "--permission-prompt-tool", "stdio", "--replay-user-messages"]);
         all.extend(["--include-partial-messages", "--permission-mode", mode]);
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));
+        let model = turn.model_option();
+        all.extend(model.as_deref());
         let confined = policy(turn).map(|policy| policy.arguments()).unwrap_or_default();
         all.into_iter().map(OsString::from).chain(confined).collect()
     }

@@ -130,6 +130,9 @@ impl AppServerTurn {
             // The history of a long session exceeds the size limit of a line.
             fields.insert("excludeTurns".to_owned(), json!(true));
         }
+        if let (Some(fields), Some(model)) = (thread.as_object_mut(), turn.model) {
+            fields.insert("model".to_owned(), json!(model));
+        }
         let method = if turn.session.is_some() { "thread/resume" } else { "thread/start" };
         Self {
             open: (method, thread),

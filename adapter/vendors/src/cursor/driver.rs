@@ -23,6 +23,8 @@ impl Driver for CursorDriver {
             all.extend(["--mode", "ask"]);
         }
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));
+        let model = turn.model_option();
+        all.extend(model.as_deref());
         let mut all: Vec<_> = all.into_iter().map(OsString::from).collect();
         all.extend(["--workspace".into(), turn.folder.into(), "--".into(), turn.text.into()]);
         all

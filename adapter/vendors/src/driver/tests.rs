@@ -13,7 +13,15 @@ fn of(agent: AgentKind) -> &'static dyn Driver {
 }
 
 fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
-    Turn { session, folder: Path::new("/w"), freedom, text, is_shared: false, confinement: None }
+    Turn {
+        session,
+        folder: Path::new("/w"),
+        freedom,
+        text,
+        model: None,
+        is_shared: false,
+        confinement: None,
+    }
 }
 
 fn line(driver: &dyn Driver, turn: &Turn<'_>) -> String {
@@ -46,6 +54,18 @@ fn claude_code_gets_the_permission_mode() {
         of(PermissionMode::Full, None),
         format!("{begin} --permission-mode bypassPermissions")
     );
+}
+
+#[test]
+fn every_driver_passes_the_model() {
+    let turn = Turn { model: Some("-large"), ..turn(PermissionMode::Edit, None, "x") };
+    for driver in [of(AgentKind::Claude), of(AgentKind::Cursor), &CodexExec] {
+        assert!(line(driver, &turn).contains(" --model=-large"), "{driver:?}");
+    }
+    let mut server = of(AgentKind::Codex).protocol(&turn);
+    server.start();
+    let sent = server.on_line(&json!({"id": 1, "result": {}}));
+    assert!(matches!(&sent[1], Event::Send(line) if line.contains(r#""model":"-large""#)));
 }
 
 #[test]

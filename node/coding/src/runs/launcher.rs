@@ -116,6 +116,7 @@ impl RunLauncher {
             endpoint: self
                 .models
                 .endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
+            model: request.model,
             text: request.text,
             session_id: session_id.map(|id| self.store.successor(agent, &id).unwrap_or(id)),
             workspace: workspace.map(PathBuf::from),

@@ -176,6 +176,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         by: "a test".to_owned(),
         prior: None,
         endpoint: None,
+        model: None,
     }
 }
 

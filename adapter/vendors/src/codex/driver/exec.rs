@@ -21,6 +21,8 @@ impl Driver for CodexExec {
         // `exec resume` has no sandbox option, and must not keep the session's earlier sandbox.
         let sandbox = format!("sandbox_mode=\"{}\"", sandbox(turn.freedom));
         all.extend(["--json", "--skip-git-repo-check", "-c", &sandbox]);
+        let model = turn.model_option();
+        all.extend(model.as_deref());
         let mut all: Vec<_> = all.into_iter().map(OsString::from).collect();
         if turn.session.is_none() {
             all.extend(["-C".into(), turn.folder.into()]);

@@ -25,9 +25,8 @@ pub(super) fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
     // The code is a string, or the only key of an object that holds an HTTP status.
     let details = error.get("codexErrorInfo").and_then(|info| info.as_object()?.values().next());
     let status = details.and_then(|details| details.get("httpStatusCode")).map(Value::as_u64);
-    let mentions = |phrases: &[&str]| {
-        phrases.iter().any(|phrase| text_at(error, "/message").contains(phrase))
-    };
+    let mentions =
+        |phrases: &[&str]| phrases.iter().any(|phrase| text_at(error, "/message").contains(phrase));
     match (text_at(error, "/codexErrorInfo"), status) {
         ("usageLimitExceeded", _) | (_, Some(Some(429))) => Some(Outage::usage_limit(resets_at)),
         // The status is null if no server answered.

@@ -15,6 +15,7 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         freedom: PermissionMode::Edit,
         text: "fix it",
         is_shared: false,
+        model: None,
         confinement: None,
     });
     let mut sent = vec![parsed(&protocol.start().unwrap())];
@@ -97,6 +98,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
         freedom,
         text: "x",
         is_shared: true,
+        model: None,
         confinement: None,
     };
     let mut protocol = CodexDriver.protocol(&turn);
@@ -207,6 +209,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         freedom: PermissionMode::Full,
         text: "x",
         is_shared: false,
+        model: None,
         confinement: None,
     });
     early.start();
@@ -313,6 +316,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
                 freedom,
                 text: "x",
                 is_shared,
+                model: None,
                 confinement: None,
             });
             protocol.start();
