@@ -3,8 +3,16 @@
 //! The repository's own files and branches stay as they are: nothing is merged into them, and
 //! nothing is pushed. Every step can be repeated after a crash.
 
+mod dependencies;
+mod final_tip;
+mod start;
+
 use std::fs;
 use std::path::{Path, PathBuf};
+
+pub use dependencies::DependencyResult;
+pub use final_tip::FinalTip;
+use start::Start;
 
 use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use crate::preserve::{self, SetAside};
@@ -25,20 +33,13 @@ pub struct Worktree {
     pub aside: PathBuf,
 }
 
-/// The result of a task that another task depends on.
-#[derive(Debug, Clone)]
-pub struct DependencyResult {
-    /// The task's name.
-    pub name: String,
-    /// The task's branch, if it ran on this machine.
-    pub branch: Option<String>,
-    /// The task's changes.
-    pub diff: String,
-}
-
 /// The changes that an agent made in its worktree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorktreeChanges {
+    /// The commit against which the changes are shown, an ancestor of `commit`.
+    pub base: String,
+    /// The tip of the task's branch.
+    pub commit: String,
     /// The files that were changed.
     pub files: Vec<String>,
     /// The changes, unless they are too long.
@@ -80,7 +81,7 @@ impl Worktree {
         })?;
         let has_base = has(&main.git, &self.base())?;
         if self.exists() && has_base && self.open()?.index_file().exists() {
-            return Ok(Vec::new());
+            return Ok(self.start(&main.git)?.missing);
         }
         let was_made = has_base && has(&main.git, &self.branch)?;
         if !has(&main.git, &self.branch)? {
@@ -91,18 +92,13 @@ impl Worktree {
         }
         let checkout = self.open()?;
         self.reset(&checkout)?;
-        let mut missing = Vec::new();
         if !was_made {
-            for result in earlier {
-                if !self.apply_dependency(&checkout, result)? {
-                    // No agent has worked here since the reset: this discards only the conflict.
-                    checkout.git.run(&["reset", "-q", "--hard"])?;
-                    missing.push(result.name.clone());
-                }
-            }
+            let branch = main.git.line(&["symbolic-ref", "--quiet", "--short", "HEAD"])?;
+            let missing = self.apply_dependencies(&checkout, earlier)?;
+            self.set_start(&checkout.git, &Start { branch, missing })?;
             checkout.git.run(&["update-ref", &self.base(), "HEAD"])?;
         }
-        Ok(missing)
+        Ok(self.start(&main.git)?.missing)
     }
 
     /// Returns sentences that tell an agent which files lack their content in this worktree.
@@ -130,7 +126,30 @@ impl Worktree {
         Ok(pointers.into_iter().chain(empty).collect())
     }
 
-    /// Commits pending changes, and returns the difference from the base commit.
+    /// Returns the name of the git operation that is unfinished in this worktree, such as `merge`.
+    /// The files may contain conflict markers then.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn unfinished_operation(&self) -> Result<Option<&'static str>, GitError> {
+        let Checkout { own, git, .. } = self.open()?;
+        if own.join("rebase-merge").exists() || own.join("rebase-apply").exists() {
+            return Ok(Some("rebase"));
+        }
+        for (head, name) in [
+            ("MERGE_HEAD", "merge"),
+            ("CHERRY_PICK_HEAD", "cherry-pick"),
+            ("REVERT_HEAD", "revert"),
+        ] {
+            if has(&git, head)? {
+                return Ok(Some(name));
+            }
+        }
+        // `git stash pop` and `git merge --squash` leave only the conflicts.
+        Ok((!git.run(&["ls-files", "--unmerged"])?.is_empty()).then_some("merge"))
+    }
+
+    /// Commits pending changes, and returns the difference from the merge base.
     ///
     /// # Errors
     /// If git fails.
@@ -141,7 +160,9 @@ impl Worktree {
     ) -> Result<WorktreeChanges, GitError> {
         let checkout = self.open()?;
         let mut notes = Vec::from_iter(self.commit(&checkout, message)?);
-        let (git, base) = (&checkout.git, self.base());
+        let git = &checkout.git;
+        let (base, commit) = (self.update_base(git)?, git.text(&["rev-parse", "HEAD"])?);
+        git.run(&["update-ref", &self.collected(), &commit])?;
         notes.extend(listed(git.paths(&IGNORED)?).map(|names| {
             format!(
                 "Files that git ignores are not included; when the task is finished, they move \
@@ -170,16 +191,17 @@ impl Worktree {
             whole => whole,
         };
         let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(INVALID_UTF8);
-        Ok(WorktreeChanges { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
+        let (diff, nested) = (diff.filter(is_good), self.nested(git)?);
+        Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
-    /// Commits pending changes, sets aside all files that the branch lacks, and removes the folder.
-    /// Returns notes on where content is kept. A folder that is a repository of its own, as after a
-    /// session move, is left as it is.
+    /// Commits pending changes, leaves the branch at `tip`, sets aside all files that no commit has,
+    /// and removes the folder. Returns notes on where content is kept. A folder that is a
+    /// repository of its own, as after a session move, is left as it is.
     ///
     /// # Errors
     /// If git fails, or the folder is locked or holds another repository. Then it stays.
-    pub fn remove(&self) -> Result<Vec<String>, GitError> {
+    pub fn remove(&self, tip: &FinalTip) -> Result<Vec<String>, GitError> {
         // A linked worktree has a file there.
         let link = self.folder.join(".git");
         if link.is_dir() {
@@ -195,9 +217,9 @@ impl Worktree {
         let mut notes = Vec::new();
         // Without an index, the files are incomplete: a checkout or a removal was interrupted.
         if checkout.index_file().exists() {
-            notes
-                .extend(self.commit(&checkout, "Save uncommitted changes at the end of the task")?);
+            notes.extend(self.save_leftovers(&checkout)?);
         }
+        notes.extend(self.set_final_tip(&checkout.git, tip)?);
         if !self.nested(&checkout.git)?.is_empty() || checkout.own.join("modules").exists() {
             return Err(refused(
                 &self.folder,
@@ -205,6 +227,7 @@ impl Worktree {
             ));
         }
         notes.extend(self.clear(&checkout)?);
+        checkout.git.run(&["update-ref", "-d", &self.collected()])?;
         fs::remove_file(&link).and_then(|()| fs::remove_dir(&self.folder)).map_err(at(&link))?;
         fs::remove_dir_all(&checkout.own).map_err(at(&checkout.own))?;
         Ok(notes)
@@ -224,6 +247,16 @@ impl Worktree {
     /// If the repository lacks that commit.
     pub fn adopt(&self, base_commit: &str) -> Result<(), GitError> {
         self.open()?.git.run(&["update-ref", &self.base(), base_commit]).map(drop)
+    }
+
+    /// Commits pending changes, unless they may contain conflict markers.
+    fn save_leftovers(&self, checkout: &Checkout) -> Result<Option<String>, GitError> {
+        let Some(operation) = self.unfinished_operation()? else {
+            return self.commit(checkout, "Save uncommitted changes at the end of the task");
+        };
+        let head = checkout.git.text(&["rev-parse", "HEAD"])?;
+        let kept = preserve::keep_commit(&checkout.git, &head)?;
+        Ok(Some(format!("The last commit of an unfinished {operation} is kept as {kept}.")))
     }
 
     fn nested(&self, git: &Git) -> Result<Vec<String>, GitError> {
@@ -259,6 +292,11 @@ impl Worktree {
         format!("refs/nexus/base/{}", self.branch)
     }
 
+    /// Returns the reference to the commit that [`Self::collect`] returned last.
+    fn collected(&self) -> String {
+        format!("refs/nexus/collected/{}", self.branch)
+    }
+
     fn open(&self) -> Result<Checkout, GitError> {
         let real = self.folder.canonicalize().map_err(at(&self.folder))?;
         // An agent can delete `.git`, or point it to a repository that it must not change.
@@ -268,30 +306,6 @@ impl Worktree {
         let date = format!("{} +0000", self.now);
         checkout.git = checkout.git.env("GIT_AUTHOR_DATE", &date).env("GIT_COMMITTER_DATE", date);
         Ok(checkout)
-    }
-
-    /// Applies the result of an earlier task; returns false if that fails.
-    fn apply_dependency(
-        &self,
-        checkout: &Checkout,
-        result: &DependencyResult,
-    ) -> Result<bool, GitError> {
-        let git = &checkout.git;
-        if let Some(branch) = &result.branch
-            && has(git, branch)?
-        {
-            return Ok(git.line(&["merge", "--ff", "--no-edit", branch])?.is_some());
-        }
-        let end = if result.diff.ends_with('\n') { "" } else { "\n" };
-        let diff = format!("{}{end}", result.diff);
-        // The changes may have been merged already.
-        if git.run_with_input(&["apply", "--reverse", "--check"], diff.as_bytes()).is_ok() {
-            return Ok(true);
-        }
-        if git.run_with_input(&["apply", "--3way"], diff.as_bytes()).is_err() {
-            return Ok(false);
-        }
-        self.commit(checkout, &result.name).map(|_| true)
     }
 
     /// Commits the folder to the task's branch, whatever the agent has checked out. Returns a
@@ -306,7 +320,13 @@ impl Worktree {
         // With a private index, nobody can add a submodule while `git add` runs.
         let private = git.with_index(Some(&checkout.index_file()))?.0;
         let staged = private.line(&["write-tree"])?;
-        private.add_all(&["--all"])?;
+        match private.add_all(&["--all"]) {
+            // Only a git that refuses files outside a sparse checkout knows this option.
+            Err(_) if checkout.config.get("core.sparsecheckout") == Some("true") => {
+                private.add_all(&["--all", "--sparse"])?;
+            }
+            added => added?,
+        }
         let after = private.index()?;
         let is_lost = |(path, entry): (&PathBuf, &Entry)| {
             ![head.get(path), after.get(path)].contains(&Some(entry))
@@ -383,10 +403,10 @@ mod tests {
         let left = first.collect("one", 9_999).unwrap();
         assert_eq!(left.files, ["latin", "ü.txt"]);
         assert!(left.diff.as_ref().unwrap().contains("+one"));
-        first.remove().unwrap();
+        first.remove(&FinalTip::Latest).unwrap();
         assert!(!first.folder.exists() && !shop.join("ü.txt").exists());
 
-        let result = |branch, diff| DependencyResult { name: "first".into(), branch, diff };
+        let result = |revision, diff| DependencyResult { name: "first".into(), revision, diff };
         let (near, far) =
             (result(Some(first.branch.clone()), String::new()), result(None, left.diff.unwrap()));
         for (name, earlier) in
@@ -415,7 +435,7 @@ mod tests {
         Git::unconfined(root.path()).run(&["init", "--initial-branch=mine", "shop"]).unwrap();
         tree.git().run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
         fs::write(tree.folder.join("draft"), "not for a commit").unwrap();
-        tree.remove().unwrap();
+        tree.remove(&FinalTip::Latest).unwrap();
         let status = tree.git().run(&["status", "--short", "--branch"]).unwrap();
         assert_eq!(String::from_utf8_lossy(&status), "## mine\n?? draft\n");
     }
@@ -449,7 +469,7 @@ mod tests {
             tree.git().run(&strays.split(' ').collect::<Vec<_>>()).unwrap();
             fs::write(tree.folder.join("work"), name).unwrap();
             assert_eq!(tree.collect("late", 999).unwrap().files, ["work"]);
-            tree.remove().unwrap();
+            tree.remove(&FinalTip::Latest).unwrap();
             assert_eq!(main.run(&["show", &format!("{name}:work")]).unwrap(), name.as_bytes());
             assert!(main.line(&["log", name]).unwrap().unwrap().contains("early"), "{name}");
         }
@@ -459,7 +479,7 @@ mod tests {
         tree.git().run(&["init", "sub"]).unwrap();
         tree.git().run(&["-C", "sub", "commit", "--allow-empty", "-m", "inner"]).unwrap();
         assert_eq!(tree.collect("outer", 999).unwrap().nested, ["sub"]);
-        tree.remove().unwrap_err();
+        tree.remove(&FinalTip::Latest).unwrap_err();
         assert!(tree.folder.join("sub/.git").exists());
     }
 }

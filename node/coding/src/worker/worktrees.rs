@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use nexus_agents::GitError;
-use nexus_agents::worktrees::{DependencyResult, Worktree};
+use nexus_agents::worktrees::{DependencyResult, FinalTip, Worktree};
 use nexus_domain::command::board::{Observation, Offer};
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Event, Fault, NodeId, Read};
@@ -77,7 +77,8 @@ impl Worktrees {
                 if failed.contains(&folder) {
                     continue;
                 }
-                let removed = run_git(&self.context.jobs, move || tree.remove()).await;
+                let removed =
+                    run_git(&self.context.jobs, move || tree.remove(&FinalTip::Latest)).await;
                 for note in removed.iter().flatten() {
                     tracing::info!("{} was removed. {note}", folder.display());
                 }
@@ -165,9 +166,9 @@ fn dependency_results(
         if has_changes && earlier.project == work.project {
             let is_here = earlier.started.as_ref().is_some_and(|it| it.node == here)
                 && tasks::moved_to(state, earlier)?.is_none();
-            let branch = is_here.then(|| branch_name(&task));
+            let revision = is_here.then(|| branch_name(&task));
             let name = format!("task {id} ({})", task.title.as_deref().unwrap_or_default());
-            found.push((task.finished_tick, DependencyResult { name, branch, diff: shown.diff }));
+            found.push((task.finished_tick, DependencyResult { name, revision, diff: shown.diff }));
         }
     }
     found.sort_by_key(|(finished, _)| *finished);

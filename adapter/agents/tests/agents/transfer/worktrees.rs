@@ -1,8 +1,9 @@
 //! Task worktrees lose no content, and say what they lack.
 
 use std::fs;
+use std::path::Path;
 
-use nexus_agents::worktrees::Worktree;
+use nexus_agents::worktrees::{DependencyResult, FinalTip, Worktree};
 
 use super::support::{Machines, commit, git, write};
 
@@ -26,7 +27,7 @@ fn removal_keeps_ignored_flagged_and_staged_content() {
     assert!(notes.contains("aside: target/") && notes.contains("refs/nexus/kept/"), "{notes}");
     let kept = git(&folder, &["for-each-ref", "--format=%(refname):pot.txt", "refs/nexus/kept"]);
     assert_eq!(git(&folder, &["show", kept.trim()]), "pot.txt");
-    tree.remove().unwrap();
+    tree.remove(&FinalTip::Latest).unwrap();
     assert!(!tree.folder.exists() && git(&folder, &["worktree", "list"]).lines().count() == 1);
     for name in ["target/load.csv", "old"] {
         assert_eq!(fs::read_to_string(tree.aside.join(name)).unwrap(), name);
@@ -48,4 +49,125 @@ fn lfs_pointers_and_empty_submodules_are_named() {
     let gaps = tree.missing_content().unwrap();
     assert!(gaps[0].ends_with(": model.bin.") && gaps[1].ends_with(": sub."), "{gaps:?}");
     assert!(tree.collect("nothing", 999).unwrap().files.is_empty());
+}
+
+/// Runs a task that writes one file, and returns its result as a commit and as a diff.
+fn run_task(
+    (machines, folder): (&Machines, &Path),
+    name: &str,
+    earlier: &[DependencyResult],
+    cart: &str,
+) -> DependencyResult {
+    let tree = worktree(machines, name);
+    assert!(tree.prepare(folder, earlier).unwrap().is_empty(), "{name}");
+    write(&tree.folder.join("cart.txt"), cart);
+    let changes = tree.collect(name, 999).unwrap();
+    let (revision, diff) = (Some(changes.commit), changes.diff.unwrap());
+    DependencyResult { name: name.to_owned(), revision, diff }
+}
+
+fn abandoned_branch(folder: &Path) -> String {
+    git(folder, &["branch", "--list", "--format=%(refname)", "abandoned/*"]).trim().to_owned()
+}
+
+#[test]
+fn a_diff_is_not_applied_again_after_a_commit_that_contains_it() {
+    let machines = Machines::new();
+    let folder = machines.repository("pot");
+    let first = run_task((&machines, &folder), "1", &[], "one\n");
+    let mut earlier = vec![DependencyResult { revision: None, ..first }];
+    earlier.push(run_task((&machines, &folder), "2", &earlier, "two\n"));
+    let third = run_task((&machines, &folder), "3", &earlier, "three\n");
+    assert!(third.diff.ends_with("-two\n+three\n"), "{}", third.diff);
+}
+
+#[test]
+fn a_conflicting_dependency_is_named_also_after_a_restart() {
+    let machines = Machines::new();
+    let folder = machines.repository("pot");
+    let earlier = ["1", "2"].map(|name| run_task((&machines, &folder), name, &[], name));
+    let tree = worktree(&machines, "3");
+    for _ in 0..2 {
+        assert_eq!(tree.prepare(&folder, &earlier).unwrap(), ["2"]);
+    }
+    assert_eq!(tree.unfinished_operation().unwrap(), None);
+}
+
+#[test]
+fn the_diff_leaves_out_what_was_merged_and_an_unfinished_merge_is_not_committed() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    tree.prepare(&folder, &[]).unwrap();
+    write(&tree.folder.join("mine.txt"), "mine\n");
+    tree.collect("work", 999).unwrap();
+    let merge_trunk = |file: &str, option: &str| {
+        write(&folder.join(file), "theirs\n");
+        commit(&folder, file);
+        let trunk = git(&folder, &["rev-parse", "HEAD"]).trim().to_owned();
+        git(&tree.folder, &["merge", option, &trunk]);
+        trunk
+    };
+    let trunk = merge_trunk("theirs.txt", "--no-edit");
+    let changes = tree.collect("work", 999).unwrap();
+    assert_eq!((changes.base, changes.files), (trunk, vec!["mine.txt".to_owned()]));
+
+    merge_trunk("later.txt", "--no-commit");
+    assert_eq!(tree.unfinished_operation().unwrap(), Some("merge"));
+    tree.remove(&FinalTip::Latest).unwrap();
+    assert_eq!(git(&folder, &["rev-parse", "task"]).trim(), changes.commit);
+    assert!(tree.aside.join("later.txt").exists());
+}
+
+#[test]
+fn leftovers_stay_off_the_accepted_branch() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let result = run_task((&machines, &folder), "task", &[], "reviewed\n");
+    write(&tree.folder.join("cart.txt"), "debug\n");
+    tree.remove(&FinalTip::Collected).unwrap();
+    assert_eq!(git(&folder, &["rev-parse", "task"]).trim(), result.revision.unwrap());
+    let abandoned = format!("{}:cart.txt", abandoned_branch(&folder));
+    assert_eq!(git(&folder, &["show", &abandoned]), "debug\n");
+}
+
+#[test]
+fn abandoned_work_gives_up_the_name_of_the_branch() {
+    for has_commit in [true, false] {
+        let machines = Machines::new();
+        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        let accepted = run_task((&machines, &folder), "other", &[], "whole\n").revision;
+        let accepted = accepted.filter(|_| has_commit);
+        tree.prepare(&folder, &[]).unwrap();
+        write(&tree.folder.join("cart.txt"), "half\n");
+        tree.remove(&FinalTip::Elsewhere(accepted.clone())).unwrap();
+        let tip = git(&folder, &["branch", "--list", "--format=%(objectname)", "task"]);
+        assert_eq!(tip.trim(), accepted.unwrap_or_default());
+        let abandoned = format!("{}:cart.txt", abandoned_branch(&folder));
+        assert_eq!(git(&folder, &["show", &abandoned]), "half\n");
+    }
+}
+
+#[test]
+fn a_new_folder_outside_a_sparse_checkout_is_committed() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    write(&folder.join("hidden/kept.txt"), "kept\n");
+    commit(&folder, "second");
+    git(&folder, &["sparse-checkout", "set", "--cone", "shown"]);
+    tree.prepare(&folder, &[]).unwrap();
+    write(&tree.folder.join("new/cart.txt"), "cart\n");
+    assert_eq!(tree.collect("work", 999).unwrap().files, ["new/cart.txt"]);
+}
+
+#[test]
+fn a_held_index_lock_is_a_transient_error() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    tree.prepare(&folder, &[]).unwrap();
+    write(&tree.folder.join("cart.txt"), "cart\n");
+    let lock = folder.join(".git/worktrees/task/index.lock");
+    write(&lock, "");
+    assert!(tree.collect("work", 999).unwrap_err().is_transient());
+    fs::remove_file(lock).unwrap();
+    assert_eq!(tree.collect("work", 999).unwrap().files, ["cart.txt"]);
 }

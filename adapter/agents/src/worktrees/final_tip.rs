@@ -1,0 +1,53 @@
+//! Keeps unreviewed work off the branch of an accepted task.
+
+use super::Worktree;
+use crate::git::{Git, GitError};
+
+/// The commit at which a task's branch stays when its worktree is removed. Any other work moves to
+/// a branch under `abandoned/`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FinalTip {
+    /// All work in the worktree.
+    Latest,
+    /// The commit that [`Worktree::collect`] returned last.
+    Collected,
+    /// A result that was made elsewhere. Without its commit, the branch is deleted.
+    Elsewhere(Option<String>),
+}
+
+impl Worktree {
+    /// Moves the branch to `tip`, and returns a sentence on where its other commits are kept.
+    pub(super) fn set_final_tip(
+        &self,
+        git: &Git,
+        tip: &FinalTip,
+    ) -> Result<Option<String>, GitError> {
+        let resolve = |revision: &str| {
+            git.line(&["rev-parse", "--verify", "--quiet", &format!("{revision}^{{commit}}")])
+        };
+        let own = format!("refs/heads/{}", self.branch);
+        let current = resolve(&own)?;
+        let accepted = match tip {
+            FinalTip::Latest => return Ok(None),
+            FinalTip::Collected => resolve(&self.collected())?.or_else(|| current.clone()),
+            FinalTip::Elsewhere(Some(commit)) => resolve(commit)?,
+            FinalTip::Elsewhere(None) => None,
+        };
+        if current == accepted {
+            return Ok(None);
+        }
+        // The files are compared with HEAD later, so HEAD must not follow the branch.
+        git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
+        let (base, mut note) = (resolve(&self.base())?, None);
+        if let Some(work) = current.filter(|current| Some(current) != base.as_ref()) {
+            let branch = format!("abandoned/{}-{work:.7}", self.branch);
+            git.run(&["update-ref", &format!("refs/heads/{branch}"), &work])?;
+            note = Some(format!("Work that was not reviewed is on the branch {branch}."));
+        }
+        match accepted {
+            Some(commit) => git.run(&["update-ref", &own, &commit])?,
+            None => git.run(&["update-ref", "-d", &own])?,
+        };
+        Ok(note)
+    }
+}
