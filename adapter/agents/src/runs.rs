@@ -351,6 +351,11 @@ impl Runs {
         timeout(limit, something).await.unwrap_or_else(|_elapsed| Some(Vec::new()))
     }
 
+    /// Returns a signal for the end of each of a run's tool calls; `None` for an unknown run.
+    pub fn tool_ends(&self, run: &str) -> Option<watch::Receiver<()>> {
+        lock(&self.0.table).record(run).map(|record| record.tool_ends.subscribe())
+    }
+
     /// Returns a number that rises whenever a run begins, changes its status or ends.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {

@@ -116,6 +116,11 @@ pub trait Protocol: Debug + Send {
     /// Handles a line of the agent's output.
     fn on_line(&mut self, line: &Value) -> Vec<Event>;
 
+    /// Returns true if a line reports the end of a tool call that [`Self::on_line`] does not.
+    fn ends_tool_call(&self, _line: &Value) -> bool {
+        false
+    }
+
     /// Returns the line that adds a message to the current turn, if that is possible.
     fn steer(&mut self, _text: &str) -> Option<String> {
         None

@@ -273,6 +273,9 @@ impl Listener for RunListener<'_> {
         match driver::parse_line(line) {
             Some(object) => {
                 self.progress.is_json = true;
+                if self.exchange.ends_tool_call(&object) {
+                    self.shared.change(&self.task.run, |record| record.tool_ends.send_replace(()));
+                }
                 for event in self.exchange.on_line(&object, self.shared, &self.task.stop) {
                     self.progress.note(&event);
                     waits |= matches!(event, Event::ApprovalRequested(_));

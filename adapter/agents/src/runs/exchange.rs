@@ -113,6 +113,11 @@ impl Exchange {
         events
     }
 
+    /// Returns true if a line reports the end of a tool call that its events do not.
+    pub(super) fn ends_tool_call(&self, line: &Value) -> bool {
+        self.protocol.ends_tool_call(line)
+    }
+
     /// Passes an input to the agent. Returns the message that was added to the turn, if any.
     pub(super) fn on_input(&mut self, input: Input) -> Option<String> {
         match input {

@@ -30,6 +30,8 @@ pub(super) struct Record {
     pub(super) run: Run,
     /// The number of the last event.
     pub(super) last: watch::Sender<u64>,
+    /// Signals the end of each tool call.
+    pub(super) tool_ends: watch::Sender<()>,
     events: VecDeque<RunEvent>,
     event_bytes: usize,
     /// The start of the current message in the output, while it arrives as deltas.
@@ -38,8 +40,8 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn new(run: Run) -> Self {
-        let events = VecDeque::new();
-        Self { run, last: watch::Sender::new(0), events, event_bytes: 0, message: None }
+        let (last, tool_ends) = (watch::Sender::new(0), watch::Sender::new(()));
+        Self { run, last, tool_ends, events: VecDeque::new(), event_bytes: 0, message: None }
     }
 
     /// Returns the events after number `seq`.
@@ -77,6 +79,9 @@ impl Record {
                 self.message = self.message.filter(|_| phase != Phase::Started);
                 self.run.tools = self.run.tools.saturating_add(u32::from(counts));
                 self.tool(phase, text);
+                if phase == Phase::Completed {
+                    self.tool_ends.send_replace(());
+                }
             }
             Event::ApprovalRequested(request) => {
                 self.tool(Phase::Note, format!("asks to use {}", request.tool));

@@ -147,6 +147,11 @@ impl Protocol for StreamJson {
         events
     }
 
+    fn ends_tool_call(&self, line: &Value) -> bool {
+        let blocks = line.pointer("/message/content").and_then(Value::as_array);
+        blocks.into_iter().flatten().any(|block| text_at(block, "/type") == "tool_result")
+    }
+
     fn steer(&mut self, text: &str) -> Option<String> {
         (self.sent > 0).then(|| self.user_message(text))
     }

@@ -43,6 +43,14 @@ fn tool(phase: Phase, text: &str, counts: bool) -> Event {
 }
 
 #[test]
+fn claude_code_tool_result_ends_a_tool_call() {
+    let protocol = ClaudeDriver.protocol(&turn(PermissionMode::Edit, None, "x"));
+    let message = |kind: &str| json!({"type": "user", "message": {"content": [{"type": kind}]}});
+    assert!(protocol.ends_tool_call(&message("tool_result")));
+    assert!(!protocol.ends_tool_call(&message("text")));
+}
+
+#[test]
 fn claude_code_gets_the_permission_mode() {
     let begin = "-p --input-format stream-json --output-format stream-json --verbose \
                  --permission-prompt-tool stdio --replay-user-messages --include-partial-messages";
