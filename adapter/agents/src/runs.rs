@@ -10,12 +10,14 @@
 //! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
+//! 6. `fence` and `watchdog`: suspend a run whose deadline has passed.
 
 mod attempt;
 mod background;
 mod environment;
 mod exchange;
 mod fallback;
+mod fence;
 mod file;
 mod lines;
 mod listening;
@@ -26,6 +28,7 @@ mod request;
 mod shared;
 mod table;
 mod terminal;
+mod watchdog;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -44,6 +47,7 @@ use crate::programs::Programs;
 use background::BackgroundSession;
 use exchange::Input;
 pub use exchange::{ApprovalHandler, ApprovalPrompt};
+use fence::Fence;
 use file::RunsFile;
 use process_tree::ProcessTree;
 use record::Record;
@@ -197,7 +201,9 @@ impl Runs {
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();
-        let task = Task { run: id, request, folder, stop, inputs: mpsc::channel(INPUTS_MAX) };
+        let inputs = mpsc::channel(INPUTS_MAX);
+        let fence = Fence::new(&shared.clock, &inputs.0);
+        let task = Task { run: id, request, folder, stop, inputs, fence };
         // The run may continue in a shared server, which reports approval requests separately.
         self.watch_approvals(run.agent);
         let mut begun = run.clone();

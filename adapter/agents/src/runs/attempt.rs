@@ -165,7 +165,8 @@ impl Runner<'_> {
         let turn = driver::Turn { confinement: confinement.as_ref(), ..turn };
         let arguments = driver.arguments(&turn);
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
-        let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
+        let (run, fence) = (task.run.as_str(), &*task.fence);
+        let mut launch = Launch { run, fence, arguments, folder, program, environment, input };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {

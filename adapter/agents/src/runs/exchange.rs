@@ -41,6 +41,8 @@ pub(super) enum Input {
     Add { text: String, taken: oneshot::Sender<()> },
     /// The decision on an approval request.
     Decided { id: String, decision: Decision },
+    /// Nothing for the agent; restarts its idle timeout.
+    KeepAlive,
 }
 
 /// The exchange with one agent process.
@@ -134,6 +136,7 @@ impl Exchange {
                 taken.send(()).ok();
                 Some(text)
             }
+            Input::KeepAlive => None,
         }
     }
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Limits;
 use super::environment::ENV_RUN;
+use super::fence::Fence;
 use super::listening::{Controls, EndReason, Listener, Sources, listen};
 use super::process_tree::ProcessTree;
 
@@ -20,6 +21,7 @@ use super::process_tree::ProcessTree;
 #[derive(Debug)]
 pub(super) struct Launch<'a> {
     pub(super) run: &'a str,
+    pub(super) fence: &'a Fence,
     pub(super) program: PathBuf,
     pub(super) arguments: Vec<OsString>,
     pub(super) folder: PathBuf,
@@ -41,7 +43,7 @@ pub(super) struct Ended {
 /// Starts an agent, and listens to it until it ends.
 ///
 /// After a clean exit, its remaining processes stay: the user may have asked for a server. After a
-/// failure or a stop, all of them are killed.
+/// failure or a stop, or if the run's fence is closed, all of them are killed.
 ///
 /// # Errors
 /// If the agent cannot be started.
@@ -54,11 +56,12 @@ pub(super) async fn run_process(
     if controls.stop.is_cancelled() {
         return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
-    let (run, input) = (launch.run, launch.input.take());
+    let (run, fence, input) = (launch.run, launch.fence, launch.input.take());
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
-    let feeding = feed(child.stdin().take(), input);
+    let (tree, stop) = (ProcessTree { run, group }, controls.stop);
+    let feeding = feed(child.stdin().take(), input, fence);
     let pipes = child.stdout().take().zip(child.stderr().take());
     let (output, errors) = pipes.ok_or_else(|| std::io::Error::other("it has no output"))?;
     let listening = async {
@@ -70,11 +73,17 @@ pub(super) async fn run_process(
             () = &mut feeding => listening.await,
         }
     };
-    let (why, errors) = listening.await;
+    let (why, errors) = tokio::select! {
+        biased;
+        () = Box::pin(fence.enforce(&tree, stop, limits)) => (EndReason::Stopped, String::new()),
+        ended = Box::pin(listening) => ended,
+    };
     // A process that survives `SIGKILL` has no exit code.
     let mut code = || child.try_wait().ok().flatten().and_then(|status| status.code());
-    if why != EndReason::Exited || code() != Some(0) {
-        ProcessTree { run, group }.end(limits.kill_grace).await;
+    if fence.is_closed() {
+        tree.kill().await;
+    } else if why != EndReason::Exited || code() != Some(0) {
+        tree.end(limits.kill_grace).await;
     }
     Ok(Ended { why, code: code(), errors })
 }
@@ -90,10 +99,16 @@ fn guard(group: Pid) -> Option<Child> {
     shell.process_group(0).kill_on_drop(true).spawn().ok()
 }
 
-/// Writes lines to the agent's standard input, and closes it after the last one.
-async fn feed(input: Option<ChildStdin>, lines: Option<mpsc::UnboundedReceiver<String>>) {
+/// Writes lines to the agent's standard input while the fence is open, and closes the input after
+/// the last one.
+async fn feed(
+    input: Option<ChildStdin>,
+    lines: Option<mpsc::UnboundedReceiver<String>>,
+    fence: &Fence,
+) {
     let (Some(mut input), Some(mut lines)) = (input, lines) else { return };
     while let Some(line) = lines.recv().await {
+        fence.opened().await;
         // The agent has exited, which the listener notices.
         if input.write_all(format!("{line}\n").as_bytes()).await.is_err() {
             return;

@@ -1,4 +1,4 @@
-//! Finds and kills the processes of a run.
+//! Finds, suspends and kills the processes of a run.
 //!
 //! Agents give each tool its own process group, and tools leave children behind. So a process
 //! belongs to a run if it has the agent's group, the run's environment mark, or a parent that
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nexus_rt::process_table::own_processes;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::time::{Instant, sleep};
 
 use super::environment::ENV_RUN;
@@ -17,6 +17,8 @@ use super::environment::ENV_RUN;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time to wait after `SIGKILL`. A process that is blocked on a broken disk never exits.
 const SIGKILL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of scans for processes that were forked while their parents were being suspended.
+const SUSPEND_SCANS_MAX: usize = 20;
 
 /// The processes of a run.
 #[derive(Debug)]
@@ -27,7 +29,53 @@ pub(super) struct ProcessTree<'a> {
     pub(super) group: Option<Pid>,
 }
 
+/// The ids of suspended processes.
+#[derive(Debug)]
+pub(super) struct Suspended(BTreeSet<i32>);
+
+impl Suspended {
+    /// Lets the processes continue.
+    pub(super) fn resume(self) {
+        self.signal(Signal::CONT);
+    }
+
+    /// Signals the newest process first: the kernel wakes a suspended group that loses its parent.
+    fn signal(&self, signal: Signal) {
+        self.0.iter().rev().for_each(|id| send(*id, signal));
+    }
+}
+
 impl ProcessTree<'_> {
+    /// Signals the agent's process group, which needs no scan.
+    pub(super) fn signal_group(&self, signal: Signal) {
+        if let Some(group) = self.group {
+            // It may have ended.
+            kill_process_group(group, signal).ok();
+        }
+    }
+
+    /// Suspends the agent at once, and then the commands that it has started.
+    pub(super) async fn suspend(&self) -> Suspended {
+        self.signal_group(Signal::STOP);
+        // The agent must be resumed even if the process table cannot be read.
+        let mut suspended = BTreeSet::from_iter(self.group.map(|it| it.as_raw_nonzero().get()));
+        for _ in 0..SUSPEND_SCANS_MAX {
+            let members = self.members(&suspended).await;
+            if members.is_subset(&suspended) {
+                break;
+            }
+            members.difference(&suspended).for_each(|id| send(*id, Signal::STOP));
+            suspended.extend(members);
+        }
+        Suspended(suspended)
+    }
+
+    /// Kills the processes without letting them run again, and returns when none is left.
+    pub(super) async fn kill(&self) {
+        self.suspend().await.signal(Signal::KILL);
+        self.end(Duration::ZERO).await;
+    }
+
     /// Sends `SIGTERM`, then `SIGKILL` after `kill_grace`, and returns when no process is left.
     pub(super) async fn end(&self, kill_grace: Duration) {
         let begun = Instant::now();
@@ -45,11 +93,8 @@ impl ProcessTree<'_> {
             }
             for &id in &members {
                 let signal = if waited >= kill_grace { Signal::KILL } else { Signal::TERM };
-                if (signalled.insert(id) || signal == Signal::KILL)
-                    && let Some(process) = Pid::from_raw(id)
-                {
-                    // It may have ended since.
-                    kill_process(process, signal).ok();
+                if signalled.insert(id) || signal == Signal::KILL {
+                    send(id, signal);
                 }
             }
             sleep(POLL_INTERVAL).await;
@@ -79,6 +124,13 @@ impl ProcessTree<'_> {
                 return members;
             }
         }
+    }
+}
+
+fn send(id: i32, signal: Signal) {
+    if let Some(process) = Pid::from_raw(id) {
+        // It may have ended since.
+        kill_process(process, signal).ok();
     }
 }
 

@@ -1,12 +1,14 @@
 //! The table of this machine's runs: active, queued and ended.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::CancellationToken;
 use tokio::sync::mpsc;
 
 use super::exchange::Input;
+use super::fence::Fence;
 use super::record::{Outcome, Record};
 use super::{PriorSession, RunError, RunRequest};
 
@@ -24,6 +26,7 @@ pub(super) struct Task {
     pub(super) stop: CancellationToken,
     /// The queue of inputs for the agent.
     pub(super) inputs: (mpsc::Sender<Input>, mpsc::Receiver<Input>),
+    pub(super) fence: Arc<Fence>,
 }
 
 /// All runs, oldest first.
@@ -54,11 +57,14 @@ struct Active {
     stop: CancellationToken,
     /// `None` for a run that an earlier node process left behind.
     inputs: Option<mpsc::Sender<Input>>,
+    /// `None` for such a run, too.
+    fence: Option<Arc<Fence>>,
 }
 
 impl Active {
     fn of(task: &Task) -> Self {
-        Self { stop: task.stop.clone(), inputs: Some(task.inputs.0.clone()) }
+        let (inputs, fence) = (Some(task.inputs.0.clone()), Some(Arc::clone(&task.fence)));
+        Self { stop: task.stop.clone(), inputs, fence }
     }
 }
 
@@ -89,7 +95,7 @@ impl RunTable {
     /// Adds a run of an earlier node process. If its processes may still exist, it counts as active
     /// until it is finished.
     pub(super) fn add_earlier(&mut self, run: Run, left: Option<CancellationToken>) {
-        let active = |stop| State::Active(Active { stop, inputs: None });
+        let active = |stop| State::Active(Active { stop, inputs: None, fence: None });
         let state = left.map_or(State::Ended, active);
         self.entries.push(Entry { record: Record::new(run), state });
         self.forget_oldest();
@@ -134,6 +140,22 @@ impl RunTable {
                 State::Queued(..) | State::Active(_) | State::Ended => None,
             }
         })
+    }
+
+    /// Returns the fence of an active or queued run.
+    pub(super) fn fence(&self, run: &str) -> Option<Arc<Fence>> {
+        match &self.entries.iter().find(|entry| entry.record.run.id == run)?.state {
+            State::Queued(_, task) => Some(Arc::clone(&task.fence)),
+            State::Active(active) => active.fence.clone(),
+            State::Ended => None,
+        }
+    }
+
+    /// Returns the ids of the active runs in any of these folders.
+    pub(super) fn active_in(&self, folders: &[&Path]) -> Vec<String> {
+        let runs = self.active().map(|entry| &entry.record.run);
+        let inside = runs.filter(|run| folders.iter().any(|it| *it == Path::new(&run.workspace)));
+        inside.map(|run| run.id.clone()).collect()
     }
 
     /// Stops all runs, and refuses new ones.

@@ -4,6 +4,8 @@ mod allowed_folders;
 mod ambiguous_binary;
 mod approvals;
 mod fallback;
+#[cfg(target_os = "linux")]
+mod fencing;
 mod installed;
 mod lines;
 mod outcomes;
