@@ -130,6 +130,11 @@ impl Sessions {
         *nexus_rt::lock(&self.folders) = folders;
     }
 
+    /// Forgets which file holds a session, so that a new copy elsewhere replaces an older one.
+    pub(crate) fn forget_file(&self, agent: AgentKind, id: &str) {
+        self.cache.forget(agent, id);
+    }
+
     /// Returns the vendors and their configuration folders.
     #[must_use]
     pub fn homes(&self) -> &Homes {

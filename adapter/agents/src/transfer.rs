@@ -37,6 +37,7 @@ use serde::{Deserialize, Serialize};
 use crate::git::GitError;
 use crate::sessions::Sessions;
 use repository::Repository;
+pub(crate) use session::Part;
 use state::State;
 
 /// The newest archive format that can be read. It adds sessions that span several files.
@@ -45,6 +46,9 @@ pub const FORMAT: u32 = 2;
 const FIRST_FORMAT: u32 = 1;
 /// Prefix of temporary folders.
 const SCRATCH_PREFIX: &str = ".nexus-parcel-";
+
+/// Returns the temporary path of an arriving file, by its name.
+pub(crate) type StagedPath<'a> = &'a dyn Fn(&str) -> PathBuf;
 
 /// A description of a folder, for the machine that may receive it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -305,7 +309,45 @@ pub fn place(
     folder: Option<&Path>,
     aside: &Path,
 ) -> Result<Placed, MoveError> {
-    place::place(archive, homes, folder, aside)
+    let unpack =
+        |manifest: &Manifest, staged: StagedPath<'_>| archive::unpack(archive, manifest, staged);
+    place::place(archive::manifest(archive)?, unpack, homes, folder, aside)
+}
+
+/// Returns the files of a session, each up to its last complete line.
+pub(crate) fn session_parts(
+    sessions: &Sessions,
+    agent: AgentKind,
+    id: &str,
+) -> Result<Vec<Part>, MoveError> {
+    Ok(session::find(sessions, agent, id)?.1)
+}
+
+/// Like [`place()`], for a session that does not come in an archive and brings no folder. `files`
+/// are the names and sizes of its [`session_parts`], which `unpack` writes.
+pub(crate) fn place_session(
+    (agent, session): (AgentKind, &str),
+    files: BTreeMap<String, u64>,
+    unpack: impl FnOnce(StagedPath<'_>) -> Result<(), MoveError>,
+    homes: &Homes,
+    folder: &Path,
+    aside: &Path,
+) -> Result<Placed, MoveError> {
+    let manifest = Manifest {
+        format: FORMAT,
+        agent,
+        session: session.to_owned(),
+        title: String::new(),
+        folder: folder.to_owned(),
+        root: folder.to_owned(),
+        home: homes.user.clone(),
+        branch: None,
+        commit: None,
+        left_out: Vec::new(),
+        state: None,
+        files,
+    };
+    place::place(manifest, |_, staged| unpack(staged), homes, Some(folder), aside)
 }
 
 /// Returns the folder whose files [`place()`] would change; `None` if the session comes alone.
@@ -334,7 +376,7 @@ fn rules(homes: &Homes, agent: AgentKind) -> Result<(&'static dyn Transfer, &Pat
     Ok((homes.vendor(agent).transfer().ok_or(MoveError::Agent(agent))?, homes.of(agent)))
 }
 
-fn damaged(what: impl ToString) -> MoveError {
+pub(crate) fn damaged(what: impl ToString) -> MoveError {
     TransferError::Damaged(what.to_string()).into()
 }
 
@@ -344,7 +386,7 @@ fn scratch(parent: &Path) -> Result<tempfile::TempDir, MoveError> {
     tempfile::Builder::new().prefix(SCRATCH_PREFIX).tempdir_in(&parent).map_err(at(&parent))
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> MoveError {
+pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> MoveError {
     let path = path.to_owned();
     |source| MoveError::File { path, source }
 }

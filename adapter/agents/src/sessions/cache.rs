@@ -46,6 +46,11 @@ impl Cache {
         self.entries().get(&(agent, id.to_owned())).cloned()
     }
 
+    /// Drops the cached scan of a session.
+    pub(super) fn forget(&self, agent: AgentKind, id: &str) {
+        self.entries().remove(&(agent, id.to_owned()));
+    }
+
     /// Reads files, several at a time, and returns the results in the same order.
     pub(super) fn read_all(
         &self,

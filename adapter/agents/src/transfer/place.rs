@@ -15,7 +15,7 @@ use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PLAIN_FOLDER_LIMITS, State};
 use super::update::RepositoryUpdate;
-use super::{Manifest, MoveError, Placed, archive, at, damaged, rules, scratch};
+use super::{Manifest, MoveError, Placed, StagedPath, at, damaged, rules, scratch};
 use crate::git::GitError;
 use crate::preserve::SetAside;
 
@@ -32,14 +32,14 @@ enum Step {
     Update(Box<RepositoryUpdate>),
 }
 
-/// Places an archive.
+/// Places the files of a manifest. `unpack` writes each of them to the path that it is given.
 pub(super) fn place(
-    archive: &Path,
+    manifest: Manifest,
+    unpack: impl FnOnce(&Manifest, StagedPath<'_>) -> Result<(), MoveError>,
     homes: &Homes,
     folder: Option<&Path>,
     aside: &Path,
 ) -> Result<Placed, MoveError> {
-    let manifest = archive::manifest(archive)?;
     let root = root(&manifest, homes, folder)?;
     let below = manifest.folder.strip_prefix(&manifest.root).unwrap_or(Path::new(""));
     if !is_id(&manifest.session) || !is_plain(below) || !root.is_absolute() {
@@ -56,7 +56,7 @@ pub(super) fn place(
         let packed = if name.ends_with(".zst") { ".zst" } else { "" };
         scratch.path().join(target.map_or(BUNDLE.to_owned(), |target| format!("{target}{packed}")))
     };
-    archive::unpack(archive, &manifest, staged_path)?;
+    unpack(&manifest, &staged_path)?;
     let Merge { superfluous, diverged, unchanged, updates } =
         files.merge((transfer, home), &manifest.session, staged_path)?;
     let step = match &manifest.state {

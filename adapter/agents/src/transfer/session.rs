@@ -19,14 +19,14 @@ const BLOCK_BYTES: u64 = 64 * 1024;
 
 /// A file for an archive.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(crate) struct Part {
     /// The name in the archive.
-    pub(super) name: String,
-    pub(super) path: PathBuf,
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
     /// The number of bytes to pack. The file may grow meanwhile.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// The modification time, in seconds since 1970.
-    pub(super) modified: u64,
+    pub(crate) modified: u64,
 }
 
 impl Part {
