@@ -2,6 +2,7 @@
 
 mod any;
 mod changes;
+mod checkpoints;
 mod commands;
 mod damaged;
 mod existing;
