@@ -1,5 +1,5 @@
 //! The steps of a session move on the source and target machines. `mover` sequences them.
 
-mod installer;
+pub(crate) mod installer;
 pub(crate) mod source;
 pub(crate) mod target;

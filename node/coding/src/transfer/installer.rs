@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::{Answer, Sessions};
-use nexus_agents::transfer::{self, Placed};
+use nexus_agents::transfer::{self, MoveError, Placed};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::Status;
@@ -58,39 +58,53 @@ impl Installer {
         conversation: &str,
     ) -> Result<Placed, ApiError> {
         self.peers.catch_up().await?;
-        let before = self.store.model_responses(agent, id).await?;
-        let mut parents = Vec::new();
-        for parent in transfer::Manifest::read(&archive).map_err(internal_error)?.parents() {
-            parents.push((self.store.model_responses(agent, &parent).await?, parent));
-        }
-        let aside = self.context.data.join("coding/set-aside");
-        let aside = aside.join(self.context.clock.wall_millis().to_string());
-        let sessions = Arc::clone(&self.sessions);
+        let parents = transfer::Manifest::read(&archive).map_err(internal_error)?.parents();
+        let homes = self.sessions.homes();
         let folder = folder.filter(|folder| !folder.is_empty());
-        let folder = folder.map(|folder| sessions.homes().resolve_folder(&folder));
-        let target = transfer::target_folder(&archive, sessions.homes(), folder.as_deref());
+        let folder = folder.map(|folder| homes.resolve_folder(&folder));
+        let target = transfer::target_folder(&archive, homes, folder.as_deref());
         if let Some(target) = target.map_err(internal_error)? {
             Box::pin(self.check_work_tree_is_idle(&target, id)).await?;
         }
-        let place = move || {
-            transfer::place(&archive, sessions.homes(), folder.as_deref(), &aside)
-                .map_err(internal_error)
+        let place = move |sessions: &Sessions, aside: &Path| {
+            transfer::place(&archive, sessions.homes(), folder.as_deref(), aside)
         };
-        let place = async { self.context.jobs.blocking("install session", place).await };
-        let placed = Box::pin(self.runs.while_released(agent, id, place)).await;
-        let placed = placed.map_err(internal_error).flatten()?;
-        let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
-        self.context.presence.assign(&key, conversation);
+        let placed = self.place_files((agent, id), parents, place).await?;
+        self.context.presence.assign(&session_key(placed.agent, &placed.session), conversation);
         self.context.presence.record_event(HookEvent {
             id: conversation.to_owned(),
             client: clients::log_client(placed.agent),
-            cwd: caller::displayable_cwd(Some(folder.display().to_string())),
+            cwd: caller::displayable_cwd(Some(placed.folder.display().to_string())),
             title: String::new(),
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
+        Ok(placed)
+    }
+
+    /// Lets `place` replace a session's files, and records its new folder and the usage that came
+    /// with it. `place` gets the folder for diverged files; `parents` are those of a fork.
+    pub(crate) async fn place_files(
+        &self,
+        (agent, id): (AgentKind, &str),
+        parents: BTreeSet<String>,
+        place: impl FnOnce(&Sessions, &Path) -> Result<Placed, MoveError> + Send + 'static,
+    ) -> Result<Placed, ApiError> {
+        let before = self.store.model_responses(agent, id).await?;
+        let mut parents_before = Vec::new();
+        for parent in parents {
+            parents_before.push((self.store.model_responses(agent, &parent).await?, parent));
+        }
+        let aside = self.context.data.join("coding/set-aside");
+        let aside = aside.join(self.context.clock.wall_millis().to_string());
+        let sessions = Arc::clone(&self.sessions);
+        let place = move || place(&sessions, &aside).map_err(internal_error);
+        let place = async { self.context.jobs.blocking("install session", place).await };
+        let placed = Box::pin(self.runs.while_released(agent, id, place)).await;
+        let placed = placed.map_err(internal_error).flatten()?;
+        let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
         // The responses in the files of a fork's parents were generated on another machine, too.
-        for (before, parent) in parents {
+        for (before, parent) in parents_before {
             let period = remote_period(&before, &self.store.model_responses(agent, &parent).await?);
             self.arrivals.0.update(|records| {
                 records.touch(&session_key(agent, &parent));
