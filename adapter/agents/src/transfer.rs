@@ -25,7 +25,7 @@ mod state;
 mod swap;
 mod update;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -274,10 +274,8 @@ impl Manifest {
 
     /// Returns the sessions that the session was forked from, whose files travel with it.
     #[must_use]
-    pub fn parents(&self) -> std::collections::BTreeSet<String> {
-        let transfer = nexus_vendors::of(self.agent).and_then(|vendor| vendor.transfer());
-        let names: Vec<_> = self.session_files().collect();
-        transfer.map(|transfer| transfer.parents(&self.session, &names)).unwrap_or_default()
+    pub fn parents(&self) -> BTreeSet<String> {
+        parents(self.agent, &self.session, self.files.keys())
     }
 
     /// Returns the vendor's names for the session's files, sorted.
@@ -312,6 +310,17 @@ pub fn place(
     let unpack =
         |manifest: &Manifest, staged: StagedPath<'_>| archive::unpack(archive, manifest, staged);
     place::place(archive::manifest(archive)?, unpack, homes, folder, aside)
+}
+
+/// Returns the sessions that a session was forked from, given the names of its files in an archive.
+pub(crate) fn parents<'a>(
+    agent: AgentKind,
+    id: &str,
+    files: impl Iterator<Item = &'a String>,
+) -> BTreeSet<String> {
+    let transfer = nexus_vendors::of(agent).and_then(|vendor| vendor.transfer());
+    let names: Vec<_> = files.filter_map(|name| name.strip_prefix(session::FOLDER)).collect();
+    transfer.map(|transfer| transfer.parents(id, &names)).unwrap_or_default()
 }
 
 /// Returns the files of a session, each up to its last complete line.

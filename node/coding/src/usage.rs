@@ -13,7 +13,7 @@ use jiff::tz::TimeZone;
 use nexus_agents::sessions::RemotePeriods;
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
-use nexus_domain::{Fault, Read, tasks};
+use nexus_domain::{Fault, Read, agents, tasks};
 use nexus_node_core::Context;
 
 use crate::peers::Peers;
@@ -52,11 +52,9 @@ impl Usage {
     /// Returns a local agent's input and output tokens since a time, excluding cache reads and
     /// including usage before a move. Returns `None` if its files record no tokens.
     pub async fn tokens_since(&self, conversation: &str, from_millis: u64) -> Option<u64> {
-        let spent = self
-            .store
-            .read(move |all, _| all.answers_since(from_millis, &RemotePeriods::new()))
-            .await
-            .ok()?;
+        let periods = self.periods_before_failover(conversation);
+        let spent =
+            self.store.read(move |all, _| all.answers_since(from_millis, &periods)).await.ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
             let agent_ids = self.context.presence.session_history(&session_key(*agent, id));
             answers.iter().filter(move |answer| agent_ids.at(answer.at) == conversation)
@@ -68,6 +66,19 @@ impl Usage {
         let (agent, id) = parse_session_key(&self.store.resolve_agent_id(conversation.to_owned()))?;
         let earlier = self.store.model_responses(agent, &id).await.ok()?;
         earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
+    }
+
+    /// Returns the periods in which a session worked on its task elsewhere, unless a person moved
+    /// it. Those machines have reported that usage, and their clocks may be ahead.
+    fn periods_before_failover(&self, conversation: &str) -> RemotePeriods {
+        let Some((agent, id)) = parse_session_key(conversation) else {
+            return RemotePeriods::new();
+        };
+        let owner =
+            self.context.cluster.read_local(|view| agents::session_owner(view, agent.id(), &id));
+        let mut periods = self.arrivals.remote_periods();
+        periods.retain(|session, _| *session == id && matches!(owner, Ok(None)));
+        periods
     }
 
     /// Returns this machine's tokens since local midnight, counted as in [`Self::tokens_since`].

@@ -8,7 +8,7 @@
 mod chunks;
 mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -55,6 +55,12 @@ impl Manifest {
     pub fn read(replica: &Replica, commit: &str) -> Result<Self, MoveError> {
         let text = replica.read_file(commit, MANIFEST, MANIFEST_BYTES_MAX)?;
         serde_json::from_slice(&text.ok_or_else(|| damaged("it has no manifest"))?).map_err(damaged)
+    }
+
+    /// Returns the sessions that the session was forked from, whose files are included.
+    #[must_use]
+    pub fn parents(&self) -> BTreeSet<String> {
+        transfer::parents(self.agent, &self.session, self.files.keys())
     }
 }
 

@@ -241,6 +241,15 @@ impl RunLauncher {
             && !self.runs.is_live(session.agent, &session.id)
             // A session that has moved here was stopped mid-turn.
             && self.owners.owner(session.agent, &session.id).is_none()
+            && !self.is_for_task(session)
+    }
+
+    /// Returns whether a worker has started a session. Its turn on another machine was cut off.
+    fn is_for_task(&self, session: &Session) -> bool {
+        let task = self.context.cluster.read_local(|view| {
+            nexus_domain::tasks::started_for(view, session.agent.id(), &session.id)
+        });
+        matches!(task, Ok(Some(_)))
     }
 }
 
