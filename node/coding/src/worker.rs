@@ -2,6 +2,8 @@
 
 mod agent_runs;
 mod assignments;
+mod checkpoints;
+mod handover;
 mod progress;
 mod settings;
 mod worktrees;
@@ -12,6 +14,7 @@ use std::sync::Arc;
 
 use agent_runs::TaskRunner;
 use assignments::{Assignments, POLL_INTERVAL, wait_for_event};
+use checkpoints::Checkpoints;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::command::board::Observation;
@@ -36,6 +39,7 @@ pub struct Worker {
     /// This machine's offers and its daily limit.
     pub settings: Arc<WorkerSettings>,
     assignments: Arc<Assignments>,
+    checkpoints: Arc<Checkpoints>,
     worktrees: Arc<Worktrees>,
 }
 
@@ -48,6 +52,7 @@ impl Worker {
             cluster: components.context.cluster.clone(),
             runner: TaskRunner::new(components, router, &assignments, &settings, &worktrees),
             progress: Progress::new(components, &assignments),
+            checkpoints: Checkpoints::new(components, &assignments),
             settings,
             assignments,
             worktrees,

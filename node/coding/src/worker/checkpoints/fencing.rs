@@ -1,0 +1,107 @@
+//! Fencing: while another worker could take a task, its agent acts only under a short lease, which
+//! a quorum renews by confirming the assignment. `nexus_agents::runs` enforces the lease.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use nexus_agents::runs::Runs;
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::conversations::node_state;
+use nexus_domain::{Fault, NodeId, Read, repos};
+use nexus_node_core::Context;
+
+use crate::worker::assignments::Assignment;
+
+/// The length of a lease. It outlasts an election, and ends before the leader records a silent
+/// machine as down, which takes ten seconds (`raft/src/membership/nodes.rs`).
+const LEASE_MILLIS: u64 = 7_000;
+/// The pause between two confirmations.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The error of a run whose assignment is over.
+const UNASSIGNED: &str = "the task is not assigned to this agent any more";
+
+/// The facts in the log that decide whether an agent may act.
+#[derive(Debug, Clone, Copy)]
+struct Standing {
+    is_current: bool,
+    /// False if the leader has recorded this machine as asleep or down.
+    is_up: bool,
+    has_other_workers: bool,
+}
+
+impl Standing {
+    fn read(state: &impl Read, assignment: &Assignment, node: NodeId) -> Result<Self, Fault> {
+        let workers = repos::workers(state, assignment.work.repo().unwrap_or_default())?;
+        Ok(Self {
+            is_current: assignment.is_current(state)?,
+            is_up: node_state(state, node)? == NodeState::Up,
+            has_other_workers: workers.iter().any(|worker| *worker != node),
+        })
+    }
+}
+
+/// The boot time up to which an assignment is certain.
+#[derive(Debug, Default)]
+struct Lease(u64);
+
+impl Lease {
+    /// Returns the run's new deadline. `confirmed_at` is the boot time at which the read began, if
+    /// a quorum confirmed it.
+    fn renew(&mut self, standing: Standing, confirmed_at: Option<u64>) -> Option<u64> {
+        if !standing.is_up {
+            self.0 = 0;
+        } else if let Some(at) = confirmed_at.filter(|_| standing.is_current) {
+            self.0 = at.saturating_add(LEASE_MILLIS);
+        }
+        (standing.has_other_workers || !standing.is_current).then_some(self.0)
+    }
+}
+
+/// Renews a run's lease, and stops the run when its assignment is over.
+pub(super) async fn hold(
+    context: &Context,
+    runs: &Runs,
+    assignment: &Assignment,
+    run: &str,
+) -> Infallible {
+    let (node, mut lease) = (context.cluster.node(), Lease::default());
+    loop {
+        let asked_at = context.clock.boot_millis();
+        let read = context.cluster.read(|view| Standing::read(view, assignment, node)).await;
+        // If the state cannot be read, the lease runs out.
+        if let Ok(fresh) = read {
+            let confirmed_at = fresh.stale.is_none().then_some(asked_at);
+            runs.allow_until(run, lease.renew(fresh.value, confirmed_at));
+            if !fresh.value.is_current {
+                runs.stop_with_reason(run, Some(UNASSIGNED));
+                return std::future::pending().await;
+            }
+        }
+        tokio::time::sleep(RENEWAL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ASSIGNED: Standing = Standing { is_current: true, is_up: true, has_other_workers: true };
+
+    #[test]
+    fn only_a_confirmed_assignment_extends_the_lease() {
+        let mut lease = Lease::default();
+        assert_eq!(lease.renew(ASSIGNED, None), Some(0));
+        assert_eq!(lease.renew(ASSIGNED, Some(1_000)), Some(8_000));
+        assert_eq!(lease.renew(ASSIGNED, None), Some(8_000));
+        let over = Standing { is_current: false, ..ASSIGNED };
+        assert_eq!(lease.renew(over, Some(5_000)), Some(8_000));
+        assert_eq!(lease.renew(Standing { is_up: false, ..ASSIGNED }, Some(6_000)), Some(0));
+    }
+
+    #[test]
+    fn only_worker_needs_no_quorum_while_it_has_the_task() {
+        let alone = Standing { has_other_workers: false, ..ASSIGNED };
+        assert_eq!(Lease::default().renew(alone, None), None);
+        assert_eq!(Lease::default().renew(Standing { is_current: false, ..alone }, None), Some(0));
+    }
+}
