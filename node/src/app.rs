@@ -1,8 +1,9 @@
 //! Assembles a node, and defines the order in which it starts and stops.
 //!
-//! Start: lock → HTTP port → log and state → discovery → HTTP served → ready line. Stop: new calls
-//! are refused → running calls end or time out → LAN announcement withdrawn → leadership handed
-//! over, log closed → jobs end → folder unlocked. No other file defines this order.
+//! Start: lock → HTTP port → log and state → discovery → HTTP served → ready line. Stop: tasks
+//! checkpointed → new calls are refused → running calls end or time out → LAN announcement
+//! withdrawn → leadership handed over, log closed → jobs end → folder unlocked. No other file
+//! defines this order.
 //!
 //! # In detail
 //!
@@ -12,10 +13,11 @@
 //! `Cluster::open`) → the node's name, or the new one that the user gave → HTTP served →
 //! `endpoint.json` → ready line.
 //!
-//! **Stop** (`Running::stop`): new calls get `stopping` → running calls end (11 s) → goodbye on the
-//! LAN (1 s) → leadership handed over, Raft ended, log synced, connections closed (10 s) → jobs
-//! cancelled and awaited (5 s) → `endpoint.json` removed → lock released. A second signal ends the
-//! process at once, with 130.
+//! **Stop** (`Running::stop`): agents of tasks suspended, tasks checkpointed (5 s) → new calls get
+//! `stopping` → running calls end (11 s) → runs ended → goodbye on the LAN (1 s) → leadership
+//! handed over, stop announced, Raft ended, log synced, connections closed (10 s) → jobs cancelled
+//! and awaited (5 s) → `endpoint.json` removed → lock released. A second signal ends the process at
+//! once, with 130.
 
 mod carried_messages;
 mod entry;
@@ -57,6 +59,8 @@ use entry::{Entered, EntryError};
 use port::PortError;
 pub(crate) use signals::{Signals, exit_immediately};
 
+/// The timeout for checkpointing the running tasks during a stop.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for running calls to finish during a stop. A write ends within ten seconds.
 const CALLS_TIMEOUT: Duration = Duration::from_secs(11);
 /// The timeout for withdrawing the LAN announcement.
@@ -314,6 +318,7 @@ async fn follow_wakes(node: Arc<Node>, clock: Arc<dyn Clock>, token: Cancellatio
         tracing::info!(seconds = slept.as_secs(), "this machine has slept: reconnecting");
         node.cluster.reconnect();
         node.lan.wake_up();
+        node.agents.worker.wake_up();
     };
     sleep::detect_wakes(clock, woke, token).await;
 }
@@ -371,7 +376,7 @@ impl Running {
     /// Serves until a stop is requested, then stops gracefully. Meanwhile, follows the system's
     /// signals and sleep notifications.
     pub(crate) async fn wait(self, signals: &mut Signals) -> StopReason {
-        self.jobs.spawn("sleep", sleep::follow(self.node.cluster.clone(), self.jobs.token()));
+        self.jobs.spawn("sleep", sleep::follow(Arc::clone(&self.node), self.jobs.token()));
         let mut fatal = self.node.cluster.fatal();
         let ended = tokio::select! {
             () = self.node.stop.cancelled() => {
@@ -405,6 +410,7 @@ impl Running {
         if let Err(error) = lock.clear_http_address() {
             tracing::warn!("{}", nexus_rt::error_chain(&error));
         }
+        node.agents.worker.hand_over(TASKS_TIMEOUT).await;
         node.stopping.cancel();
         let calls = async {
             for port in &mut served {

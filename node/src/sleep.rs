@@ -12,12 +12,15 @@ mod notices;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_raft::Cluster;
+use nexus_node_http::node::Node;
 use nexus_rt::{Clock, next_aligned_tick};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The timeout for handing over. Windows waits two seconds, logind five, and macOS 30.
+/// The timeout for checkpointing tasks. For this and the next step together, Windows waits two
+/// seconds, logind five, and macOS 30.
+const TASKS_TIMEOUT: Duration = Duration::from_millis(if cfg!(windows) { 400 } else { 3_000 });
+/// The timeout for handing over the node's duties in the cluster.
 const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The interval between clock comparisons.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,11 +57,25 @@ fn slept(before: (Instant, u64), now: (Instant, u64)) -> Option<Duration> {
 }
 
 /// Hands over before each sleep, until the node stops.
-pub(crate) async fn follow(cluster: Cluster, token: CancellationToken) {
+pub(crate) async fn follow(node: Arc<Node>, token: CancellationToken) {
     #[cfg(target_os = "linux")]
-    token.run_until_cancelled(logind::follow(&cluster)).await;
+    token.run_until_cancelled(logind::follow(&node)).await;
     #[cfg(not(target_os = "linux"))]
-    token.run_until_cancelled(notices::follow(&cluster)).await;
+    token.run_until_cancelled(notices::follow(&node)).await;
+}
+
+/// Checkpoints the running tasks, and then announces the sleep, which moves them elsewhere.
+async fn prepare(node: &Node) {
+    tracing::info!("this machine is going to sleep: handing over");
+    node.agents.worker.hand_over(TASKS_TIMEOUT).await;
+    node.cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
+}
+
+/// Undoes [`prepare`].
+fn wake_up(node: &Node) {
+    tracing::info!("this machine is awake again");
+    node.cluster.wake_up();
+    node.agents.worker.wake_up();
 }
 
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use nexus_raft::Cluster;
+use nexus_node_http::node::Node;
 use zbus::OwnedFd;
 
-use super::HANDOVER_TIMEOUT;
+use super::{prepare, wake_up};
 
 /// The delay before reconnecting to D-Bus or logind, for example after their upgrade.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -26,16 +26,16 @@ trait Manager {
 }
 
 /// Follows logind for as long as there is one. In a container there is none.
-pub(super) async fn follow(cluster: &Cluster) {
+pub(super) async fn follow(node: &Node) {
     loop {
-        if let Err(error) = hand_over_before_sleep(cluster).await {
+        if let Err(error) = hand_over_before_sleep(node).await {
             tracing::debug!("sleep notifications are unavailable: {error}");
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-async fn hand_over_before_sleep(cluster: &Cluster) -> zbus::Result<()> {
+async fn hand_over_before_sleep(node: &Node) -> zbus::Result<()> {
     let bus = zbus::Connection::system().await?;
     let logind = ManagerProxy::new(&bus).await?;
     let mut sleeps = logind.receive_prepare_for_sleep().await?;
@@ -43,13 +43,11 @@ async fn hand_over_before_sleep(cluster: &Cluster) -> zbus::Result<()> {
     let mut inhibitor = Some(inhibit().await?);
     while let Some(sleep) = sleeps.next().await {
         if sleep.args()?.start {
-            tracing::info!("this machine is going to sleep: handing over");
-            cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
+            prepare(node).await;
             // The machine sleeps as soon as the file is closed.
             drop(inhibitor.take());
         } else {
-            tracing::info!("this machine is awake again");
-            cluster.wake_up();
+            wake_up(node);
             inhibitor = Some(inhibit().await?);
         }
     }

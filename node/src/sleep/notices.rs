@@ -5,20 +5,20 @@
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use nexus_raft::Cluster;
+use nexus_node_http::node::Node;
 use nexus_sleep::SleepEvent;
 use tokio::sync::mpsc;
 
-use super::HANDOVER_TIMEOUT;
+use super::{prepare, wake_up};
 
 /// The maximum number of queued notices. They come one at a time, so a backlog means that the node
 /// hangs. The clock comparison makes up for lost ones.
 const NOTICES_MAX: usize = 8;
-/// The longest time that a hung node delays the system. Windows waits no longer anyway.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+/// The longest time that a hung node delays the system. Windows stops waiting earlier.
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Follows the system's notices, if it gives any.
-pub(super) async fn follow(cluster: &Cluster) {
+pub(super) async fn follow(node: &Node) {
     let (sender, mut notices) = mpsc::channel(NOTICES_MAX);
     let followed = nexus_sleep::subscribe(move |notice| {
         let (done, wait) = channel::<()>();
@@ -34,14 +34,8 @@ pub(super) async fn follow(cluster: &Cluster) {
     }
     while let Some((notice, done)) = notices.recv().await {
         match notice {
-            SleepEvent::WillSleep => {
-                tracing::info!("this machine is going to sleep: handing over");
-                cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
-            }
-            SleepEvent::Woke => {
-                tracing::info!("this machine is awake again");
-                cluster.wake_up();
-            }
+            SleepEvent::WillSleep => prepare(node).await,
+            SleepEvent::Woke => wake_up(node),
         }
         // The machine sleeps as soon as this is dropped.
         drop(done);
