@@ -13,7 +13,7 @@ use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::agents::AgentCommand;
-use nexus_domain::{Command, NodeId, tasks};
+use nexus_domain::{Command, Fault, NodeId, Read, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 use nexus_raft::MemberStatus;
@@ -27,6 +27,7 @@ use crate::protocol::{
     AgentRequest, InterruptedWork, Sender, SessionArchive, SuspendedSession, TransferStep,
 };
 use crate::router::Router;
+use crate::sessions::ids::session_key;
 use crate::sessions::owners::SessionOwners;
 
 /// The prompt that resumes an interrupted turn after a move.
@@ -188,9 +189,18 @@ impl Move<'_> {
     }
 
     /// Returns whether the session belongs to a task in progress. Fails if the target is not a
-    /// worker for that task's project.
+    /// worker for that task's project, or if the task's checkpoints carry the session.
     fn check_task(&self) -> Result<bool, ApiError> {
         let (agent, id) = self.session();
+        let owner = session_key(agent, &id);
+        let held = self.mover.context.cluster.read_local(|view| repository_task_of(view, &owner));
+        if let Some(task) = held.map_err(ApiError::internal)? {
+            return Err(ApiError::invalid(format!(
+                "this session belongs to task {task}, and moves only with that task: it continues \
+                 on another worker of its repository when {} stops or sleeps",
+                self.from.name
+            )));
+        }
         let read = self.mover.context.cluster.read_local(|view| {
             Ok((tasks::started_for(view, agent.id(), &id)?, tasks::worker_configs(view)?))
         });
@@ -375,4 +385,20 @@ impl Move<'_> {
             run: None,
         }
     }
+}
+
+/// Returns the unfinished task of an added repository for which an agent was started.
+fn repository_task_of(state: &impl Read, agent: &str) -> Result<Option<u64>, Fault> {
+    for repo in repos::all(state)? {
+        for task in repos::tasks_of(state, &repo.id) {
+            let task = task?;
+            let active = task.work.as_ref().filter(|work| work.repo().is_some());
+            // Those tasks come first.
+            let Some(work) = active.filter(|_| !task.status.is_finished()) else { break };
+            if work.started.is_some() && work.owner.as_deref() == Some(agent) {
+                return Ok(Some(task.id));
+            }
+        }
+    }
+    Ok(None)
 }
