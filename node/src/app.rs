@@ -220,8 +220,7 @@ impl App {
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
         jobs.spawn("own machines", Arc::clone(&node.agents.own_machines).run(jobs.token()));
         // The worker stops before the runs do, so it does not treat them as stopped by a person.
-        let data = config.folder.path().to_owned();
-        jobs.spawn("board", Arc::clone(&node.agents.worker).run(data, node.stopping.clone()));
+        jobs.spawn("board", Arc::clone(&node.agents.worker).run(node.stopping.clone()));
         jobs.spawn("repos", Arc::clone(&node.agents.repos).run(node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));

@@ -45,6 +45,14 @@ case "$told" in
   wait*) while [ ! -e "$home/go" ]; do sleep 0.05; done ;;
   Task*)
     echo "${told%%:*}" >> done.txt
+    if [ -e "$home/limit" ]; then
+      info="\"status\":\"rejected\",\"resetsAt\":$(($(date +%s) + $(cat "$home/limit")))"
+      rm "$home/limit"
+      echo "{\"type\":\"rate_limit_event\",\"rate_limit_info\":{$info}}"
+      echo '{"type":"assistant","error":"rate_limit"}'
+      echo '{"type":"result","subtype":"success","is_error":true,"result":"Limit reached"}'
+      exit 1
+    fi
     told=worked
     cost="\"id\":\"first_$$\",\"content\":[],\"usage\":{\"input_tokens\":60,\"output_tokens\":40}"
     at="\"timestamp\":\"$(date -u +%FT%T.%3NZ)\",\"sessionId\":\"$session\",\"cwd\":\"$PWD\""
@@ -133,6 +141,15 @@ impl Home {
     #[must_use]
     pub fn resume_file(&self) -> PathBuf {
         self.path().join("go")
+    }
+
+    /// Makes the next task fail at a usage limit that resets after this many seconds.
+    ///
+    /// # Panics
+    /// When it cannot be written.
+    pub fn reach_limit(&self, seconds: u32) {
+        std::fs::write(self.path().join("limit"), seconds.to_string())
+            .expect("a home can be written");
     }
 
     /// Writes a session with one question and one answer, whose working directory is `folder`.

@@ -51,7 +51,7 @@ use fence::Fence;
 use file::RunsFile;
 use process_tree::ProcessTree;
 use record::Record;
-pub use request::{PriorSession, RunError, RunRequest};
+pub use request::{PriorSession, RunError, RunRequest, TEXT_CHARACTERS_MAX};
 use table::{RunTable, Task};
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.

@@ -64,6 +64,20 @@ pub struct WorkerView {
     #[serde(default, skip_serializing_if = "is_false")]
     #[serde(rename = "rests")]
     pub is_over_budget: bool,
+    /// The agents that the machine does not start for now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pauses: Vec<Pause>,
+}
+
+/// A period in which a machine does not start an agent, after a usage limit or a model's outage.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Pause {
+    /// The agent.
+    pub agent: String,
+    /// The time of the next try.
+    pub until: String,
+    /// The agent's error.
+    pub why: String,
 }
 
 /// The machines that have worker settings.

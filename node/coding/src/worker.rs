@@ -1,30 +1,48 @@
 //! The worker: starts agents for the tasks that are assigned to this machine.
+//!
+//! `runner` takes each assignment through one of two flows: `repository_task` for a repository
+//! from `nexus repo add`, and `offer_task` for a folder from `nexus task offer`. Both run the agent
+//! through `agent_runs`, and everything else through `steps`, which retries transient errors.
+//!
+//! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
+//! and `offers` tells the log which repositories and agents this machine has.
 
 mod agent_runs;
 mod assignments;
+mod attempt;
 mod checkpoints;
+mod cleanup;
+mod dependencies;
+mod folders;
 mod handover;
+mod offer_task;
+mod offers;
+mod pauses;
 mod progress;
+mod prompt;
+mod repository_task;
+mod runner;
 mod settings;
-mod worktrees;
+mod steps;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use agent_runs::TaskRunner;
 use assignments::{Assignments, POLL_INTERVAL, wait_for_event};
 use checkpoints::Checkpoints;
+use cleanup::Cleanup;
+use folders::Folders;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Event, limits};
-use nexus_raft::Cluster;
+use nexus_node_core::Context;
+use pauses::Pauses;
 use progress::Progress;
+use runner::TaskRunner;
 use settings::WorkerSettings;
 use tokio_util::sync::CancellationToken;
-use worktrees::Worktrees;
 
 use crate::components::Components;
 use crate::router::Router;
@@ -32,7 +50,7 @@ use crate::router::Router;
 /// Works on the tasks that are assigned to this machine.
 #[derive(Debug)]
 pub struct Worker {
-    cluster: Cluster,
+    context: Context,
     runner: TaskRunner,
     /// The tool use of agents that work on tasks.
     pub progress: Progress,
@@ -40,42 +58,48 @@ pub struct Worker {
     pub settings: Arc<WorkerSettings>,
     assignments: Arc<Assignments>,
     checkpoints: Arc<Checkpoints>,
-    worktrees: Arc<Worktrees>,
+    cleanup: Cleanup,
+    pauses: Pauses,
 }
 
 impl Worker {
     pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Arc<Self> {
+        let context = &components.context;
         let assignments = Assignments::new(components);
         let settings = WorkerSettings::new(components);
-        let worktrees = Worktrees::new(components, &assignments);
+        let checkpoints = Checkpoints::new(components, &assignments);
+        let folders = Folders::new(context);
+        let runner =
+            TaskRunner::new(components, router, &assignments, &settings, &folders, &checkpoints);
         Arc::new(Self {
-            cluster: components.context.cluster.clone(),
-            runner: TaskRunner::new(components, router, &assignments, &settings, &worktrees),
+            context: context.clone(),
+            runner,
             progress: Progress::new(components, &assignments),
-            checkpoints: Checkpoints::new(components, &assignments),
+            cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
+            pauses: Pauses::new(context, &settings),
             settings,
             assignments,
-            worktrees,
+            checkpoints,
         })
     }
 
-    /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
-    pub async fn run(self: Arc<Self>, data: PathBuf, stopping: CancellationToken) {
-        let root = data.join(tasks::WORKTREES);
-        let root = std::path::absolute(&root).unwrap_or(root);
+    /// Runs assignments and the worker's upkeep until the node stops.
+    pub async fn run(self: Arc<Self>, stopping: CancellationToken) {
         let all = async {
             tokio::join!(
-                self.follow_assignments(&root),
-                self.worktrees.remove_finished(&root),
-                self.settings.watch_daily_limit()
+                Box::pin(self.follow_assignments()),
+                Box::pin(self.cleanup.run()),
+                Box::pin(self.pauses.end_on_time()),
+                Box::pin(offers::keep_current(&self.context, &self.settings)),
+                Box::pin(self.settings.watch_daily_limit())
             )
         };
-        Box::pin(stopping.run_until_cancelled(all)).await;
+        stopping.run_until_cancelled(all).await;
     }
 
     /// Writes a task's cost to the log before its owner releases it.
     pub async fn report_cost(&self, task: u64) {
-        let found = self.cluster.read_local(|view| {
+        let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?
                 .map_or(Ok(None), |task| self.assignments.assignment_of(view, task))
         });
@@ -91,11 +115,11 @@ impl Worker {
         self.settings.check_daily_limit().await;
     }
 
-    async fn follow_assignments(&self, root: &Path) {
+    async fn follow_assignments(&self) {
         let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut hints = self.cluster.hints();
+        let mut hints = self.context.cluster.hints();
         loop {
-            let here = self.cluster.read_local(|view| {
+            let here = self.context.cluster.read_local(|view| {
                 let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::SCAN_MAX);
                 all.map(|task| self.assignments.assignment_of(view, task?))
                     .collect::<Result<Vec<_>, _>>()
@@ -105,9 +129,7 @@ impl Worker {
                 if known.insert(key) {
                     followed.push(async move {
                         match &found.work.started {
-                            Some(started) => {
-                                Box::pin(self.runner.run_agent(&found, started, root)).await;
-                            }
+                            Some(started) => Box::pin(self.runner.run(&found, started)).await,
                             None => self.progress.renew_lease(&found).await,
                         }
                         tokio::time::sleep(POLL_INTERVAL).await;

@@ -135,6 +135,10 @@ fn machines(workers: &WorkerList) -> Markup {
                 }
                 @if let Some(most) = worker.tokens_a_day { " · " (most) " tokens a day" }
                 @if worker.is_over_budget { " " (ui::badge("bad", "limit reached")) }
+                @for pause in &worker.pauses {
+                    " " (ui::badge("bad", "paused")) " " (pause.agent) " until "
+                    (ui::time(&pause.until)) ": " (pause.why)
+                }
             }
         }
         @if workers.machines.iter().all(|worker| worker.offers.is_empty()) {

@@ -8,7 +8,8 @@ use crate::confinement::Protected;
 use crate::endpoints::Endpoint;
 use crate::programs::Programs;
 
-const TEXT_CHARACTERS_MAX: usize = 20_000;
+/// The maximum length of a prompt.
+pub const TEXT_CHARACTERS_MAX: usize = 20_000;
 const SESSION_CHARACTERS_MAX: usize = 120;
 const FOLDER_UNKNOWN: &str = "this session is open in an unknown folder, and your permission \
                               covers only some folders: start a new session in one of them";

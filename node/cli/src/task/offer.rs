@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use nexus_contract::workers::{Offer, PATH_WORKERS, WorkerList, WorkerRequest};
+use nexus_contract::workers::{Offer, PATH_WORKERS, Pause, WorkerList, WorkerRequest};
+use nexus_node_format::time;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -64,6 +65,10 @@ pub(super) async fn change(
             out.line(&format!(
                 "{machine} starts {agent} for tasks in {folder}, up to {most} at a time{asks}."
             ));
+        }
+        for Pause { agent, until, why } in worker.pauses {
+            let until = time::local_text(&until);
+            out.line(&format!("{machine} has paused {agent} until {until}: {why}"));
         }
         if let Some(most) = worker.tokens_a_day {
             let today = if worker.is_over_budget { " Today's budget is used up." } else { "" };

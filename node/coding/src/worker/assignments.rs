@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
+use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::tasks::{self, Stage, Task, Work};
-use nexus_domain::{Actor, Command, Event, Fault, Read, people};
+use nexus_domain::tasks::{self, Stage, StepKind, Task, Work};
+use nexus_domain::{
+    Actor, Command, Event, Fault, Read, Rejection, VERSION_REPOSITORIES, people, system,
+};
 use nexus_node_core::Context;
+use nexus_node_repos::RepoError;
 use nexus_raft::{Cluster, Hint, ProposeError, Request};
 use tokio::sync::broadcast::Receiver;
 
@@ -26,6 +30,7 @@ const REPORT_MILLIS_MAX: u64 = 60_000;
 const LIMITED_REPORT_MILLIS_MAX: u64 = 5_000;
 
 /// A snapshot of a task that is assigned to this machine.
+#[derive(Clone)]
 pub(crate) struct Assignment {
     pub(crate) task: Task,
     pub(crate) work: Work,
@@ -85,6 +90,48 @@ impl Assignments {
         self.context.cluster.read_local(|view| assignment.is_current(view)).unwrap_or(false)
     }
 
+    /// Returns the latest snapshot of an assignment; `None` if it has ended.
+    pub(crate) fn reload(&self, assignment: &Assignment) -> Option<Assignment> {
+        let task = self.context.cluster.read_local(|view| tasks::task(view, assignment.task.id));
+        let task = task.ok()??;
+        let work = task.work.clone()?;
+        let is_same = (work.stage, work.epoch) == (Stage::InProgress, assignment.work.epoch);
+        is_same.then_some(Assignment { task, work })
+    }
+
+    /// Waits until an assignment has ended.
+    pub(crate) async fn ended(&self, assignment: &Assignment) {
+        let mut hints = self.context.cluster.hints();
+        let changed = Event::Task { id: assignment.task.id };
+        while self.is_current(assignment) {
+            nexus_node_repos::wait_for_event(&mut hints, |event| *event == changed).await;
+        }
+    }
+
+    /// Returns the number of attempts just before this one that were interrupted, with no
+    /// submission, failure or feedback since.
+    pub(crate) fn interruptions(&self, assignment: &Assignment) -> u64 {
+        const NEUTRAL: [StepKind; 3] = [StepKind::Assigned, StepKind::Prepared, StepKind::Rescued];
+        let count = self.context.cluster.read_local(|view| {
+            let mut count = 0;
+            for step in tasks::steps(view, assignment.task.id) {
+                let kind = step?.kind;
+                if kind == StepKind::Interrupted {
+                    count += 1;
+                } else if !NEUTRAL.contains(&kind) {
+                    break;
+                }
+            }
+            Ok(count)
+        });
+        count.unwrap_or(0)
+    }
+
+    /// Returns whether the cluster accepts [`Report`]s.
+    pub(crate) fn has_repositories(&self) -> bool {
+        has_repositories(&self.context.cluster)
+    }
+
     /// Returns whether an assignment's agent has come from another machine.
     pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
         matches!(
@@ -105,6 +152,39 @@ impl Assignments {
         propose(&self.context.cluster, BoardCommand::Observe { task, epoch, tokens, what }).await
     }
 
+    /// Reports the outcome of an assignment, and retries until the assignment has ended.
+    pub(crate) async fn finish(
+        &self,
+        assignment: &Assignment,
+        tokens: Option<u64>,
+        mut outcome: Observation,
+    ) {
+        while self.is_current(assignment) {
+            match self.report(assignment, tokens, outcome.clone()).await {
+                Ok(()) => return,
+                Err(ProposeError::Rejected(Rejection::Conflict { .. })) => {}
+                Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
+                    let why = format!("cannot submit the result: {error}");
+                    outcome = Observation::Failed { why, was_stopped: true };
+                }
+                Err(error) => tracing::debug!(%error, "cannot report the end of a task yet"),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Like [`Self::report`], for the reports that need state version 9.
+    pub(crate) async fn report_code(
+        &self,
+        assignment: &Assignment,
+        tokens: Option<u64>,
+        report: Report,
+    ) -> Result<(), RepoError> {
+        let (task, epoch) = (assignment.task.id, assignment.work.epoch);
+        let command = RepoCommand::Report { task, epoch, tokens, report };
+        nexus_node_repos::propose(&self.context.cluster, command).await
+    }
+
     /// Returns the tokens that an agent has used since an assignment began.
     pub(crate) async fn tokens_used(
         &self,
@@ -117,6 +197,18 @@ impl Assignments {
             .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
             .await
     }
+}
+
+/// Returns whether the cluster's state version has replicated repositories.
+pub(crate) fn has_repositories(cluster: &Cluster) -> bool {
+    let version = cluster.read_local(|view| system::state_version(view));
+    version.is_ok_and(|version| version >= VERSION_REPOSITORIES)
+}
+
+/// Returns a delay that doubles with each failure, up to a maximum.
+pub(crate) fn backoff(first: Duration, failures: u64, max: Duration) -> Duration {
+    let factor = 2_u32.saturating_pow(u32::try_from(failures).unwrap_or(u32::MAX));
+    first.saturating_mul(factor).min(max)
 }
 
 /// Proposes a task command as this node.

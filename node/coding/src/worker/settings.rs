@@ -5,16 +5,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_contract::workers::{Offer, WorkerList, WorkerRequest, WorkerView};
+use nexus_contract::agents::AgentKind;
+use nexus_contract::workers::{Offer, Pause, WorkerList, WorkerRequest, WorkerView};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::command::{BoardCommand, board as command};
-use nexus_domain::{Command, Event, people, tasks};
+use nexus_domain::{Command, Event, people, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, names};
+use nexus_node_format::time;
+use nexus_node_repos::blocking;
 
-use super::assignments::{propose, wait_for_event};
-use super::worktrees::run_git;
+use super::assignments::{has_repositories, propose, wait_for_event};
 use crate::components::Components;
 use crate::models::Models;
 use crate::usage::Usage;
@@ -60,6 +63,9 @@ impl WorkerSettings {
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
             is_over_budget: row.is_over_budget,
+            pauses: (row.pauses.into_iter().flatten())
+                .map(|it| Pause { agent: it.agent, until: time::text(it.until), why: it.why })
+                .collect(),
         });
         Ok(WorkerList { machines: shown.collect() })
     }
@@ -79,7 +85,9 @@ impl WorkerSettings {
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
         if let Some(offer) = request.offer {
             let offer = self.validate_offer(offer).await?;
+            let agent = offer.agent.clone();
             self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
+            self.end_pause(&agent).await;
         }
         if let Some(tokens) = request.tokens_a_day {
             let limit = BoardCommand::SetTokenLimit(Some(tokens).filter(|tokens| *tokens > 0));
@@ -101,6 +109,25 @@ impl WorkerSettings {
             self.context.propose(&call, Command::Board(end)).await?;
         }
         Ok(())
+    }
+
+    /// Checks that this machine can start an agent for tasks, and returns the other agents that it
+    /// can start with the same permissions.
+    ///
+    /// # Errors
+    /// If the agent is unknown or not installed, or needs full access and does not get it.
+    pub fn check_agent(&self, agent: &str, skips_approvals: bool) -> Result<Vec<String>, ApiError> {
+        self.check_usable(agent, skips_approvals)?;
+        Ok(self.other_agents(agent, skips_approvals))
+    }
+
+    /// Returns the agents and added models that this machine can start for tasks, except one.
+    pub(crate) fn other_agents(&self, agent: &str, skips_approvals: bool) -> Vec<String> {
+        let added = self.models.endpoint_views().into_iter().map(|endpoint| endpoint.name);
+        let all = AgentKind::ALL.into_iter().map(|kind| kind.id().to_owned()).chain(added);
+        all.filter(|name| !name.eq_ignore_ascii_case(agent))
+            .filter(|name| self.check_usable(name, skips_approvals).is_ok())
+            .collect()
     }
 
     /// Returns this machine's worker settings.
@@ -139,9 +166,8 @@ impl WorkerSettings {
     async fn validate_offer(&self, offer: Offer) -> Result<command::Offer, ApiError> {
         let Offer { folder, agent, most, free } = offer;
         let given = PathBuf::from(&folder);
-        let found =
-            run_git(&self.context.jobs, move || nexus_agents::worktrees::repository(&given)).await;
-        let found = found.map_err(ApiError::invalid)?;
+        let find = move || nexus_agents::worktrees::repository(&given);
+        let found = blocking(&self.context.jobs, find).await.map_err(ApiError::invalid)?;
         let root = match found.filter(|_| Path::new(&folder).is_absolute()) {
             Some(root) => root,
             // An offer can be ended after its folder is gone.
@@ -154,24 +180,74 @@ impl WorkerSettings {
             }
         };
         if most > 0 {
-            let (kind, _) = self.models.resolve(&agent)?;
-            let is_unconfined =
-                nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
-            if is_unconfined && !free {
-                return Err(ApiError::invalid(format!(
-                    "{kind} cannot be restricted to a task's worktree: choose another agent, or \
-                     give it full access (--full)"
-                )));
-            }
-            self.models.check_installed(&agent)?;
+            self.check_usable(&agent, free)?;
         }
-        let project = names::composed(&root.file_name().unwrap_or_default().to_string_lossy());
-        Ok(command::Offer {
-            project,
+        let offer = command::Offer {
+            project: names::composed(&root.file_name().unwrap_or_default().to_string_lossy()),
             folder: root.display().to_string(),
             agent,
             max_agents: most,
             skips_approvals: free,
-        })
+            ..command::Offer::default()
+        };
+        if has_repositories(&self.context.cluster) {
+            self.check_replaces_nothing(&offer)?;
+        }
+        Ok(offer)
+    }
+
+    fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
+        let (kind, _) = self.models.resolve(agent)?;
+        let is_unconfined = nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
+        if is_unconfined && !skips_approvals {
+            return Err(ApiError::invalid(format!(
+                "{kind} cannot be restricted to a task's worktree: choose another agent, or give \
+                 it full access (--full)"
+            )));
+        }
+        self.models.check_installed(agent)
+    }
+
+    /// Checks that an offer takes neither the place of an added repository, nor the name of another
+    /// folder.
+    fn check_replaces_nothing(&self, offer: &command::Offer) -> Result<(), ApiError> {
+        let (cluster, folder) = (&self.context.cluster, &offer.folder);
+        let has_name = |name: &str| name.eq_ignore_ascii_case(&offer.project);
+        let all = cluster.read_local(|view| repos::all(view)).map_err(ApiError::internal)?;
+        let added = all.iter().find_map(|repo| {
+            let holder = repo.holder(cluster.node()).filter(|holder| holder.is_added)?;
+            (holder.folder == *folder || has_name(&repo.name)).then_some((&repo.name, holder))
+        });
+        let text = if let Some((name, holder)) = added {
+            format!(
+                "{} was added with `nexus repo add` as {name}: change its agents with `nexus repo \
+                 add --agent AGENT --max-agents N`, or run `nexus repo remove {name}` first",
+                holder.folder
+            )
+        } else {
+            let own = self.own();
+            let same_name = own.offers.iter().find(|known| has_name(&known.project));
+            // The offer of a repository that was moved can be withdrawn from its new place.
+            let is_other = |known: &&command::Offer| {
+                known.folder != *folder && Path::new(&known.folder).join(".git").exists()
+            };
+            let Some(known) = same_name.filter(is_other) else { return Ok(()) };
+            format!(
+                "this machine already offers {} as {}: withdraw that offer with `nexus task offer \
+                 {} --max-agents 0`, or run `nexus repo add {folder} --name NAME`",
+                known.folder, known.project, known.folder
+            )
+        };
+        Err(ApiError::invalid(text).with_field("folder"))
+    }
+
+    /// Ends an agent's pause, because its owner may have raised the limit.
+    async fn end_pause(&self, agent: &str) {
+        let paused = self.own().pause_of(agent).map(|pause| pause.agent.clone());
+        if let Some(agent) = paused {
+            // If this fails, the list shows the pause, which still ends on time.
+            let command = RepoCommand::Unpause { agent };
+            nexus_node_repos::propose(&self.context.cluster, command).await.ok();
+        }
     }
 }

@@ -101,3 +101,70 @@ async fn token_limits_apply_per_task_and_per_day() {
     anna(&node, &["task", "limit", "101"]).await;
     wait_for_run(&node, "2").await;
 }
+
+/// Starts a node that offers the repository `shop`, with an agent that does not wait.
+async fn worker(home: &Home) -> (Node, String) {
+    let shop = home.path().join("shop");
+    repository(&shop).await;
+    std::fs::write(home.resume_file(), "").unwrap();
+    let mut node = Node::with("desk", home.setup());
+    node.start(&[]).await;
+    wait_upgraded(&node).await;
+    let shop = shop.to_str().unwrap().to_owned();
+    anna(&node, &["task", "offer", &shop]).await;
+    (node, shop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn usage_limit_pauses_the_worker_and_counts_as_no_failure() {
+    let home = Home::new();
+    let (node, shop) = worker(&home).await;
+    home.reach_limit(3_600);
+    anna(&node, &["task", "add", "Limited", "-a", "it shuts"]).await;
+    wait::until("a pause", TIMEOUT, async || {
+        let list = anna(&node, &["task", "machines"]).await;
+        list.contains("desk has paused claude until").then_some(()).ok_or(list)
+    })
+    .await;
+    wait_for_stage(&node, "1", "ready").await;
+
+    // A new offer ends the first pause. The second ends by itself, and two failures would escalate.
+    home.reach_limit(6);
+    anna(&node, &["task", "offer", &shop]).await;
+    let shown = wait_for_stage(&node, "1", "review").await;
+    assert_eq!(shown["task"]["board"]["epoch"], 3);
+    assert_has(&text(&shown["evidence"]["diff"]), "+Task 1\n+Task 1\n+Task 1\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_without_a_project_starts_from_the_commit_of_its_dependency() {
+    let home = Home::new();
+    let (node, shop) = worker(&home).await;
+    anna(&node, &["task", "add", "First", "-a", "it shuts", "--project", "shop"]).await;
+    anna(&node, &["task", "add", "Second", "-a", "it shuts", "--after", "1"]).await;
+    let shown = wait_for_stage(&node, "1", "review").await;
+    let list = ["branch", "--list", "--format=%(objectname)", "nexus/task-1-*"];
+    let commit = git(std::path::Path::new(&shop), &list).await;
+    assert_has(&shown.to_string(), &format!("on desk: commit {commit:.12}"));
+    anna(&node, &["task", "approve", "1"]).await;
+    let shown = wait_for_stage(&node, "2", "review").await;
+    assert_has(&text(&shown["evidence"]["diff"]), " Task 1\n+Task 2\n");
+    assert_has(&shown.to_string(), &format!("based on {commit:.12}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offer_replaces_neither_another_folder_nor_an_added_repository() {
+    let home = Home::new();
+    let (node, _) = worker(&home).await;
+    let (twin, till) = (home.path().join("south/shop"), home.path().join("till"));
+    for folder in [&twin, &till] {
+        repository(folder).await;
+    }
+    let refused = node.nexus(&["task", "offer", twin.to_str().unwrap()]).await;
+    assert_has(&refused.stderr, "this machine already offers");
+    // Two empty first commits of the same second would be one history.
+    git(&till, &["commit", "--amend", "--allow-empty", "-m", "till"]).await;
+    let _added = node.nexus(&["repo", "add", till.to_str().unwrap()]).await.success();
+    let refused = node.nexus(&["task", "offer", till.to_str().unwrap()]).await;
+    assert_has(&refused.stderr, "was added with `nexus repo add` as till");
+}

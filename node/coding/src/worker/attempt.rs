@@ -1,0 +1,100 @@
+//! One attempt at a task by a started agent, and the ways in which it can end early.
+
+use std::path::PathBuf;
+
+use nexus_contract::agents::Run;
+use nexus_domain::command::board::{Evidence, Offer, Placement};
+use nexus_domain::limits::team;
+use nexus_node_repos::RepoError;
+use nexus_raft::ReadError;
+
+use super::assignments::Assignment;
+
+/// Maximum bytes of a file name in evidence.
+const FILE_NAME_BYTES_MAX: usize = 200;
+
+/// An assignment, with the settings under which this machine runs it.
+pub(crate) struct Attempt {
+    pub(crate) assignment: Assignment,
+    pub(crate) offer: Offer,
+    /// The person with whose permissions the agent runs.
+    pub(crate) by: String,
+    /// The task's workspace or worktree on this machine.
+    pub(crate) folder: PathBuf,
+}
+
+impl Attempt {
+    /// Returns the name of the agent to start. It may be that of an added model.
+    pub(crate) fn agent(&self) -> &str {
+        self.placement().and_then(|it| it.agent.as_deref()).unwrap_or(&self.offer.agent)
+    }
+
+    pub(crate) fn placement(&self) -> Option<&Placement> {
+        self.assignment.work.placement.as_ref()
+    }
+
+    /// Returns the agent and the id of the session that last worked on the task.
+    pub(crate) fn session(&self) -> Option<(&str, &str)> {
+        self.assignment.work.owner.as_ref()?.split_once(':')
+    }
+
+    pub(crate) fn title(&self) -> &str {
+        self.assignment.task.title.as_deref().unwrap_or_default()
+    }
+}
+
+/// The reason why an attempt, or one of its steps, did not finish.
+#[derive(Debug)]
+pub(crate) enum TaskError {
+    /// There is nothing to report: the assignment is over, or must be started again.
+    Abandoned,
+    /// A retry may succeed.
+    Transient(String),
+    /// Only a person can fix the problem.
+    Permanent(String),
+    /// The agent cannot be started on this machine.
+    NotStarted(String),
+    /// The agent failed, or was stopped.
+    Run(Box<Run>),
+}
+
+impl TaskError {
+    /// Says what failed, before the cause.
+    pub(crate) fn context(mut self, what: &str) -> Self {
+        if let Self::Transient(why) | Self::Permanent(why) = &mut self {
+            *why = format!("{what}: {why}");
+        }
+        self
+    }
+}
+
+impl From<RepoError> for TaskError {
+    fn from(error: RepoError) -> Self {
+        // After a conflict, a retry reads the new state, or finds that the assignment is over.
+        if error.is_transient() || matches!(error, RepoError::Conflict(_)) {
+            Self::Transient(error.to_string())
+        } else {
+            Self::Permanent(error.to_string())
+        }
+    }
+}
+
+impl From<ReadError> for TaskError {
+    fn from(error: ReadError) -> Self {
+        RepoError::from(error).into()
+    }
+}
+
+/// Builds the evidence of a finished run, truncated to fit into a log entry.
+pub(crate) fn evidence(run: &Run, files: &[String], diff: Option<String>) -> Evidence {
+    let shown = |name: &String| {
+        let end = name.floor_char_boundary(FILE_NAME_BYTES_MAX);
+        name.split_at(end).0.replace(char::is_control, "?")
+    };
+    let before = run.output.chars().count().saturating_sub(team::OUTPUT_CHARS_MAX);
+    Evidence {
+        files: files.iter().take(team::FILES_MAX).map(shown).collect(),
+        diff: diff.unwrap_or_default(),
+        output: run.output.chars().skip(before).collect(),
+    }
+}

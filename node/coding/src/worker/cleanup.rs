@@ -1,0 +1,170 @@
+//! Removes the folders that tasks do not need here any more. No work is lost: it stays on a branch,
+//! or is set aside.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::repos::Workspace;
+use nexus_agents::worktrees::FinalTip;
+use nexus_domain::Event;
+use nexus_domain::tasks::{self, Stage, Task, Work};
+use nexus_node_core::Context;
+use nexus_node_repos::{RepoError, Repos, blocking};
+use tokio::time::{Instant, timeout};
+
+use super::assignments::{has_repositories, wait_for_event};
+use super::checkpoints::Checkpoints;
+use super::folders::{Folders, is_worktree};
+use super::offers::export;
+use super::settings::WorkerSettings;
+use crate::components::Components;
+
+/// The delay before a removal is retried after a transient error.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Removes worktrees and workspaces.
+#[derive(Debug)]
+pub(crate) struct Cleanup {
+    context: Context,
+    repos: Arc<Repos>,
+    settings: Arc<WorkerSettings>,
+    folders: Arc<Folders>,
+    checkpoints: Arc<Checkpoints>,
+}
+
+impl Cleanup {
+    pub(crate) fn new(
+        components: &Components,
+        settings: &Arc<WorkerSettings>,
+        folders: &Arc<Folders>,
+        checkpoints: &Arc<Checkpoints>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            repos: Arc::clone(&components.repos),
+            settings: Arc::clone(settings),
+            folders: Arc::clone(folders),
+            checkpoints: Arc::clone(checkpoints),
+        }
+    }
+
+    /// Removes folders as their tasks finish or leave this machine.
+    pub(crate) async fn run(&self) {
+        let mut hints = self.context.cluster.hints();
+        // The time of the next try for each folder that failed; none before a restart.
+        let mut failed = BTreeMap::<PathBuf, Option<Instant>>::new();
+        loop {
+            failed.retain(|_, retry_at| retry_at.is_none_or(|at| at > Instant::now()));
+            for (task, project) in self.folders.list() {
+                let folder = self.folders.of(&task, &project);
+                if failed.contains_key(&folder) || !self.is_unneeded(&task, &folder) {
+                    continue;
+                }
+                match Box::pin(self.remove(task.id, &project, &folder)).await {
+                    Ok(()) => {}
+                    Err(error) if error.is_transient() => {
+                        tracing::debug!(%error, "cannot remove {} yet", folder.display());
+                        failed.insert(folder, Some(Instant::now() + RETRY_INTERVAL));
+                    }
+                    Err(error) => {
+                        tracing::warn!("{} stays: {error}", folder.display());
+                        failed.insert(folder, None);
+                    }
+                }
+            }
+            let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. }));
+            if failed.values().any(Option::is_some) {
+                timeout(RETRY_INTERVAL, changed).await.ok();
+            } else {
+                changed.await;
+            }
+        }
+    }
+
+    /// Returns whether a task is finished, or continues from its checkpoint on another machine.
+    fn is_unneeded(&self, task: &Task, folder: &Path) -> bool {
+        let started = task.work.as_ref().and_then(|work| work.started.as_ref());
+        let is_elsewhere = started.is_some_and(|it| it.node != self.context.cluster.node());
+        task.status.is_finished() || (is_elsewhere && workspace_repo(task, folder).is_some())
+    }
+
+    async fn remove(&self, id: u64, project: &str, folder: &Path) -> Result<(), RepoError> {
+        let _folder = self.folders.lock(id).await;
+        // The task may have come back, and this node may not know yet.
+        let fresh = self.context.cluster.read(|view| tasks::task(view, id)).await?;
+        if fresh.stale.is_some() {
+            return Err(RepoError::Unavailable("no quorum".to_owned()));
+        }
+        let Some(task) = fresh.value.filter(|task| self.is_unneeded(task, folder)) else {
+            return Ok(());
+        };
+        let notes = match workspace_repo(&task, folder) {
+            Some(repo) => Box::pin(self.remove_workspace(&task, repo, folder)).await?,
+            None => {
+                let tip = Box::pin(self.final_tip(&task, project)).await?;
+                let tree = self.folders.worktree(&task, folder);
+                blocking(&self.context.jobs, move || tree.remove(&tip)).await?
+            }
+        };
+        for note in notes {
+            tracing::info!("{} was removed. {note}", folder.display());
+        }
+        if let Some(parent) = folder.parent() {
+            // The parent folder stays if it contains other files.
+            std::fs::remove_dir(parent).ok();
+        }
+        Ok(())
+    }
+
+    async fn remove_workspace(
+        &self,
+        task: &Task,
+        repo: &str,
+        folder: &Path,
+    ) -> Result<Vec<String>, RepoError> {
+        let replicas = &self.repos.replicas;
+        let (owner, replica) = (replicas.owner_clone(repo).await?, replicas.open(repo).await?);
+        let workspace = Workspace::new(folder.to_owned(), replica, owner);
+        self.checkpoints.rescue(task, &workspace).await?;
+        let aside = self.folders.aside(task);
+        blocking(&self.context.jobs, move || workspace.remove(&aside)).await
+    }
+
+    /// Returns the commit at which the branch of an offer's task stays: the approved one.
+    async fn final_tip(&self, task: &Task, project: &str) -> Result<FinalTip, RepoError> {
+        let cluster = &self.context.cluster;
+        let approved = task.work.as_ref().filter(|work| work.stage == Stage::Done);
+        // A person or an open agent that took the task over may have used this branch.
+        let Some((work, started)) = approved.and_then(|work| Some((work, work.started.as_ref()?)))
+        else {
+            return Ok(FinalTip::Latest);
+        };
+        if !has_repositories(cluster) {
+            return Ok(FinalTip::Latest);
+        }
+        let has_moved = cluster.read_local(|view| tasks::moved_to(view, work))?.is_some();
+        if started.node == cluster.node() && !has_moved {
+            return Ok(FinalTip::Collected);
+        }
+        Ok(FinalTip::Elsewhere(self.fetch_result(work, project).await))
+    }
+
+    /// Brings a task's result into the offered folder, if that is possible now.
+    async fn fetch_result(&self, work: &Work, project: &str) -> Option<String> {
+        let (settings, code) = (self.settings.own(), work.code.as_ref()?);
+        let (offer, result) = (settings.offer_for(project)?, code.result.as_ref()?);
+        let cluster = &self.context.cluster;
+        let repository = nexus_node_repos::repository(cluster, &code.repo).ok()?;
+        // The folder may have another history than the machine that made the result.
+        repository.holder(cluster.node()).filter(|it| it.offers.contains(&offer.project))?;
+        export(&self.context, &self.repos, &code.repo, result, offer).await.ok()?;
+        Some(result.commit.clone())
+    }
+}
+
+/// Returns the repository of a task whose folder is a workspace.
+fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a str> {
+    task.work.as_ref()?.repo().filter(|_| !is_worktree(folder))
+}

@@ -1,0 +1,68 @@
+//! Finds the results of the earlier tasks that a task builds on.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use nexus_domain::command::repos::Stored;
+use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::{Fault, NodeId, Read};
+
+/// Maximum number of earlier tasks that are read, nearest first. The commits of the nearer ones
+/// contain the rest.
+const DEPENDENCIES_MAX: usize = 64;
+
+/// An earlier task that has changed files.
+pub(crate) struct Dependency {
+    pub(crate) task: Task,
+    pub(crate) work: Work,
+    /// The submitted diff; empty if it was too large.
+    pub(crate) diff: String,
+    /// The machine whose worktree has the result, unless its agent has moved.
+    pub(crate) machine: Option<NodeId>,
+}
+
+impl Dependency {
+    pub(crate) fn name(&self) -> String {
+        format!("task {} ({})", self.task.id, self.task.title.as_deref().unwrap_or_default())
+    }
+
+    /// Returns the result, if it is a commit of this repository.
+    pub(crate) fn result_in(&self, repo: &str) -> Option<&Stored> {
+        self.work.code.as_ref().filter(|code| code.repo == repo)?.result.as_ref()
+    }
+
+    /// Returns a note if the changes do not belong in a folder of this repository and project.
+    pub(crate) fn exclusion(&self, repo: Option<&str>, project: &str) -> Option<String> {
+        // A task without a project has worked in that of its machine's offer.
+        let own = self.work.started.as_ref().map_or(&self.work.project, |it| &it.project);
+        let has_commit = repo.and_then(|repo| self.result_in(repo)).is_some();
+        let reason = if self.work.stage != Stage::Done {
+            "it is no longer approved".to_owned()
+        } else if !has_commit && !own.is_empty() && own != project {
+            format!("it belongs to the project {own}")
+        } else {
+            return None;
+        };
+        Some(format!("The changes of {} were not applied: {reason}.", self.name()))
+    }
+}
+
+/// Returns the direct and indirect dependencies of a task, in the order of their approval.
+pub(crate) fn of(state: &impl Read, work: &Work) -> Result<Vec<Dependency>, Fault> {
+    let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
+    let mut next = VecDeque::from(work.needs.clone());
+    while let Some(id) = next.pop_front().filter(|_| seen.len() < DEPENDENCIES_MAX) {
+        let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
+        let Some(work) = task.work.clone() else { continue };
+        next.extend(&work.needs);
+        let evidence =
+            tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
+        let has_commit = work.code.as_ref().is_some_and(Code::has_changes);
+        if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
+            let has_moved = tasks::moved_to(state, &work)?.is_some();
+            let machine = work.started.as_ref().map(|it| it.node).filter(|_| !has_moved);
+            found.push(Dependency { task, work, diff: evidence.diff, machine });
+        }
+    }
+    found.sort_by_key(|dependency| dependency.task.finished_tick);
+    Ok(found)
+}

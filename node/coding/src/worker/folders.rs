@@ -1,0 +1,102 @@
+//! The names of tasks' folders and branches, and a lock for each task's folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+
+use nexus_agents::worktrees::Worktree;
+use nexus_domain::tasks::{self, Task};
+use nexus_node_core::Context;
+use tokio::sync::OwnedMutexGuard;
+
+/// The folders in which this machine's agents work on tasks.
+#[derive(Debug)]
+pub(crate) struct Folders {
+    context: Context,
+    root: PathBuf,
+    locks: Mutex<BTreeMap<u64, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+impl Folders {
+    pub(crate) fn new(context: &Context) -> Arc<Self> {
+        let root = context.data.join(tasks::WORKTREES);
+        let root = std::path::absolute(&root).unwrap_or(root);
+        Arc::new(Self { context: context.clone(), root, locks: Mutex::default() })
+    }
+
+    /// Waits until no earlier attempt and no removal uses a task's folder.
+    pub(crate) async fn lock(&self, task: u64) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut locks = nexus_rt::lock(&self.locks);
+            locks.retain(|_, lock| lock.strong_count() > 0);
+            let lock = locks.get(&task).and_then(Weak::upgrade).unwrap_or_default();
+            locks.insert(task, Arc::downgrade(&lock));
+            lock
+        };
+        lock.lock_owned().await
+    }
+
+    /// Returns a task's folder. It has the project's name, because agents are named after it.
+    pub(crate) fn of(&self, task: &Task, project: &str) -> PathBuf {
+        self.root.join(folder_name(task)).join(project)
+    }
+
+    /// Returns the folder for a task's files that are in no commit.
+    pub(crate) fn aside(&self, task: &Task) -> PathBuf {
+        self.root.with_file_name("coding").join("set-aside").join(folder_name(task))
+    }
+
+    /// Returns the worktree of an offer's task. Its commits get the current time.
+    pub(crate) fn worktree(&self, task: &Task, folder: &Path) -> Worktree {
+        Worktree {
+            folder: folder.to_owned(),
+            branch: offer_branch(task),
+            now: self.context.clock.wall_millis() / 1_000,
+            aside: self.aside(task),
+        }
+    }
+
+    /// Returns the tasks that have a folder here, each with the folder's project.
+    pub(crate) fn list(&self) -> Vec<(Task, String)> {
+        let task_of = |name: &str| {
+            let id = name.split('-').nth(1)?.parse().ok()?;
+            let task = self.context.cluster.read_local(|view| tasks::task(view, id)).ok()??;
+            (folder_name(&task) == name).then_some(task)
+        };
+        let mut found = Vec::new();
+        for name in subfolders(&self.root) {
+            let Some(task) = task_of(&name) else { continue };
+            let names = subfolders(&self.root.join(name));
+            let projects: BTreeSet<_> = names.iter().map(|name| project_of(name)).collect();
+            found.extend(projects.into_iter().map(|project| (task.clone(), project.to_owned())));
+        }
+        found
+    }
+}
+
+/// Returns whether a folder is a linked worktree of the owner's clone, rather than a workspace.
+pub(crate) fn is_worktree(folder: &Path) -> bool {
+    folder.join(".git").is_file()
+}
+
+/// Returns the branch of an offer's task in the owner's clone.
+pub(crate) fn offer_branch(task: &Task) -> String {
+    format!("nexus/{}", folder_name(task))
+}
+
+/// Returns a task's folder name. The suffix distinguishes equal task ids of different clusters.
+fn folder_name(task: &Task) -> String {
+    format!("task-{}-{:04x}", task.id, task.created_at & 0xffff)
+}
+
+/// Returns the project of a task's subfolder. A workspace keeps its state in `.PROJECT.nexus`,
+/// which is all that an interrupted removal may leave.
+fn project_of(name: &str) -> &str {
+    name.strip_prefix('.').and_then(|name| name.strip_suffix(".nexus")).unwrap_or(name)
+}
+
+fn subfolders(folder: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    folders.filter_map(|entry| entry.file_name().into_string().ok()).collect()
+}

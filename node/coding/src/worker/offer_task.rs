@@ -1,0 +1,365 @@
+//! The flow of a task under `nexus task offer`: a worktree and a branch in the owner's clone.
+//!
+//! From state version 9, results travel as commits. In an older cluster, or if the clone cannot be
+//! replicated, only their diffs do.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nexus_agents::worktrees::{DependencyResult, WorktreeChanges};
+use nexus_contract::agents::Run;
+use nexus_domain::command::board::Observation;
+use nexus_domain::command::repos::{Report, Stored, Submission};
+use nexus_domain::limits::team;
+use nexus_node_core::Context;
+use nexus_node_repos::{RepoError, Repos, blocking};
+use tokio::time::sleep;
+
+use super::agent_runs::AgentRuns;
+use super::assignments::{Assignments, RETRY_DELAY};
+use super::attempt::{Attempt, TaskError, evidence};
+use super::dependencies::{self, Dependency};
+use super::folders::{Folders, offer_branch};
+use super::offers::{attach, export};
+use super::prompt;
+use super::steps::Steps;
+use crate::components::Components;
+use crate::peers::Peers;
+use crate::sessions::owners::SessionOwners;
+
+/// Runs the tasks of offers.
+#[derive(Debug)]
+pub(crate) struct OfferTasks {
+    context: Context,
+    repos: Arc<Repos>,
+    peers: Arc<Peers>,
+    owners: Arc<SessionOwners>,
+    assignments: Arc<Assignments>,
+    folders: Arc<Folders>,
+    agents: Arc<AgentRuns>,
+    steps: Steps,
+}
+
+/// A folder in which the task's agent can work.
+#[derive(Default)]
+struct Prepared {
+    /// The task's worktree, or the folder that arrived with its agent.
+    folder: PathBuf,
+    /// The repository in which the result is published.
+    repo: Option<String>,
+    /// The reason why the result cannot be published, in a cluster that would allow it.
+    unpublished: Option<String>,
+    /// Sentences on the dependencies that the folder lacks.
+    notes: Vec<String>,
+}
+
+impl OfferTasks {
+    pub(crate) fn new(
+        components: &Components,
+        assignments: &Arc<Assignments>,
+        folders: &Arc<Folders>,
+        agents: &Arc<AgentRuns>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            repos: Arc::clone(&components.repos),
+            peers: Arc::clone(&components.peers),
+            owners: Arc::clone(&components.owners),
+            assignments: Arc::clone(assignments),
+            folders: Arc::clone(folders),
+            agents: Arc::clone(agents),
+            steps: Steps::new(&components.context.cluster, assignments),
+        }
+    }
+
+    /// Runs an attempt up to the submission of its result.
+    pub(crate) async fn run(&self, attempt: &Attempt) -> Result<(), TaskError> {
+        let steps = &self.steps;
+        let mut prepared = steps.run(attempt, || self.prepare(attempt)).await?;
+        let run = match self.agents.finished(attempt, &prepared.folder, 0) {
+            Some(run) => run,
+            None => Box::pin(self.run_agent(attempt, &prepared)).await?,
+        };
+        let tokens = self.agents.tokens_used(attempt, &run).await;
+        let changes = steps.run(attempt, || self.commit(attempt, &prepared, tokens)).await?;
+        if let Some(repo) = &prepared.repo {
+            let submit = || self.submit(attempt, repo, &prepared, &run, &changes);
+            let result = steps.run(attempt, submit).await;
+            let Err(TaskError::Permanent(why)) = result else { return result };
+            (prepared.repo, prepared.unpublished) = (None, Some(why));
+        }
+        let text = self.describe(attempt, &prepared, &changes);
+        let evidence = evidence(&run, &changes.files, changes.diff);
+        let ended = Observation::Ended { text, evidence };
+        Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
+        Ok(())
+    }
+
+    /// Creates the task's worktree if it is missing, or adopts the folder of a moved agent.
+    async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
+        let mut prepared = Prepared { folder: attempt.folder.clone(), ..Prepared::default() };
+        if self.assignments.has_repositories() {
+            match attach(&self.context, &attempt.offer).await {
+                Ok(repo) => prepared.repo = Some(repo),
+                Err(error) if error.is_transient() => return Err(error.into()),
+                Err(error) => prepared.unpublished = Some(error.to_string()),
+            }
+        }
+        if self.assignments.has_moved(&attempt.assignment) {
+            return self.adopt(attempt, prepared).await;
+        }
+        let clone = PathBuf::from(&attempt.offer.folder);
+        if !clone.is_dir() {
+            return Err(TaskError::NotStarted(format!(
+                "{} is missing on {}: restore that folder, or withdraw its offer",
+                clone.display(),
+                self.peers.own_name(),
+            )));
+        }
+        let earlier = Box::pin(self.dependency_results(attempt, &mut prepared)).await?;
+        let tree = self.folders.worktree(&attempt.assignment.task, &prepared.folder);
+        let create = move || Ok((tree.prepare(&clone, &earlier)?, tree.base_commit()?));
+        let (missing, base) = blocking(&self.context.jobs, create).await?;
+        if !missing.is_empty() {
+            prepared.notes.push(format!(
+                "This task builds on {:.500}, whose changes could not be applied.",
+                missing.join(", ")
+            ));
+        }
+        if let Some(base) = base {
+            Box::pin(self.report_base(attempt, &mut prepared, base)).await?;
+        }
+        Ok(prepared)
+    }
+
+    /// Adopts the folder that arrived with a moved agent.
+    async fn adopt(
+        &self,
+        attempt: &Attempt,
+        mut prepared: Prepared,
+    ) -> Result<Prepared, TaskError> {
+        let work = &attempt.assignment.work;
+        let unknown = || "the commit at which the agent started is unknown".to_owned();
+        let known = work.owner.as_ref().zip(work.base.clone());
+        let (owner, base) = known.ok_or_else(unknown).map_err(TaskError::NotStarted)?;
+        let folder = self.owners.arrival_folder(owner).await;
+        let folder = folder.map_err(|error| TaskError::NotStarted(error.to_string()))?;
+        // The folder is still in transit.
+        prepared.folder = folder.ok_or(TaskError::Abandoned)?;
+        let tree = self.folders.worktree(&attempt.assignment.task, &prepared.folder);
+        blocking(&self.context.jobs, move || tree.adopt(&base)).await?;
+        let own = work.code.as_ref().map(|code| &code.repo);
+        if prepared.repo.take_if(|offered| Some(&*offered) != own).is_some() {
+            prepared.unpublished = Some("this machine offers another history".to_owned());
+        }
+        Ok(prepared)
+    }
+
+    /// Returns the results to apply, and brings their commits into the owner's clone.
+    async fn dependency_results(
+        &self,
+        attempt: &Attempt,
+        prepared: &mut Prepared,
+    ) -> Result<Vec<DependencyResult>, TaskError> {
+        let (cluster, work) = (&self.context.cluster, &attempt.assignment.work);
+        let repo = prepared.repo.as_deref();
+        let mut results = Vec::new();
+        for dependency in cluster.read_local(|view| dependencies::of(view, work))? {
+            if !self.assignments.has_repositories() {
+                if dependency.work.project != work.project {
+                    continue;
+                }
+            } else if let Some(note) = dependency.exclusion(repo, &attempt.offer.project) {
+                prepared.notes.push(note);
+                continue;
+            }
+            let is_here = dependency.machine == Some(cluster.node());
+            let branch = is_here.then(|| offer_branch(&dependency.task));
+            let commit = match repo {
+                Some(repo) => Box::pin(self.fetch_result(attempt, repo, &dependency)).await?,
+                None => None,
+            };
+            let name = dependency.name();
+            results.push(DependencyResult {
+                name,
+                revision: commit.or(branch),
+                diff: dependency.diff,
+            });
+        }
+        Ok(results)
+    }
+
+    /// Brings a dependency's commit into the owner's clone; `None` if there is none to be had.
+    async fn fetch_result(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        dependency: &Dependency,
+    ) -> Result<Option<String>, TaskError> {
+        let Some(result) = dependency.result_in(repo) else { return Ok(None) };
+        // An earlier try has fetched it, before it created the worktree.
+        if attempt.folder.exists() {
+            return Ok(Some(result.commit.clone()));
+        }
+        match export(&self.context, &self.repos, repo, result, &attempt.offer).await {
+            Ok(()) => Ok(Some(result.commit.clone())),
+            // The diff has the same changes, so only a task without one waits for a machine.
+            Err(error) if error.is_transient() && dependency.diff.is_empty() => {
+                let what = format!("cannot fetch the result of {}", dependency.name());
+                Err(TaskError::from(error).context(&what))
+            }
+            Err(error) => {
+                tracing::warn!(%error, task = dependency.task.id, "cannot fetch a dependency");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Records the commit from which the agent starts, unless the log has it.
+    async fn report_base(
+        &self,
+        attempt: &Attempt,
+        prepared: &mut Prepared,
+        base: String,
+    ) -> Result<(), TaskError> {
+        let assignment = &attempt.assignment;
+        let is_known = assignment.work.base.as_ref() == Some(&base);
+        if let Some(repo) = prepared.repo.clone() {
+            if is_known && assignment.work.code.as_ref().is_some_and(|code| code.repo == repo) {
+                return Ok(());
+            }
+            match self.publish(&repo, &prepared.folder, &base).await {
+                Ok(base) => {
+                    let report = Report::Prepared { repo, base, notes: prepared.notes.clone() };
+                    return Ok(self.assignments.report_code(assignment, None, report).await?);
+                }
+                Err(error) if error.is_transient() => return Err(error.into()),
+                Err(error) => {
+                    (prepared.repo, prepared.unpublished) = (None, Some(error.to_string()));
+                }
+            }
+        }
+        let report =
+            || self.assignments.report(assignment, None, Observation::Prepared(base.clone()));
+        while !is_known && report().await.is_err() && self.assignments.is_current(assignment) {
+            sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    async fn run_agent(&self, attempt: &Attempt, prepared: &Prepared) -> Result<Run, TaskError> {
+        let tree = self.folders.worktree(&attempt.assignment.task, &prepared.folder);
+        let gaps = blocking(&self.context.jobs, move || tree.missing_content()).await?;
+        // A moved session continues with its own agent, whichever this machine offers.
+        let session = if attempt.placement().is_some_and(|placement| placement.agent.is_some()) {
+            self.agents.matching_session(attempt)
+        } else {
+            attempt.session()
+        };
+        let mut paragraphs = vec![format!(
+            "This folder is a git worktree for this task only. {}",
+            prompt::INSTRUCTIONS
+        )];
+        paragraphs.extend(prepared.notes.iter().cloned());
+        paragraphs.extend(session.map(|_| prompt::RESUME.to_owned()));
+        paragraphs.extend(gaps);
+        let run = self.agents.start(attempt, &prepared.folder, session, &paragraphs).await?;
+        self.agents.follow(attempt, &run.id).await
+    }
+
+    /// Commits the agent's work. During an unfinished merge, returns the task to the agent instead.
+    async fn commit(
+        &self,
+        attempt: &Attempt,
+        prepared: &Prepared,
+        tokens: Option<u64>,
+    ) -> Result<WorktreeChanges, TaskError> {
+        let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
+        let tree = self.folders.worktree(&assignment.task, &prepared.folder);
+        let (own, message) = (tree.clone(), attempt.title().to_owned());
+        if self.assignments.has_repositories()
+            && let Some(operation) = blocking(jobs, move || own.unfinished_operation()).await?
+        {
+            let why = format!(
+                "cannot commit during the unfinished {operation} in {}: finish or abort it",
+                prepared.folder.display()
+            );
+            if prepared.repo.is_none() {
+                // Without a repository, the log cannot count the tries.
+                return Err(TaskError::Permanent(why));
+            }
+            self.assignments.report_code(assignment, tokens, Report::NotCommitted { why }).await?;
+            return Err(TaskError::Abandoned);
+        }
+        Ok(blocking(jobs, move || tree.collect(&message, team::DIFF_BYTES_MAX)).await?)
+    }
+
+    /// Publishes the result as a commit, and reports it.
+    async fn submit(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        prepared: &Prepared,
+        run: &Run,
+        changes: &WorktreeChanges,
+    ) -> Result<(), TaskError> {
+        let submission = Submission {
+            base: changes.base.clone(),
+            result: self.publish(repo, &prepared.folder, &changes.commit).await?,
+            check: None,
+            text: self.describe(attempt, prepared, changes),
+            evidence: evidence(run, &changes.files, changes.diff.clone()),
+        };
+        let tokens = self.agents.tokens_used(attempt, run).await;
+        let report = Report::Submitted(Box::new(submission));
+        Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)
+    }
+
+    async fn publish(&self, repo: &str, folder: &Path, commit: &str) -> Result<Stored, RepoError> {
+        let replica = self.repos.replicas.open(repo).await?;
+        let (folder, id) = (folder.to_owned(), commit.to_owned());
+        blocking(&self.context.jobs, move || replica.import(&folder, &id)).await?;
+        Box::pin(self.repos.replicas.publish(repo, commit, None)).await
+    }
+
+    /// Returns the text of a submission: where the changes are, and what they lack.
+    fn describe(
+        &self,
+        attempt: &Attempt,
+        prepared: &Prepared,
+        changes: &WorktreeChanges,
+    ) -> String {
+        let has_repositories = self.assignments.has_repositories();
+        let folder = prepared.folder.display();
+        let mut place = offer_branch(&attempt.assignment.task);
+        if self.assignments.has_moved(&attempt.assignment) {
+            place.push_str(&format!(" in {folder}"));
+        }
+        if has_repositories {
+            let (machine, commit, base) = (self.peers.own_name(), &changes.commit, &changes.base);
+            place.push_str(&format!(" on {machine}: commit {commit:.12}, based on {base:.12}"));
+        }
+        let mut sentences = vec![if changes.files.is_empty() {
+            "No files were changed.".to_owned()
+        } else if changes.diff.is_some() || prepared.repo.is_some() {
+            format!("The changes are on the branch {place}.")
+        } else {
+            format!("The diff is too large to include. The changes are on the branch {place}.")
+        }];
+        if has_repositories {
+            sentences.extend(prepared.notes.iter().cloned());
+        }
+        let unpublished = prepared.unpublished.as_ref().filter(|_| !changes.files.is_empty());
+        sentences.extend(unpublished.map(|why| {
+            format!("Other machines get only the diff, and not the commit ({why:.300}).")
+        }));
+        if !changes.nested.is_empty() {
+            sentences.push(format!(
+                "Nested repositories ({:.200}) are not included, and stay in {folder}.",
+                changes.nested.join(", ")
+            ));
+        }
+        sentences.extend(changes.notes.iter().cloned());
+        sentences.join(" ")
+    }
+}

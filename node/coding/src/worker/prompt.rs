@@ -1,0 +1,116 @@
+//! The prompt of a task's agent, and the commit message in its answer.
+
+use nexus_agents::runs::TEXT_CHARACTERS_MAX;
+
+use super::attempt::Attempt;
+
+/// The instructions that follow the description of the folder.
+pub(crate) const INSTRUCTIONS: &str = "Check what is already done in it. When you end your turn, \
+                                       nexus commits your changes and submits them with your final \
+                                       answer. In that answer, say what you did and what the tests \
+                                       print.";
+/// The paragraph for a session that has worked on the task before.
+pub(crate) const RESUME: &str = "If your last turn was cut off, the cause was a restart or a move \
+                                 to another machine. Continue where you left off, and do not \
+                                 repeat finished steps.";
+/// The start of the line with which an agent chooses its commit message.
+pub(crate) const COMMIT_MESSAGE: &str = "Commit message:";
+
+/// Maximum characters of one of the worker's paragraphs, and of all of them.
+const PARAGRAPH_CHARS_MAX: usize = 4_000;
+const PARAGRAPHS_CHARS_MAX: usize = 9_000;
+const OMISSION: &str = "\n[part of this text is left out]\n";
+
+/// Builds a prompt from the task's brief and the worker's paragraphs, within the limit of a run.
+pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> String {
+    let assignment = &attempt.assignment;
+    join(&heading(assignment.task.id, attempt.title(), assignment.work.epoch), brief, paragraphs)
+}
+
+/// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The
+/// title may have been edited since.
+pub(crate) fn is_for(prompt: &str, task: u64, epoch: u64) -> bool {
+    let has_heading = prompt.starts_with(&format!("Task {task}: "))
+        && prompt.lines().nth(1).is_some_and(|line| line == format!("Attempt {epoch}"));
+    // The heading of nexus 0.7, whose runs survive an upgrade.
+    has_heading || prompt.starts_with(&format!("Task {task}, epoch {epoch}: "))
+}
+
+/// Returns the last commit message that an agent has given, without Markdown around it.
+pub(crate) fn commit_message(answer: &str) -> Option<&str> {
+    let is_markup = |letter: char| letter.is_whitespace() || letter == '*';
+    let mut lines = answer.lines().rev().map(|line| unquoted(line.trim_matches(is_markup)));
+    let rest = lines.find_map(|line| line.strip_prefix(COMMIT_MESSAGE))?;
+    Some(unquoted(rest.trim_matches(is_markup))).filter(|message| !message.is_empty())
+}
+
+/// Returns the opening of a prompt. Its first line becomes the session's title.
+fn heading(task: u64, title: &str, epoch: u64) -> String {
+    format!("Task {task}: {title}\nAttempt {epoch}")
+}
+
+fn join(heading: &str, brief: &str, paragraphs: &[String]) -> String {
+    let paragraphs: Vec<_> =
+        paragraphs.iter().map(|paragraph| shortened(paragraph, PARAGRAPH_CHARS_MAX)).collect();
+    let rest = shortened(&paragraphs.join("\n\n"), PARAGRAPHS_CHARS_MAX);
+    let used = format!("{heading}\n\n\n\n{rest}").chars().count();
+    let brief = shortened(brief, TEXT_CHARACTERS_MAX.saturating_sub(used));
+    format!("{heading}\n\n{brief}\n\n{rest}")
+}
+
+/// Cuts the middle out of a text that is too long.
+fn shortened(text: &str, chars_max: usize) -> String {
+    let count = text.chars().count();
+    if count <= chars_max {
+        return text.to_owned();
+    }
+    let half = chars_max.saturating_sub(OMISSION.len()) / 2;
+    text.chars().take(half).chain(OMISSION.chars()).chain(text.chars().skip(count - half)).collect()
+}
+
+/// Removes the backticks or quotation marks that enclose a whole text.
+fn unquoted(text: &str) -> &str {
+    let inside = |quote: char| {
+        text.strip_prefix(quote)?.strip_suffix(quote).filter(|inside| !inside.contains(quote))
+    };
+    inside('`').or_else(|| inside('"')).unwrap_or(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prompt_identifies_its_assignment() {
+        let prompt = heading(7, "Add a cart", 12) + "\n\nAttempt 1";
+        assert!(is_for(&prompt, 7, 12));
+        assert!(!is_for(&prompt, 7, 1));
+        assert!(!is_for(&prompt, 70, 12));
+        assert!(is_for("Task 7, epoch 12: Add a cart", 7, 12));
+    }
+
+    #[test]
+    fn long_prompt_keeps_the_feedback_the_criteria_and_the_instructions() {
+        let brief = format!("feedback {} criteria", "ü".repeat(30_000));
+        let prompt = join("heading", &brief, &[INSTRUCTIONS.to_owned(), "x".repeat(30_000)]);
+        assert!(prompt.chars().count() <= TEXT_CHARACTERS_MAX);
+        assert!(prompt.starts_with("heading\n\nfeedback "));
+        assert!(prompt.contains(&format!(" criteria\n\n{INSTRUCTIONS}")));
+    }
+
+    #[test]
+    fn last_commit_message_of_an_answer_counts() {
+        for line in [
+            "Commit message: feat: add a cart",
+            "**Commit message:** `feat: add a cart`",
+            "`Commit message: feat: add a cart`",
+            "  Commit message: \"feat: add a cart\" ",
+        ] {
+            let answer = format!("Commit message: earlier\n{line}\nThe tests pass.");
+            assert_eq!(commit_message(&answer), Some("feat: add a cart"), "{line}");
+        }
+        assert_eq!(commit_message("Commit message: `a` calls `b`"), Some("`a` calls `b`"));
+        assert_eq!(commit_message("I chose no Commit message: sorry"), None);
+        assert_eq!(commit_message("Commit message:"), None);
+    }
+}

@@ -1,0 +1,195 @@
+//! Runs one attempt at a task, and reports why it failed if it did.
+//!
+//! The node submits the result, so the diff comes from git rather than from the agent, and the
+//! agent needs no nexus tools.
+
+use std::sync::Arc;
+
+use nexus_contract::agents::{Outage, Run, RunStatus};
+use nexus_domain::command::board::Observation;
+use nexus_domain::command::repos::Report;
+use nexus_domain::tasks::Started;
+use nexus_node_core::Context;
+use nexus_node_repos::RepoError;
+use tokio::time::sleep;
+
+use super::agent_runs::AgentRuns;
+use super::assignments::{Assignment, Assignments, RETRY_DELAY};
+use super::attempt::{Attempt, TaskError};
+use super::checkpoints::Checkpoints;
+use super::folders::Folders;
+use super::offer_task::OfferTasks;
+use super::pauses::Pauses;
+use super::repository_task::RepositoryTasks;
+use super::settings::WorkerSettings;
+use crate::components::Components;
+use crate::peers::Peers;
+use crate::router::Router;
+
+/// Chooses the flow for an assignment, and turns its errors into reports.
+#[derive(Debug)]
+pub(crate) struct TaskRunner {
+    context: Context,
+    peers: Arc<Peers>,
+    assignments: Arc<Assignments>,
+    settings: Arc<WorkerSettings>,
+    folders: Arc<Folders>,
+    pauses: Pauses,
+    agents: Arc<AgentRuns>,
+    repository_tasks: RepositoryTasks,
+    offer_tasks: OfferTasks,
+}
+
+impl TaskRunner {
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        assignments: &Arc<Assignments>,
+        settings: &Arc<WorkerSettings>,
+        folders: &Arc<Folders>,
+        checkpoints: &Arc<Checkpoints>,
+    ) -> Self {
+        let agents = AgentRuns::new(components, router, assignments, settings);
+        Self {
+            context: components.context.clone(),
+            peers: Arc::clone(&components.peers),
+            assignments: Arc::clone(assignments),
+            settings: Arc::clone(settings),
+            folders: Arc::clone(folders),
+            pauses: Pauses::new(&components.context, settings),
+            repository_tasks: RepositoryTasks::new(
+                components,
+                assignments,
+                folders,
+                checkpoints,
+                &agents,
+            ),
+            offer_tasks: OfferTasks::new(components, assignments, folders, &agents),
+            agents,
+        }
+    }
+
+    /// Runs an agent on an assignment, and writes the outcome to the log. If the assignment is
+    /// still current afterwards, the caller runs it again.
+    pub(crate) async fn run(&self, assignment: &Assignment, started: &Started) {
+        let _folder = self.folders.lock(assignment.task.id).await;
+        // After sleeping, this node may not know yet that the task was reassigned.
+        let fresh = self.context.read(|view| assignment.is_current(view)).await;
+        if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
+            return sleep(RETRY_DELAY).await;
+        }
+        let Some(assignment) = self.assignments.reload(assignment) else { return };
+        let settings = self.settings.own();
+        let offer = match assignment.work.repo() {
+            Some(repo) => settings.offer_in(repo),
+            None => settings.offer_for(&started.project),
+        };
+        let Some(offer) = offer.cloned() else {
+            if assignment.work.repo().is_some() {
+                // The log is about to move the task to another worker.
+                return sleep(RETRY_DELAY).await;
+            }
+            let why = "the machine is no longer a worker for this project".to_owned();
+            return self.assignments.finish(&assignment, None, failure(why)).await;
+        };
+        let folder = self.folders.of(&assignment.task, &offer.project);
+        let attempt = Attempt { assignment, offer, by: settings.by, folder };
+        let result = match attempt.assignment.work.repo() {
+            Some(repo) => Box::pin(self.repository_tasks.run(&attempt, repo)).await,
+            None => Box::pin(self.offer_tasks.run(&attempt)).await,
+        };
+        if let Err(error) = result {
+            Box::pin(self.report_error(&attempt, error)).await;
+        }
+    }
+
+    async fn report_error(&self, attempt: &Attempt, error: TaskError) {
+        let assignment = &attempt.assignment;
+        match error {
+            TaskError::Abandoned => {}
+            // The task is run again.
+            TaskError::Transient(_) if self.assignments.has_repositories() => {
+                sleep(RETRY_DELAY).await;
+            }
+            TaskError::Permanent(why) if self.assignments.has_repositories() => {
+                let report = Report::NeedsPerson { why: format!("on {}: {why}", self.machine()) };
+                self.deliver(assignment, || {
+                    self.assignments.report_code(assignment, None, report.clone())
+                })
+                .await;
+            }
+            TaskError::Transient(why) | TaskError::Permanent(why) | TaskError::NotStarted(why) => {
+                self.assignments.finish(assignment, None, failure(why)).await;
+            }
+            TaskError::Run(run) => Box::pin(self.report_run(attempt, &run)).await,
+        }
+    }
+
+    /// Reports a run that failed or was stopped.
+    async fn report_run(&self, attempt: &Attempt, run: &Run) {
+        let tokens = self.agents.tokens_used(attempt, run).await;
+        let has_repositories = self.assignments.has_repositories();
+        let outcome = if run.status == RunStatus::Stopped {
+            Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
+        } else if let Some(outage) = run.outage.filter(|_| has_repositories) {
+            return self.report_outage(attempt, run, outage, tokens).await;
+        } else if has_repositories && attempt.assignment.work.repo().is_none() {
+            // Another machine would start without these files.
+            let (machine, folder) = (self.machine(), &run.workspace);
+            failure(format!(
+                "the agent failed: {} (its work is in {folder} on {machine})",
+                run.error
+            ))
+        } else {
+            failure(format!("the agent failed: {}", run.error))
+        };
+        self.assignments.finish(&attempt.assignment, tokens, outcome).await;
+    }
+
+    /// Pauses the agent, and only then gives the task back, so that it does not return at once.
+    async fn report_outage(
+        &self,
+        attempt: &Attempt,
+        run: &Run,
+        outage: Outage,
+        tokens: Option<u64>,
+    ) {
+        let (assignment, agent) = (&attempt.assignment, attempt.agent());
+        let interruptions = self.assignments.interruptions(assignment);
+        let problem =
+            if outage.is_usage_limit { "reached a usage limit" } else { "cannot reach its model" };
+        let why = format!("{agent} on {} {problem}: {}", self.machine(), run.error);
+        let cause = if run.error.is_empty() { problem } else { run.error.as_str() };
+        self.deliver(assignment, || self.pauses.pause(agent, outage, interruptions, cause)).await;
+        let report = Report::Interrupted { why };
+        self.deliver(assignment, || {
+            self.assignments.report_code(assignment, tokens, report.clone())
+        })
+        .await;
+    }
+
+    /// Repeats a write until the log has answered it, or the assignment has ended.
+    async fn deliver<F: Future<Output = Result<(), RepoError>>>(
+        &self,
+        assignment: &Assignment,
+        write: impl Fn() -> F,
+    ) {
+        while self.assignments.is_current(assignment) {
+            let Err(error) = Box::pin(write()).await else { return };
+            sleep(RETRY_DELAY).await;
+            if !error.is_transient() {
+                tracing::warn!(%error, task = assignment.task.id, "a report was refused");
+                return;
+            }
+        }
+    }
+
+    fn machine(&self) -> String {
+        self.peers.own_name()
+    }
+}
+
+/// Returns a failure that lets another agent try.
+fn failure(why: String) -> Observation {
+    Observation::Failed { why, was_stopped: false }
+}

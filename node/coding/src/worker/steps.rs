@@ -1,0 +1,134 @@
+//! Runs the steps before and after an agent's run: renews the lease, and retries transient errors.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_domain::command::board::Observation;
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::command::repos::Report;
+use nexus_domain::conversations::node_state;
+use nexus_domain::{Fault, NodeId, Read, repos};
+use nexus_raft::Cluster;
+use tokio::time::{Instant, sleep};
+
+use super::assignments::{Assignment, Assignments, RETRY_DELAY, backoff};
+use super::attempt::{Attempt, TaskError};
+
+/// The maximum delay between two tries of a step.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(15);
+/// The time for which a step fails before the task goes to another worker. It doubles with each
+/// interruption in a row, in case all workers have the problem.
+const HAND_ON_DELAY: Duration = Duration::from_secs(60);
+const HAND_ON_DELAY_MAX: Duration = Duration::from_secs(3_600);
+
+/// Runs the steps of attempts.
+#[derive(Debug)]
+pub(crate) struct Steps {
+    cluster: Cluster,
+    assignments: Arc<Assignments>,
+}
+
+impl Steps {
+    pub(crate) fn new(cluster: &Cluster, assignments: &Arc<Assignments>) -> Self {
+        Self { cluster: cluster.clone(), assignments: Arc::clone(assignments) }
+    }
+
+    /// Repeats a step until it has no transient error, or the assignment ends.
+    ///
+    /// A step is not cancelled, because its git commands would continue in the task's folder.
+    pub(crate) async fn run<T, F: Future<Output = Result<T, TaskError>>>(
+        &self,
+        attempt: &Attempt,
+        step: impl FnMut() -> F,
+    ) -> Result<T, TaskError> {
+        tokio::select! {
+            result = Box::pin(self.retry(attempt, step)) => result,
+            never = Box::pin(self.renew_lease(&attempt.assignment)) => match never {},
+        }
+    }
+
+    /// Waits for work, and drops it as soon as the assignment ends.
+    pub(crate) async fn while_assigned<T>(
+        &self,
+        attempt: &Attempt,
+        work: impl Future<Output = T>,
+    ) -> Result<T, TaskError> {
+        tokio::select! {
+            result = work => Ok(result),
+            () = self.assignments.ended(&attempt.assignment) => Err(TaskError::Abandoned),
+        }
+    }
+
+    async fn retry<T, F: Future<Output = Result<T, TaskError>>>(
+        &self,
+        attempt: &Attempt,
+        mut step: impl FnMut() -> F,
+    ) -> Result<T, TaskError> {
+        let assignment = &attempt.assignment;
+        let current = self.assignments.reload(assignment).ok_or(TaskError::Abandoned)?;
+        let mut shown = current.work.code.and_then(|code| code.blocked);
+        let (mut failures, mut blocked_since) = (0, None);
+        while self.assignments.is_current(assignment) {
+            let why = match Box::pin(step()).await {
+                // An older cluster has no way to show the reason for waiting.
+                Err(TaskError::Transient(why)) if self.assignments.has_repositories() => why,
+                result => {
+                    if shown.is_some() && self.assignments.is_current(assignment) {
+                        // The next step repeats a failed write.
+                        self.show(assignment, None).await;
+                    }
+                    return result;
+                }
+            };
+            // Without a quorum this fails, and no other machine could do better.
+            if shown.as_ref() == Some(&why) || self.show(assignment, Some(why.clone())).await {
+                let since = *blocked_since.get_or_insert_with(Instant::now);
+                if self.should_hand_on(attempt, since.elapsed()) {
+                    let report = Report::Interrupted { why: why.clone() };
+                    self.assignments.report_code(assignment, None, report).await.ok();
+                }
+                shown = Some(why);
+            }
+            let delay = backoff(RETRY_DELAY, failures, RETRY_DELAY_MAX);
+            self.while_assigned(attempt, sleep(delay)).await?;
+            failures += 1;
+        }
+        Err(TaskError::Abandoned)
+    }
+
+    /// Records the reason for waiting on the task; returns false if the write fails.
+    async fn show(&self, assignment: &Assignment, why: Option<String>) -> bool {
+        self.assignments.report_code(assignment, None, Report::Blocked { why }).await.is_ok()
+    }
+
+    fn should_hand_on(&self, attempt: &Attempt, blocked: Duration) -> bool {
+        // The task of an offer cannot leave its worktree.
+        let Some(repo) = attempt.assignment.work.repo() else { return false };
+        let interruptions = self.assignments.interruptions(&attempt.assignment);
+        let has_other =
+            || self.cluster.read_local(|view| has_other_worker(view, repo, self.cluster.node()));
+        blocked >= backoff(HAND_ON_DELAY, interruptions, HAND_ON_DELAY_MAX)
+            && attempt.placement().is_none_or(|placement| placement.machine.is_none())
+            && has_other().unwrap_or(false)
+    }
+
+    async fn renew_lease(&self, assignment: &Assignment) -> Infallible {
+        loop {
+            sleep(assignment.report_interval()).await;
+            if self.assignments.is_current(assignment) {
+                // The lease survives two lost reports.
+                self.assignments.report(assignment, None, Observation::Progress).await.ok();
+            }
+        }
+    }
+}
+
+fn has_other_worker(state: &impl Read, repo: &str, here: NodeId) -> Result<bool, Fault> {
+    for node in repos::workers(state, repo)? {
+        if node != here && node_state(state, node)? == NodeState::Up {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
