@@ -195,8 +195,8 @@ impl Worktree {
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
-    /// Commits pending changes, leaves the branch at `tip`, sets aside all files that no commit has,
-    /// and removes the folder. Returns notes on where content is kept. A folder that is a
+    /// Commits pending changes, leaves the branch at `tip`, sets aside all files that no commit
+    /// has, and removes the folder. Returns notes on where content is kept. A folder that is a
     /// repository of its own, as after a session move, is left as it is.
     ///
     /// # Errors
