@@ -6,12 +6,18 @@
 //! [`Repos`] only wires the components together. Start with `Replicas`, which moves objects between
 //! machines and makes the replicas follow the log.
 //!
-//! Layers: repos → queue, registry → origins → checks → replicas → log → error.
+//! Layers: repos → queue, registry → origins → checks → replicas → log → error, text,
+//! fixture.
 
+mod checks;
 mod error;
+#[cfg(test)]
+mod fixture;
 mod log;
 mod repos;
+mod text;
 
+pub use checks::{Checks, Commands};
 pub use error::{RepoError, blocking};
 pub use log::{propose, repository, wait_for_event};
 pub use repos::Repos;

@@ -1,9 +1,9 @@
 //! Reads and writes of the replicated log that the components of this crate share.
 
 use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::repos::{self, Repository};
-use nexus_domain::{Actor, Command, Event};
-use nexus_raft::{Cluster, Hint, Request};
+use nexus_domain::repos::{self, Repository, Target};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
+use nexus_raft::{Cluster, Hint, Request, View};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -43,4 +43,44 @@ pub async fn wait_for_event(hints: &mut Receiver<Hint>, is_relevant: impl Fn(&Ev
         }
     }
     *hints = hints.resubscribe();
+}
+
+/// Returns a repository's target branch from the local state.
+pub(crate) fn target(cluster: &Cluster, repo: &str) -> Result<Target, RepoError> {
+    let Repository { name, target, .. } = repository(cluster, repo)?;
+    target.ok_or_else(|| {
+        RepoError::Invalid(format!("{name} has no target branch: add it with `nexus repo add`"))
+    })
+}
+
+/// Waits until a repository's head or settings differ from `before`.
+pub(crate) async fn wait_for_new_target(cluster: &Cluster, repo: &str, before: Option<&Target>) {
+    let mut hints = cluster.hints();
+    let before = before.map(|it| (it.head.commit.clone(), it.settings.clone()));
+    while target(cluster, repo).ok().map(|it| (it.head.commit, it.settings)) == before {
+        wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. })).await;
+    }
+}
+
+/// Runs a query on a state that a quorum has confirmed to be current.
+pub(crate) async fn read_confirmed<T: Send>(
+    cluster: &Cluster,
+    query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
+) -> Result<T, RepoError> {
+    let fresh = cluster.read(query).await?;
+    if fresh.stale.is_some() {
+        return Err(RepoError::Unavailable("no majority of the machines is reachable".to_owned()));
+    }
+    Ok(fresh.value)
+}
+
+/// Returns the machines that may merge and push, whether they are up or not: a repository's
+/// workers, or if it has none, the machines that have added it.
+pub(crate) fn mergers(state: &impl Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+    let workers = repos::workers(state, repo)?;
+    if !workers.is_empty() {
+        return Ok(workers);
+    }
+    let holders = repos::repository(state, repo)?.map(|repo| repo.holders).unwrap_or_default();
+    Ok(holders.iter().filter(|holder| holder.is_added).map(|holder| holder.node).collect())
 }

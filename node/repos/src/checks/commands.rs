@@ -1,0 +1,140 @@
+//! Resolves a repository's commands from its settings and its project file.
+
+use std::time::Duration;
+
+use nexus_agents::GitError;
+use nexus_agents::repos::{ProjectFile, Replica};
+use nexus_domain::command::repos::{Check, RepoSettings};
+use nexus_domain::repos::Target;
+
+/// The default timeout of each command.
+const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// The maximum size of the project file.
+const FILE_BYTES_MAX: u64 = 64 * 1024;
+
+/// The shell commands of a repository.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Commands {
+    /// Prepares a workspace, for example by installing dependencies.
+    pub setup: Option<String>,
+    /// Must pass before work is reviewed, and before it lands.
+    pub check: Option<String>,
+    /// The timeout of each command.
+    pub timeout: Duration,
+}
+
+impl Default for Commands {
+    fn default() -> Self {
+        Self { setup: None, check: None, timeout: TIMEOUT }
+    }
+}
+
+impl Commands {
+    /// Reads the commands at the head. The inner error describes an invalid project file.
+    pub(super) fn read(
+        replica: &Replica,
+        target: &Target,
+    ) -> Result<Result<Self, String>, GitError> {
+        let (file, branch) = (read_file(replica, &target.head.commit)?, &target.branch);
+        Ok(Self::resolve(&target.settings, file).map_err(|why| {
+            format!("{why}; fix the file on branch {branch}, and run `git push nexus {branch}`")
+        }))
+    }
+
+    /// Each setting overrides its key in the file, and a blank setting turns the command off.
+    fn resolve(settings: &RepoSettings, file: Result<ProjectFile, String>) -> Result<Self, String> {
+        let overrides_both = settings.setup.is_some() && settings.check.is_some();
+        let file = if overrides_both { file.unwrap_or_default() } else { file? };
+        let is_command = |command: &String| !command.trim().is_empty();
+        let seconds = settings.check_timeout_seconds.map(u64::from);
+        Ok(Self {
+            setup: settings.setup.clone().or(file.setup).filter(is_command),
+            check: settings.check.clone().or(file.check).filter(is_command),
+            timeout: seconds.map(Duration::from_secs).or(file.check_timeout).unwrap_or(TIMEOUT),
+        })
+    }
+}
+
+/// Returns a failed check if `commit` breaks the project file, which would stop all later tasks.
+pub(super) fn validate_file(
+    replica: &Replica,
+    head: &str,
+    commit: &str,
+) -> Result<Option<Check>, GitError> {
+    let Err(why) = read_file(replica, commit)? else { return Ok(None) };
+    if read_file(replica, head)?.is_err_and(|before| before == why) {
+        return Ok(None);
+    }
+    Ok(Some(Check {
+        command: format!("validate {}", ProjectFile::NAME),
+        commit: commit.to_owned(),
+        exit_code: Some(1),
+        output: why,
+        ..Check::default()
+    }))
+}
+
+/// Reads a commit's project file. A missing one counts as empty, and an oversized one as invalid.
+fn read_file(replica: &Replica, commit: &str) -> Result<Result<ProjectFile, String>, GitError> {
+    match replica.read_file(commit, ProjectFile::NAME, FILE_BYTES_MAX) {
+        Err(GitError::Rejected(why)) => Ok(Err(why)),
+        bytes => Ok(ProjectFile::parse(&bytes?.unwrap_or_default())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    const FILE: &[u8] = b"setup = \"make deps\"\ncheck = \"make test\"\n";
+
+    fn settings(setup: Option<&str>, check: Option<&str>) -> RepoSettings {
+        let (setup, check) = (setup.map(str::to_owned), check.map(str::to_owned));
+        RepoSettings { setup, check, ..RepoSettings::default() }
+    }
+
+    #[test]
+    fn each_setting_overrides_its_key_in_the_file() {
+        assert_eq!(
+            Commands::resolve(&settings(None, None), ProjectFile::parse(b"")),
+            Ok(Commands::default())
+        );
+        let given = RepoSettings { check_timeout_seconds: Some(5), ..settings(None, Some("true")) };
+        let expected = Commands {
+            setup: Some("make deps".into()),
+            check: Some("true".into()),
+            timeout: Duration::from_secs(5),
+        };
+        assert_eq!(Commands::resolve(&given, ProjectFile::parse(FILE)), Ok(expected));
+    }
+
+    #[test]
+    fn blank_setting_turns_a_command_off() {
+        let commands =
+            Commands::resolve(&settings(Some(" "), None), ProjectFile::parse(FILE)).unwrap();
+        assert_eq!((commands.setup, commands.check), (None, Some("make test".into())));
+    }
+
+    #[test]
+    fn invalid_file_is_an_error_unless_the_settings_have_both_commands() {
+        let broken = || ProjectFile::parse(b"check = ");
+        assert!(Commands::resolve(&settings(None, Some("true")), broken()).is_err());
+        assert!(Commands::resolve(&settings(Some(""), Some("true")), broken()).is_ok());
+    }
+
+    #[test]
+    fn commit_that_breaks_the_file_fails_its_check() {
+        let repo = Fixture::new();
+        let validate = |head: &str, commit: &str| validate_file(&repo.replica, head, commit);
+        let good = repo.commit(&repo.root, ProjectFile::NAME, "check = 'true'");
+        assert_eq!(validate(&repo.root, &good).unwrap(), None);
+        for text in ["chek = 'true'".to_owned(), "#".repeat(100_000)] {
+            let broken = repo.commit(&good, ProjectFile::NAME, &text);
+            let failed = validate(&good, &broken).unwrap().unwrap();
+            assert!(!failed.passed() && failed.output.contains(ProjectFile::NAME), "{failed:?}");
+            let later = repo.commit(&broken, "a", "");
+            assert_eq!(validate(&broken, &later).unwrap(), None, "the head was broken before");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The check workspaces of one repository: one for the merge queue, and a few for tasks.
+//!
+//! Unreviewed code never runs in the queue's workspace, so it cannot leave files in that build
+//! cache, and a long check of a task never delays a merge.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::future::select_all;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+/// The maximum number of tasks of one repository that a machine checks at once.
+const TASK_SLOTS: usize = 2;
+
+/// The exclusive use of a workspace's folder, until the last clone is dropped.
+#[derive(Debug, Clone)]
+pub(crate) struct Slot(Arc<OwnedMutexGuard<PathBuf>>);
+
+impl Slot {
+    pub(super) fn folder(&self) -> &Path {
+        self.0.as_path()
+    }
+}
+
+/// The folders of one repository's workspaces.
+#[derive(Debug)]
+pub(super) struct Pool {
+    queue: Arc<Mutex<PathBuf>>,
+    tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
+}
+
+impl Pool {
+    pub(super) fn new(parent: PathBuf) -> Self {
+        let folder = |name: &str| Arc::new(Mutex::new(parent.join(name)));
+        let tasks = std::array::from_fn(|number| folder(&format!("task-{number}")));
+        Self { queue: folder("queue"), tasks }
+    }
+
+    pub(super) async fn for_queue(&self) -> Slot {
+        take(&self.queue).await
+    }
+
+    /// Waits for a free slot. The first one is preferred, so that its build cache stays current.
+    pub(super) async fn for_task(&self) -> Slot {
+        let waits: Vec<_> = self.tasks.iter().map(take).map(Box::pin).collect();
+        select_all(waits).await.0
+    }
+
+    /// Waits until no slot is in use, and takes them all.
+    pub(super) async fn all(&self) -> Vec<Slot> {
+        let mut slots = vec![self.for_queue().await];
+        for folder in &self.tasks {
+            slots.push(take(folder).await);
+        }
+        slots
+    }
+}
+
+fn take(folder: &Arc<Mutex<PathBuf>>) -> impl Future<Output = Slot> + use<> {
+    let folder = Arc::clone(folder);
+    async move { Slot(Arc::new(folder.lock_owned().await)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn tasks_wait_for_each_other_but_never_delay_the_queue() {
+        let pool = Pool::new("pool".into());
+        let (first, second) = (pool.for_task().await, pool.for_task().await);
+        assert_eq!(first.folder(), Path::new("pool/task-0"));
+        assert!(pool.for_task().now_or_never().is_none());
+        assert_eq!(pool.for_queue().await.folder(), Path::new("pool/queue"));
+        drop(second);
+        assert_eq!(pool.for_task().await.folder(), Path::new("pool/task-1"));
+    }
+
+    #[tokio::test]
+    async fn slot_is_taken_until_its_last_clone_is_dropped() {
+        let pool = Pool::new("pool".into());
+        let slot = pool.for_queue().await;
+        let in_thread = slot.clone();
+        drop(slot);
+        assert!(pool.for_queue().now_or_never().is_none());
+        drop(in_thread);
+        assert_eq!(pool.all().await.len(), TASK_SLOTS + 1);
+    }
+}
