@@ -14,10 +14,12 @@ mod error;
 #[cfg(test)]
 mod fixture;
 mod log;
+mod origins;
 mod repos;
 mod text;
 
 pub use checks::{Checks, Commands};
 pub use error::{RepoError, blocking};
 pub use log::{propose, repository, wait_for_event};
+pub use origins::Origins;
 pub use repos::Repos;
