@@ -15,6 +15,7 @@ mod error;
 mod fixture;
 mod log;
 mod origins;
+mod queue;
 mod repos;
 mod text;
 
@@ -22,4 +23,5 @@ pub use checks::{Checks, Commands};
 pub use error::{RepoError, blocking};
 pub use log::{propose, repository, wait_for_event};
 pub use origins::Origins;
+pub use queue::MergeQueue;
 pub use repos::Repos;

@@ -10,6 +10,7 @@ mod install_script;
 mod kills;
 mod lan;
 mod membership;
+mod merge_queue;
 mod mixed_versions;
 mod multicast;
 mod outbox;

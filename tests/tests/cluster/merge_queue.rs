@@ -1,0 +1,201 @@
+//! The merge queue and origin, with results that a person pushes.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use nexus_tests::agent::{Home, git, repository};
+use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::wait;
+use serde_json::Value;
+
+/// Prints a pull request's URL once it was created, and records each creation.
+const FAKE_GH: &str = r#"#!/bin/sh
+created=$(dirname "$0")/../created
+if [ "$2" = create ]; then cat > /dev/null; echo "$4" >> "$created"; fi
+if [ -e "$created" ]; then echo https://forge.invalid/shop/pull/1; fi
+"#;
+
+/// A cluster of one machine, with the repository `shop`, which has an origin.
+pub(crate) struct Shop {
+    pub(crate) node: Node,
+    pub(crate) home: Home,
+    pub(crate) clone: PathBuf,
+    origin: PathBuf,
+}
+
+impl Shop {
+    /// `options` are further arguments of `nexus repo add`.
+    pub(crate) async fn new(options: &[&str]) -> Self {
+        let home = Home::new();
+        let (clone, origin) = (home.path().join("shop"), home.path().join("origin.git"));
+        repository(&clone).await;
+        git(&clone, &["branch", "-M", "main"]).await;
+        git(&clone, &["config", "user.name", "Anna"]).await;
+        git(&clone, &["config", "user.email", "anna@example.com"]).await;
+        git(home.path(), &["clone", "--bare", "shop", "origin.git"]).await;
+        git(&clone, &["remote", "add", "origin", origin.to_str().unwrap()]).await;
+        let mut node = Node::with("desk", home.setup());
+        node.start(&[]).await;
+        wait_upgraded(&node).await;
+        add(&node, &clone, options).await;
+        Self { node, home, clone, origin }
+    }
+
+    async fn task(&self, words: &[&str], person: &str) {
+        self.node.nexus(&[&["task"], words, &["--as", person]].concat()).await.success();
+    }
+
+    /// Commits a file on top of the clone's `main`, and returns the commit.
+    async fn commit(&self, file: &str, content: &str) -> String {
+        git(&self.clone, &["checkout", "--quiet", "--detach", "main"]).await;
+        fs::write(self.clone.join(file), content).unwrap();
+        git(&self.clone, &["add", file]).await;
+        git(&self.clone, &["commit", "-m", file]).await;
+        tip(&self.clone, "HEAD").await
+    }
+
+    /// Adds task `id`, and submits one file as its result. Returns that commit.
+    pub(crate) async fn submit(&self, id: &str, file: &str, content: &str) -> String {
+        self.task(&["add", file, "-a", "it works", "--project", "shop"], "anna").await;
+        self.task(&["claim", id], "anna").await;
+        let commit = self.commit(file, content).await;
+        git(&self.clone, &["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;
+        self.task(&["submit", id, "--file", file, "--output", "3 passed"], "anna").await;
+        commit
+    }
+
+    /// Approves a task, and returns the task once it is in a stage.
+    pub(crate) async fn approve(&self, id: &str, stage: &str) -> Value {
+        self.task(&["approve", id], "bob").await;
+        self.wait_for_stage(id, stage).await
+    }
+
+    async fn wait_for_stage(&self, id: &str, stage: &str) -> Value {
+        wait::until(&format!("task {id} {stage}"), TIMEOUT, async || {
+            let shown = self.node.nexus(&["task", "show", id, "--json"]).await.success().json();
+            if shown["task"]["board"]["stage"] == stage { Ok(shown) } else { Err(shown) }
+        })
+        .await
+    }
+
+    /// Waits until the repository's problems mention a text; for `[]`, until there are none.
+    async fn wait_for_problem(&self, part: &str) {
+        wait::until(part, TIMEOUT, async || {
+            let list = self.node.nexus(&["repo", "list", "--json"]).await.success().json();
+            let problems = list["repositories"][0]["problems"].to_string();
+            if problems.contains(part) { Ok(()) } else { Err(problems) }
+        })
+        .await;
+    }
+
+    /// Returns the files of the cluster's head.
+    async fn files(&self) -> String {
+        git(&self.clone, &["fetch", "nexus"]).await;
+        git(&self.clone, &["ls-tree", "--name-only", "nexus/main"]).await
+    }
+}
+
+/// Adds a clone on a machine that starts no agents.
+pub(crate) async fn add(node: &Node, clone: &Path, options: &[&str]) {
+    let add = ["repo", "add", clone.to_str().unwrap(), "--max-agents", "0", "--as", "anna"];
+    node.nexus(&[&add[..], options].concat()).await.success();
+}
+
+pub(crate) async fn tip(folder: &Path, name: &str) -> String {
+    git(folder, &["rev-parse", name]).await.trim().to_owned()
+}
+
+fn write_script(path: &Path, script: &str) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, script).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_lands_only_what_merges_and_passes_the_check() {
+    let shop = Shop::new(&["--check", "! { test -e a && test -e b; }"]).await;
+    let first = shop.submit("1", "a", "one").await;
+    let landed = shop.approve("1", "done").await;
+    assert_eq!(landed["task"]["board"]["code"]["landed"], first, "a fast-forward");
+    shop.submit("2", "c", "").await;
+    shop.approve("2", "done").await;
+    for (id, file, content, step) in [
+        ("3", "a", "two", "conflicted"),
+        ("4", "b", "", "check failed"),
+        ("5", ".nexus.toml", "check = ", "invalid .nexus.toml"),
+    ] {
+        shop.submit(id, file, content).await;
+        let returned = shop.approve(id, "in_progress").await.to_string();
+        assert!(returned.contains(step), "{returned}");
+    }
+    assert_eq!(shop.files().await, "a\nc\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancelled_merge_never_lands_and_an_interrupted_one_lands_once() {
+    let gate = tempfile::tempdir_in(nexus_tests::command::scratch()).unwrap();
+    let path = gate.path().display();
+    let check =
+        format!("cp a b '{path}'; while [ -d '{path}' -a ! -e '{path}/go' ]; do sleep 0.05; done");
+    let mut shop = Shop::new(&["--check", &check]).await;
+    shop.submit("1", "a", "").await;
+    let second = shop.submit("2", "b", "").await;
+    shop.approve("1", "merging").await;
+    shop.approve("2", "merging").await;
+    wait::file(&gate.path().join("a"), TIMEOUT).await;
+    shop.task(&["cancel", "1", "nobody needs it"], "anna").await;
+    wait::file(&gate.path().join("b"), TIMEOUT).await;
+    shop.node.kill();
+    fs::write(gate.path().join("go"), "").unwrap();
+    shop.node.start(&[]).await;
+    shop.wait_for_stage("2", "done").await;
+    assert_eq!(shop.files().await, "b\n");
+    assert_eq!(tip(&shop.clone, "nexus/main").await, second);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn push_mode_merges_origin_retries_a_rejected_push_and_never_forces() {
+    let shop = Shop::new(&["--land", "push"]).await;
+    shop.submit("1", "a", "").await;
+    shop.commit("theirs", "").await;
+    git(&shop.clone, &["push", "origin", "HEAD:main"]).await;
+    let hook = shop.origin.join("hooks/pre-receive");
+    write_script(&hook, "#!/bin/sh\necho frozen for the release\nexit 1\n");
+    shop.approve("1", "done").await;
+    shop.wait_for_problem("frozen for the release").await;
+    fs::remove_file(hook).unwrap();
+    shop.wait_for_problem("[]").await;
+    assert_eq!(shop.files().await, "a\ntheirs\n");
+    assert_eq!(tip(&shop.origin, "main").await, tip(&shop.clone, "nexus/main").await);
+
+    let rewritten = shop.commit("rewritten", "").await;
+    git(&shop.clone, &["push", "--force", "origin", "HEAD:main"]).await;
+    shop.submit("2", "b", "").await;
+    shop.approve("2", "done").await;
+    shop.wait_for_problem("was rewritten").await;
+    assert_eq!(tip(&shop.origin, "main").await, rewritten);
+    assert_eq!(shop.files().await, "a\nb\ntheirs\n");
+    git(&shop.clone, &["checkout", "--quiet", "--detach", "nexus/main"]).await;
+    git(&shop.clone, &["merge", "--no-edit", &rewritten]).await;
+    git(&shop.clone, &["push", "nexus", "HEAD:main"]).await;
+    shop.wait_for_problem("[]").await;
+    let merged = tip(&shop.clone, "HEAD").await;
+    assert_eq!(tip(&shop.origin, "main").await, merged);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_request_gets_a_new_branch_if_the_usual_one_has_other_work() {
+    let shop = Shop::new(&["--land", "pr"]).await;
+    write_script(&shop.home.path().join("bin/gh"), FAKE_GH);
+    let other = shop.commit("other", "").await;
+    git(&shop.clone, &["push", "origin", "HEAD:refs/heads/nexus/task-1"]).await;
+    let result = shop.submit("1", "a", "").await;
+    let done = shop.approve("1", "done").await;
+    assert!(text(&done["task"]["board"]["code"]["pull_request"]).ends_with("/pull/1"), "{done}");
+    let branch = format!("nexus/task-1-{}", &result[..7]);
+    assert_eq!(fs::read_to_string(shop.home.path().join("created")).unwrap().trim(), branch);
+    assert_eq!(tip(&shop.origin, &branch).await, result);
+    assert_eq!(tip(&shop.origin, "nexus/task-1").await, other);
+    assert_eq!(shop.files().await, "");
+}
