@@ -12,3 +12,4 @@ pub(crate) mod read;
 mod removal;
 pub(crate) mod request_ids;
 pub(crate) mod status;
+pub(crate) mod streams;

@@ -4,6 +4,7 @@
 
 pub(crate) mod lag;
 mod readiness;
+mod streams;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

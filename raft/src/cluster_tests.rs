@@ -20,6 +20,7 @@ mod signers;
 mod sleep;
 mod slow_links;
 mod staleness;
+mod streams;
 mod versions;
 mod world;
 

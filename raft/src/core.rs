@@ -16,7 +16,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
-use crate::core::ask_handler::AskHandler;
+use crate::core::ask_handler::{AskHandler, StreamHandler};
 use crate::core::rounds::Rounds;
 use crate::identity::Authority;
 use crate::machine::Raft;
@@ -104,6 +104,8 @@ pub(crate) struct Core {
     pub(crate) leaving: Mutex<Option<Leave>>,
     /// The handler for application calls from other members, set once the node has started.
     pub(crate) ask_handler: OnceLock<Arc<dyn AskHandler>>,
+    /// The same for application streams.
+    pub(crate) stream_handler: OnceLock<Arc<dyn StreamHandler>>,
 }
 
 /// Requests of this node's boot that have not been answered yet, and their limits.

@@ -47,7 +47,7 @@ pub use calls::request_ids::request_id;
 pub use cluster::lag::Slowest;
 pub use cluster::{Cluster, DigestAt, DigestReport, Invitation, Storage};
 pub use core::CertificateStatus;
-pub use core::ask_handler::{AskError, AskHandler};
+pub use core::ask_handler::{AskError, AskHandler, StreamHandler};
 pub use identity::{InviteCode, InviteError, InviteRole};
 pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, Status};
 pub use nexus_domain::command::{Role, Timing};

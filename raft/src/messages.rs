@@ -21,6 +21,8 @@ use crate::wire::{WireEntry, WireLogId, WireVote};
 
 /// The first byte of the long stream that carries append requests.
 pub(crate) const KIND_APPEND: u8 = 1;
+/// The first byte of a long stream that is passed to the application.
+pub(crate) const KIND_APPLICATION: u8 = 16;
 
 /// A request on a short stream.
 #[derive(Debug, Encode, Decode)]

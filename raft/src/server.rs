@@ -14,8 +14,8 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 
 use crate::core::Core;
 use crate::messages::{
-    Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, WireAppend, WireStreamAnswer, failed,
-    failed_permanently,
+    Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, KIND_APPLICATION, WireAppend,
+    WireStreamAnswer, failed, failed_permanently,
 };
 use crate::snapshot::manifest::Manifest;
 use crate::transport::{
@@ -61,6 +61,8 @@ impl Handler for Server {
         Box::pin(async move {
             if kind == KIND_APPEND && lane == Lane::Log {
                 serve_append(&core, from, duplex).await;
+            } else if kind == KIND_APPLICATION && lane == Lane::Snapshot {
+                core.serve_stream(from, duplex).await;
             } else {
                 tracing::warn!(from, kind, "stream: of an unknown kind, closed");
             }

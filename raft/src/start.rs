@@ -222,6 +222,7 @@ pub(crate) async fn build_core(
         stopping: watch::Sender::new(false),
         leaving: Mutex::default(),
         ask_handler: OnceLock::new(),
+        stream_handler: OnceLock::new(),
     }))
 }
 

@@ -1,4 +1,4 @@
-//! The handler for application calls between members, which bypass the log.
+//! The handlers for application calls and streams between members, which bypass the log.
 
 use std::fmt::Debug;
 
@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 
 use crate::messages::legacy::UNKNOWN_QUESTION;
+use crate::transport::Duplex;
 
 /// A failed application call.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,4 +31,10 @@ impl AskError {
 pub trait AskHandler: Debug + Send + Sync {
     /// Answers a member's call, or returns the error that the member gets.
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>>;
+}
+
+/// The handler for application streams from other members.
+pub trait StreamHandler: Debug + Send + Sync {
+    /// Serves a member's stream. The future is dropped when the node stops.
+    fn serve(&self, from: NodeId, stream: Duplex) -> BoxFuture<'static, ()>;
 }

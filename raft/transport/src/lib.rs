@@ -56,7 +56,7 @@ pub enum Lane {
     Log,
     /// Heartbeats, which must not queue behind entries.
     Heartbeat,
-    /// Snapshots, which fill a link for as long as they last.
+    /// Snapshots and other bulk data, which fill a link for as long as they last.
     Snapshot,
     /// Forwarded proposals, read indexes, status.
     Rpc,

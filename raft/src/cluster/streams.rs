@@ -1,0 +1,27 @@
+//! Application streams to other members, which bypass the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_domain::NodeId;
+
+use crate::cluster::Cluster;
+use crate::core::ask_handler::{AskError, StreamHandler};
+use crate::transport::Duplex;
+
+impl Cluster {
+    /// Sets the handler for the streams that other members open. Called once.
+    pub fn set_stream_handler(&self, handler: Arc<dyn StreamHandler>) {
+        // The first handler that was set stays in place.
+        self.core.stream_handler.set(handler).ok();
+    }
+
+    /// Opens a stream to another member's [`StreamHandler`]. `timeout` applies only to the opening.
+    ///
+    /// # Errors
+    /// [`AskError::Unsupported`] if the member runs an older nexus, and otherwise a description of
+    /// why it did not accept the stream.
+    pub async fn open_stream(&self, node: NodeId, timeout: Duration) -> Result<Duplex, AskError> {
+        self.core.open_stream(node, timeout).await
+    }
+}
