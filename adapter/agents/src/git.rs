@@ -10,6 +10,7 @@ mod capture;
 mod causes;
 mod checkout;
 mod config;
+mod diff;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};

@@ -17,9 +17,6 @@ use start::Start;
 use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use crate::preserve::{self, SetAside};
 
-/// The replacement for invalid UTF-8.
-const INVALID_UTF8: char = char::REPLACEMENT_CHARACTER;
-
 /// The worktree of a task.
 #[derive(Debug, Clone)]
 pub struct Worktree {
@@ -174,24 +171,7 @@ impl Worktree {
         let names = git.run(&["diff-tree", "-r", "--name-only", "-z", &base, "HEAD"])?;
         let files =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
-        let bytes_max = u64::try_from(diff_bytes_max).unwrap_or(u64::MAX).saturating_add(1);
-        let diff_of = |git: Git| {
-            let diff = git
-                .try_run(&["diff-tree", "-p", "--binary", &base, "HEAD"], &[], bytes_max)?
-                .output;
-            let is_whole = diff.len() <= diff_bytes_max;
-            Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
-        };
-        let diff = match diff_of(git.clone())? {
-            // With this setting, git treats files as binary.
-            Some(text) if text.contains(INVALID_UTF8) => {
-                diff_of(git.clone().set("diff.default.binary", "true"))?
-                    .map(|binary| readable(&text, &binary))
-            }
-            whole => whole,
-        };
-        let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(INVALID_UTF8);
-        let (diff, nested) = (diff.filter(is_good), self.nested(git)?);
+        let (diff, nested) = (git.text_diff(&base, "HEAD", diff_bytes_max)?, self.nested(git)?);
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
@@ -351,16 +331,6 @@ impl Worktree {
         }
         Ok(note)
     }
-}
-
-/// Combines two diffs: the binary form for files that are not UTF-8, and the text form for the
-/// rest.
-fn readable(text: &str, binary: &str) -> String {
-    const NEXT: &str = "\ndiff --git ";
-    let files = text.split(NEXT).zip(binary.split(NEXT));
-    let chosen =
-        files.map(|(text, binary)| if text.contains(INVALID_UTF8) { binary } else { text });
-    chosen.collect::<Vec<_>>().join(NEXT)
 }
 
 fn refused(folder: &Path, why: &str) -> GitError {
