@@ -11,6 +11,7 @@ mod causes;
 mod checkout;
 mod config;
 mod diff;
+mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -19,13 +20,14 @@ use std::io::{self, ErrorKind};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use capture::{GitOutput, capture};
 pub(crate) use checkout::{Checkout, top_folder};
+pub(crate) use stream::{STREAM_TIMEOUT, copy_output};
 use tempfile::TempDir;
 
 /// Timeout for one git command. Packing a long history takes minutes.
@@ -156,6 +158,12 @@ pub enum GitError {
         /// The command's standard error.
         stderr: String,
     },
+    /// An id, a pack or a file is invalid or over a limit.
+    #[error("{0}")]
+    Rejected(String),
+    /// A stream of data broke, or its command was cancelled.
+    #[error("the transfer was interrupted")]
+    Interrupted(#[source] io::Error),
     /// git could not be started, or its output could not be read.
     #[error("cannot run git")]
     Run(#[source] io::Error),
@@ -382,15 +390,19 @@ impl Git {
         input: &[u8],
         bytes_max: u64,
     ) -> Result<GitOutput, GitError> {
-        let child = self.command(arguments).spawn().map_err(|error| {
-            // A missing working directory causes the same error.
-            let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
-            if is_missing { GitError::Missing } else { GitError::Run(error) }
-        })?;
+        let child = self.spawn(arguments)?;
         let result = capture(child, input, bytes_max, TIMEOUT).map_err(GitError::Run)?;
         result.ok_or_else(|| GitError::TimedOut {
             command: arguments.first().copied().unwrap_or_default().to_owned(),
             limit: TIMEOUT,
+        })
+    }
+
+    fn spawn(&self, arguments: &[&str]) -> Result<Child, GitError> {
+        self.command(arguments).spawn().map_err(|error| {
+            // A missing working directory causes the same error.
+            let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
+            if is_missing { GitError::Missing } else { GitError::Run(error) }
         })
     }
 

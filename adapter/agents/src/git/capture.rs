@@ -72,7 +72,7 @@ pub(super) fn capture(
     }))
 }
 
-fn read_errors(mut stderr: impl Read) -> String {
+pub(super) fn read_errors(mut stderr: impl Read) -> String {
     let mut errors = Vec::new();
     // Drains the rest, or git would block on the pipe.
     let read = stderr.by_ref().take(ERRORS_BYTES_MAX).read_to_end(&mut errors);

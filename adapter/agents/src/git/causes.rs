@@ -24,10 +24,14 @@ impl GitError {
     /// Returns whether a retry may succeed: after a held lock, a timeout or a full disk.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::TimedOut { .. } | Self::Run(_) => true,
+            Self::TimedOut { .. } | Self::Interrupted(_) | Self::Run(_) => true,
             Self::Failed { stderr, .. } => has_any(stderr, &BUSY) || self.is_disk_full(),
             Self::File { .. } => self.is_disk_full(),
-            Self::Missing | Self::TooOld(_) | Self::Refused { .. } | Self::Filter(_) => false,
+            Self::Missing
+            | Self::TooOld(_)
+            | Self::Refused { .. }
+            | Self::Filter(_)
+            | Self::Rejected(_) => false,
         }
     }
 
@@ -40,6 +44,8 @@ impl GitError {
             | Self::TooOld(_)
             | Self::Refused { .. }
             | Self::Filter(_)
+            | Self::Rejected(_)
+            | Self::Interrupted(_)
             | Self::TimedOut { .. } => false,
         }
     }
