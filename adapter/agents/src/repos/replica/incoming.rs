@@ -1,0 +1,148 @@
+//! Receives a pack into a quarantine, and moves it into the replica once it has passed all checks.
+//!
+//! A pack that is cut off, corrupt, dangerous, incomplete or too large leaves nothing behind.
+
+use std::fs;
+use std::io::{self, ErrorKind, Read};
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, sync};
+use crate::git::{GitError, at, quoted};
+
+/// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
+const PACK_GIB_MAX: u64 = 4;
+/// The disk space that transfers leave free, or a sixteenth of a smaller disk. The node stops if
+/// its log cannot be written.
+const RESERVE_BYTES: u64 = 256 << 20;
+/// The number of received bytes between two checks of the free space.
+const SPACE_CHECK_BYTES: u64 = 1 << 20;
+
+/// A pack that has passed all checks, and is still in quarantine. Dropping it discards the pack.
+#[derive(Debug)]
+pub struct Incoming {
+    replica: Replica,
+    quarantine: TempDir,
+    commits: Vec<String>,
+    large_files: Vec<LargeFile>,
+}
+
+impl Replica {
+    /// Reads a pack, checks it with fsck, and checks that it completes these commits.
+    ///
+    /// # Errors
+    /// If a check fails, the pack is over the size limit, the disk is nearly full, or the input
+    /// fails.
+    pub fn receive(
+        &self,
+        commits: &[String],
+        pack: impl Read + Send,
+    ) -> Result<Incoming, GitError> {
+        self.receive_at_most(commits, pack, PACK_GIB_MAX << 30)
+    }
+
+    pub(super) fn receive_at_most(
+        &self,
+        commits: &[String],
+        pack: impl Read + Send,
+        bytes_max: u64,
+    ) -> Result<Incoming, GitError> {
+        commits.iter().try_for_each(|commit| check_id(commit).map(drop))?;
+        let quarantine = self.quarantine()?;
+        let git = self
+            .git()
+            .env("GIT_OBJECT_DIRECTORY", quarantine.path())
+            .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&self.objects()));
+        let allowed = HARMLESS_FINDINGS.map(|id| format!("{id}=ignore")).join(",");
+        let index = ["index-pack", "--stdin", "--fix-thin", &format!("--strict={allowed}")];
+        let mut intake =
+            Intake { pack, folder: quarantine.path(), bytes: 0, bytes_max, refusal: None };
+        let indexed = git.stream(&index, &self.cancel, &mut intake, |_| Ok(()));
+        intake.refusal.map_or(indexed, Err)?;
+        // The walk that finds the pointers also fails on any missing object.
+        let mut large_files = self.large_files_in(&git, &lines(commits), &["--not", "--all"])?;
+        large_files.retain(|file| self.open_large_file(file).is_none());
+        Ok(Incoming { replica: self.clone(), quarantine, commits: commits.to_vec(), large_files })
+    }
+
+    /// Returns the parent of the temporary folders, which is on the same disk as the objects.
+    pub(super) fn incoming_folder(&self) -> PathBuf {
+        self.folder.join("incoming")
+    }
+
+    /// Creates a temporary folder, which is deleted when it is dropped.
+    pub(super) fn quarantine(&self) -> Result<TempDir, GitError> {
+        let parent = self.incoming_folder();
+        // It exists after the first use. A deleted replica must not come back as an empty folder.
+        fs::create_dir(&parent).ok();
+        tempfile::tempdir_in(&parent).map_err(at(&parent))
+    }
+}
+
+impl Incoming {
+    /// Returns the Git LFS files that the new commits point to and the replica lacks. Store them
+    /// before accepting the pack: a later transfer does not ask for them again.
+    pub fn large_files(&self) -> &[LargeFile] {
+        &self.large_files
+    }
+
+    /// Moves the pack into the replica. When this returns, the commits survive a power cut.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn accept(self) -> Result<(), GitError> {
+        let packs = self.replica.objects().join("pack");
+        // `index-pack` has synced the files. git uses a pack as soon as its index is there.
+        let mut files: Vec<_> = entries(&self.quarantine.path().join("pack")).collect();
+        files.sort_by_key(|file| file.extension().is_some_and(|extension| extension == "idx"));
+        if files.is_empty() {
+            return Err(at(self.quarantine.path())(ErrorKind::NotFound.into()));
+        }
+        for file in files {
+            let name = file.file_name().unwrap_or_default();
+            fs::rename(&file, packs.join(name)).map_err(at(&packs))?;
+        }
+        sync(&packs).map_err(at(&packs))?;
+        self.replica.add_recent(&self.replica.refs()?, &self.commits)
+    }
+}
+
+/// A pack's bytes, which end early if they exceed the limit or the free space.
+struct Intake<'a, R> {
+    pack: R,
+    folder: &'a Path,
+    bytes: u64,
+    bytes_max: u64,
+    refusal: Option<GitError>,
+}
+
+impl<R: Read> Read for Intake<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.pack.read(buffer)?;
+        let checks_before = self.bytes.div_ceil(SPACE_CHECK_BYTES);
+        self.bytes += count as u64;
+        if self.bytes > self.bytes_max {
+            self.refusal = Some(GitError::Rejected(format!(
+                "the new git objects are over the limit of {PACK_GIB_MAX} GiB for one transfer: \
+                 keep large files out of git, or store them with Git LFS"
+            )));
+        } else if self.bytes.div_ceil(SPACE_CHECK_BYTES) > checks_before {
+            self.refusal = check_space(self.folder, SPACE_CHECK_BYTES).err();
+        }
+        Ok(if self.refusal.is_some() { 0 } else { count })
+    }
+}
+
+/// Fails if writing this many bytes would use up the reserve of a folder's disk.
+pub(super) fn check_space(folder: &Path, bytes: u64) -> Result<(), GitError> {
+    // Some network file systems give no answer, or only zeros.
+    let Ok(disk) = rustix::fs::statvfs(folder) else { return Ok(()) };
+    let total = disk.f_blocks.saturating_mul(disk.f_frsize);
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    if total == 0 || free >= bytes.saturating_add(RESERVE_BYTES.min(total / 16)) {
+        return Ok(());
+    }
+    let why = format!("the disk is full, with {} MiB left: free some space", free >> 20);
+    Err(at(folder)(io::Error::new(ErrorKind::StorageFull, why)))
+}
