@@ -3,8 +3,8 @@
 //! The log holds each repository's refs, which move by compare-and-set. It never holds objects:
 //! each holder keeps them in a bare repository, its replica, and pulls packs from other holders.
 //!
-//! [`Repos`] only wires the components together. Start with `Replicas`, which moves objects between
-//! machines and makes the replicas follow the log.
+//! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
+//! between machines and makes the replicas follow the log.
 //!
 //! Layers: repos → queue, registry → origins → checks → replicas → log → error, text,
 //! fixture.
@@ -16,6 +16,7 @@ mod fixture;
 mod log;
 mod origins;
 mod queue;
+mod replicas;
 mod repos;
 mod text;
 
@@ -24,4 +25,5 @@ pub use error::{RepoError, blocking};
 pub use log::{propose, repository, wait_for_event};
 pub use origins::Origins;
 pub use queue::MergeQueue;
+pub use replicas::Replicas;
 pub use repos::Repos;

@@ -1,0 +1,317 @@
+//! This machine's replicas, and the transfers between machines.
+//!
+//! A transfer is one stream between two nodes (`channel`). The opening node asks the other to send
+//! commits, to take a copy, or to send a diff (`protocol`). `server` answers by the rules in
+//! `access`, and `peers` chooses whom to ask. `sync` keeps the replicas up to date with the log,
+//! whose refs `plan` reads.
+
+mod access;
+mod channel;
+mod diffs;
+mod peers;
+mod plan;
+mod protocol;
+mod server;
+mod sync;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use channel::{BlockingChannel, Channel, Pacer, WORK_TIMEOUT};
+use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
+use nexus_domain::NodeId;
+use nexus_domain::command::repos::Stored;
+use nexus_node_core::Context;
+use nexus_rt::lock;
+use peers::{Peer, Peers};
+use protocol::Request;
+use server::Server;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, Semaphore};
+
+use crate::error::{RepoError, blocking};
+use crate::log::repository;
+
+/// The maximum number of transfers that this node opens at once, and of those that it serves. Each
+/// has a few threads, a git process and at most 4 MiB of buffers.
+const TRANSFERS_MAX: usize = 8;
+/// The maximum number of diffs that this node writes at once. They have a limit of their own,
+/// because their readers may be slow.
+const DIFFS_MAX: usize = 4;
+/// The time in which another node must accept a stream.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// This machine's replicas.
+#[derive(Debug)]
+pub struct Replicas {
+    context: Context,
+    pacer: Arc<Pacer>,
+    /// Permits for opened transfers. Served ones have their own, so that two nodes never wait for
+    /// each other.
+    opened: Semaphore,
+    served: Arc<Semaphore>,
+    diffs: Arc<Semaphore>,
+    /// The machines that did not accept the last stream. They are tried last.
+    unresponsive: Mutex<BTreeSet<NodeId>>,
+    locks: Mutex<BTreeMap<String, Locks>>,
+    /// Held while a replica is repacked.
+    maintenance: AsyncMutex<()>,
+}
+
+/// The locks of one repository.
+#[derive(Debug, Clone, Default)]
+struct Locks {
+    /// Held from reading the log's refs until the replica has them.
+    sync: Arc<AsyncMutex<()>>,
+    /// Held while an empty replica is filled, so that the history is transferred once.
+    first_copy: Arc<AsyncMutex<()>>,
+}
+
+impl Replicas {
+    /// Creates the component, and starts to answer the streams of other nodes.
+    pub fn new(context: &Context) -> Arc<Self> {
+        let replicas = Arc::new(Self {
+            context: context.clone(),
+            pacer: Arc::default(),
+            opened: Semaphore::new(TRANSFERS_MAX),
+            served: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            diffs: Arc::new(Semaphore::new(DIFFS_MAX)),
+            unresponsive: Mutex::default(),
+            locks: Mutex::default(),
+            maintenance: AsyncMutex::default(),
+        });
+        context.cluster.set_stream_handler(Arc::new(Server(Arc::downgrade(&replicas))));
+        replicas
+    }
+
+    /// Returns the folder of a repository's replica, whether it exists or not.
+    ///
+    /// # Errors
+    /// If the id is invalid.
+    pub fn folder(&self, repo: &str) -> Result<PathBuf, RepoError> {
+        if !is_object_id(repo) {
+            return Err(RepoError::Invalid(format!("invalid repository id {repo:?}")));
+        }
+        Ok(self.context.data.join("repos").join(format!("{repo}.git")))
+    }
+
+    /// Returns a repository's replica, and creates an empty one if there is none.
+    ///
+    /// # Errors
+    /// If the id is invalid, or the replica cannot be created.
+    pub async fn open(&self, repo: &str) -> Result<Replica, RepoError> {
+        let (folder, repo) = (self.folder(repo)?, repo.to_owned());
+        blocking(&self.context.jobs, move || Replica::open(&folder, &repo)).await
+    }
+
+    /// Returns the clone from which this machine's owner has added or offered a repository.
+    ///
+    /// # Errors
+    /// If this machine does not hold the repository, or the clone was deleted, moved or replaced.
+    pub async fn owner_clone(&self, repo: &str) -> Result<OwnerClone, RepoError> {
+        let cluster = &self.context.cluster;
+        let row = repository(cluster, repo)?;
+        let fix = "run `nexus repo add` in a clone of it";
+        let holder = row.holder(cluster.node()).ok_or_else(|| {
+            RepoError::Invalid(format!("this machine does not have {}: {fix}", row.name))
+        })?;
+        let (folder, root) = (holder.folder.clone(), repo.to_owned());
+        let open = move || {
+            let clone = OwnerClone::open(Path::new(&folder))?;
+            Ok(clone.has_commit(&root)?.then_some(clone))
+        };
+        blocking(&self.context.jobs, open).await?.ok_or_else(|| {
+            let (folder, name) = (&holder.folder, &row.name);
+            RepoError::Invalid(format!("{folder} has another history than {name}: {fix}"))
+        })
+    }
+
+    /// Brings commits into this machine's replica, unless they are there. It asks the machines in
+    /// `from` first, and then the other holders.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if no machine that has them can be reached.
+    pub async fn fetch(
+        &self,
+        repo: &str,
+        commits: &[String],
+        from: &[NodeId],
+    ) -> Result<(), RepoError> {
+        self.fetch_from(repo, commits, &self.peers(repo, from)?.all()).await
+    }
+
+    /// Like [`Self::fetch`], for one commit that the log names.
+    ///
+    /// # Errors
+    /// As for [`Self::fetch`].
+    pub async fn fetch_stored(&self, repo: &str, stored: &Stored) -> Result<(), RepoError> {
+        self.fetch(repo, std::slice::from_ref(&stored.commit), &stored.copies).await
+    }
+
+    async fn fetch_from(
+        &self,
+        repo: &str,
+        commits: &[String],
+        peers: &[Peer],
+    ) -> Result<(), RepoError> {
+        let replica = self.open(repo).await?;
+        let (mut wanted, _first_copy) = self.wanted(repo, &replica, commits).await?;
+        let mut failures = Vec::new();
+        for peer in peers {
+            if wanted.commits.is_empty() {
+                break;
+            }
+            let request = Request::Fetch { repo: repo.to_owned(), wanted: wanted.clone() };
+            let received = self.call(peer, &replica, request, protocol::receive_commits).await;
+            if let Ok(received) = &received {
+                wanted.commits.retain(|commit| !received.contains(commit));
+                wanted.haves.extend_from_slice(received);
+            }
+            // The machine may only be behind, so this is no reason to give up.
+            let lacks = || RepoError::Unavailable("it does not have the commit".to_owned());
+            failures.push((peer, received.err().unwrap_or_else(lacks)));
+        }
+        let Some(commit) = wanted.commits.first() else { return Ok(()) };
+        Err(peers::all_failed(&format!("cannot fetch commit {}", short(commit)), &failures))
+    }
+
+    /// Copies a commit of this machine's replica to a second machine, and returns the machines that
+    /// have it on disk. The session goes along if that machine is a worker, so workers are asked
+    /// first.
+    ///
+    /// If no other holder is up, there is one copy until the sync job of a holder makes the second.
+    ///
+    /// # Errors
+    /// If the repository has a target branch, other holders are up, and none of them takes the
+    /// copy. The error is transient unless all of them reject the commit itself.
+    pub async fn publish(
+        &self,
+        repo: &str,
+        commit: &str,
+        session: Option<&str>,
+    ) -> Result<Stored, RepoError> {
+        let replica = self.open(repo).await?;
+        let files = vec![commit.to_owned()];
+        let both = [files.clone(), Vec::from_iter(session.map(str::to_owned))].concat();
+        let (own, commits) = (replica.clone(), both.clone());
+        if let Some(missing) = blocking(&self.context.jobs, move || own.keep(&commits)).await?.pop()
+        {
+            return Err(RepoError::Invalid(format!("commit {missing} is not on this machine")));
+        }
+        let mut stored =
+            Stored { commit: commit.to_owned(), copies: vec![self.context.cluster.node()] };
+        let peers = self.peers(repo, &[])?;
+        let receivers = peers.receivers();
+        let mut failures = Vec::new();
+        for peer in &receivers {
+            let commits = if peer.is_worker { both.clone() } else { files.clone() };
+            let request = Request::Copy { repo: repo.to_owned(), commits };
+            match self.call(peer, &replica, request, protocol::send_copy).await {
+                Ok(()) => {
+                    stored.copies.push(peer.node);
+                    return Ok(stored);
+                }
+                Err(error) => failures.push((peer, error)),
+            }
+        }
+        if failures.is_empty() || !peers.needs_second_copy {
+            return Ok(stored);
+        }
+        let action = format!("cannot copy commit {} to a second machine", short(commit));
+        Err(peers::all_failed(&action, &failures))
+    }
+
+    fn peers(&self, repo: &str, first: &[NodeId]) -> Result<Peers, RepoError> {
+        let (cluster, unresponsive) = (&self.context.cluster, lock(&self.unresponsive).clone());
+        let own = cluster.node();
+        Ok(cluster.read_local(|view| Peers::read(view, repo, own, first, &unresponsive))?)
+    }
+
+    fn locks(&self, repo: &str) -> Locks {
+        lock(&self.locks).entry(repo.to_owned()).or_default().clone()
+    }
+
+    /// Returns the request for the commits that a replica lacks. For an empty replica, it waits for
+    /// any transfer that is filling it, and returns a guard that makes the next one wait.
+    async fn wanted(
+        &self,
+        repo: &str,
+        replica: &Replica,
+        commits: &[String],
+    ) -> Result<(Wanted, Option<OwnedMutexGuard<()>>), RepoError> {
+        let mut guard = None;
+        loop {
+            let (replica, commits) = (replica.clone(), commits.to_vec());
+            let wanted = blocking(&self.context.jobs, move || replica.wanted(&commits)).await?;
+            if wanted.commits.is_empty() || !wanted.haves.is_empty() {
+                return Ok((wanted, None));
+            }
+            if guard.is_some() {
+                return Ok((wanted, guard));
+            }
+            guard = Some(self.locks(repo).first_copy.lock_owned().await);
+        }
+    }
+
+    /// Opens a stream to a machine, and sends the request.
+    async fn connect(&self, peer: &Peer, request: &Request) -> Result<Channel, RepoError> {
+        let opened = self.context.cluster.open_stream(peer.node, OPEN_TIMEOUT).await;
+        if opened.is_ok() {
+            lock(&self.unresponsive).remove(&peer.node);
+        } else {
+            lock(&self.unresponsive).insert(peer.node);
+        }
+        let stream = opened.map_err(|error| {
+            RepoError::Unavailable(if peer.is_up {
+                error.to_string()
+            } else {
+                peers::OFFLINE.into()
+            })
+        })?;
+        let mut channel = Channel::new(stream, Arc::clone(&self.pacer));
+        channel.send(request).await?;
+        Ok(channel)
+    }
+
+    /// Sends a request to a machine, and runs this side of the transfer.
+    async fn call<T: Send + 'static>(
+        &self,
+        peer: &Peer,
+        replica: &Replica,
+        request: Request,
+        side: impl FnOnce(&Replica, &mut BlockingChannel) -> Result<T, RepoError> + Send + 'static,
+    ) -> Result<T, RepoError> {
+        let permit = tokio::time::timeout(WORK_TIMEOUT, self.opened.acquire()).await;
+        let Ok(Ok(_permit)) = permit else {
+            return Err(RepoError::Unavailable("this machine has too many transfers".to_owned()));
+        };
+        let channel = self.connect(peer, &request).await?;
+        self.transfer(replica.clone(), channel, side).await
+    }
+
+    /// Runs one side of a transfer on a thread of its own, and tells the other side if it fails.
+    /// Dropping the future ends the transfer and its git processes.
+    async fn transfer<T: Send + 'static>(
+        &self,
+        replica: Replica,
+        channel: Channel,
+        side: impl FnOnce(&Replica, &mut BlockingChannel) -> Result<T, RepoError> + Send + 'static,
+    ) -> Result<T, RepoError> {
+        let token = self.context.jobs.token().child_token();
+        let _cancel = token.clone().drop_guard();
+        let replica = replica.until(token.clone());
+        let mut channel = BlockingChannel::new(channel, token);
+        let work = move || {
+            let ended = side(&replica, &mut channel).map_err(channel::first_cause);
+            ended.inspect_err(|error| channel.fail(error))
+        };
+        let ended = self.context.jobs.blocking("git transfer", work).await;
+        ended.map_err(|error| RepoError::Unavailable(error.to_string()))?
+    }
+}
+
+/// Abbreviates a commit for a message.
+fn short(commit: &str) -> &str {
+    commit.get(..12).unwrap_or(commit)
+}

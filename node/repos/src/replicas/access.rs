@@ -1,0 +1,127 @@
+//! The rules for serving a repository to other members.
+//!
+//! Any member may read a repository that has a target branch. One that is only offered is served
+//! to its holders, and to other members only as the diff of a task. Sessions go only to workers.
+
+use std::collections::BTreeSet;
+
+use nexus_agents::repos::Replica;
+use nexus_domain::repos::{self, Repository};
+use nexus_domain::{Fault, NodeId, Read};
+use nexus_raft::Cluster;
+
+use super::plan::{commits_of, task_refs};
+use super::protocol::Request;
+use super::short;
+use crate::error::RepoError;
+
+/// A member's access to a repository.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    /// It may read the diffs of tasks.
+    Diffs,
+    /// It may read and send everything except sessions.
+    Code,
+    /// It may read and send everything.
+    Sessions,
+}
+
+impl Access {
+    fn of(row: &Repository, workers: &[NodeId], node: NodeId) -> Self {
+        if workers.contains(&node) {
+            Self::Sessions
+        } else if row.target.is_some() || row.holder(node).is_some() {
+            Self::Code
+        } else {
+            Self::Diffs
+        }
+    }
+}
+
+/// Checks a member's request against the local state. It runs git, so it blocks.
+pub(super) fn check(
+    cluster: &Cluster,
+    replica: Option<&Replica>,
+    from: NodeId,
+    request: &Request,
+) -> Result<(), RepoError> {
+    let repo = request.repo();
+    let (row, workers) = cluster.read_local(|view| {
+        Ok((repos::repository(view, repo)?.unwrap_or_default(), repos::workers(view, repo)?))
+    })?;
+    let access = Access::of(&row, &workers, from);
+    let commits = match request {
+        Request::Diff { base, commit, .. } if access == Access::Diffs => {
+            let is_task_diff = cluster.read_local(|view| is_task_diff(view, repo, base, commit))?;
+            return allow(is_task_diff, "these commits are not those of a task");
+        }
+        Request::Fetch { .. } | Request::Copy { .. } if access == Access::Diffs => {
+            return allow(false, "it serves this repository only to machines that offer it");
+        }
+        Request::Copy { .. } => {
+            // The sender stops asking once it has applied the removal.
+            let removed = || RepoError::Unavailable("it does not hold this repository".to_owned());
+            return row.holder(cluster.node()).map(drop).ok_or_else(removed);
+        }
+        Request::Fetch { wanted, .. } => wanted.commits.clone(),
+        Request::Diff { base, commit, .. } => vec![base.clone(), commit.clone()],
+    };
+    let Some(replica) = replica.filter(|_| access != Access::Sessions) else { return Ok(()) };
+    let logged = cluster.read_local(|view| logged_code(view, &row))?;
+    for commit in commits.iter().filter(|commit| !logged.contains(*commit)) {
+        // The repository's id is its root commit, from which no session descends.
+        if replica.has(commit)? && !matches!(replica.is_ancestor(repo, commit), Ok(true)) {
+            let why =
+                format!("commit {} is not code, and sessions go only to workers", short(commit));
+            return allow(false, &why);
+        }
+    }
+    Ok(())
+}
+
+fn allow(is_allowed: bool, why_not: &str) -> Result<(), RepoError> {
+    if is_allowed { Ok(()) } else { Err(RepoError::Invalid(why_not.to_owned())) }
+}
+
+/// Returns whether a task of a repository has this base, and this commit as its work.
+fn is_task_diff(state: &impl Read, repo: &str, base: &str, commit: &str) -> Result<bool, Fault> {
+    for task in repos::tasks_of(state, repo) {
+        let Some(code) = task?.work.and_then(|work| work.code) else { continue };
+        let refs = task_refs(&code, false);
+        let is_work = [refs.result, refs.checkpoint].into_iter().flatten().any(|it| it == commit);
+        if is_work && refs.base.as_deref() == Some(base) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the commits that the log records for a repository, without the sessions.
+fn logged_code(state: &impl Read, row: &Repository) -> Result<BTreeSet<String>, Fault> {
+    let mut commits = BTreeSet::from_iter(row.target.as_ref().map(|it| it.head.commit.clone()));
+    for task in repos::tasks_of(state, &row.id) {
+        if let Some(code) = task?.work.and_then(|work| work.code) {
+            commits.extend(commits_of(&code).map(|stored| stored.commit.clone()));
+        }
+    }
+    Ok(commits)
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_domain::repos::{Holder, Target};
+
+    use super::*;
+
+    #[test]
+    fn offered_repository_is_for_its_holders_and_sessions_are_for_workers() {
+        let holders = [1, 2].map(|node| Holder { node, ..Holder::default() }).to_vec();
+        let offered = Repository { holders, ..Repository::default() };
+        let each = |row: &Repository, workers: &[NodeId]| {
+            [1, 2, 3].map(|node| Access::of(row, workers, node))
+        };
+        assert_eq!(each(&offered, &[]), [Access::Code, Access::Code, Access::Diffs]);
+        let added = Repository { target: Some(Target::default()), ..offered };
+        assert_eq!(each(&added, &[1]), [Access::Sessions, Access::Code, Access::Code]);
+    }
+}

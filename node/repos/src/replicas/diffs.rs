@@ -1,0 +1,108 @@
+//! Diffs of any size, from this machine's replica or from another machine.
+
+use std::io::{self, ErrorKind, Write};
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use nexus_agents::repos::Replica;
+use nexus_domain::command::repos::Stored;
+use nexus_rt::error_chain;
+use tokio::sync::mpsc;
+
+use super::channel::{CHUNK_BYTES, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
+use super::peers::{self, Peer};
+use super::protocol::Request;
+use super::{Replicas, server, short};
+use crate::error::{RepoError, blocking};
+
+/// The number of pieces that git may be ahead of the reader.
+const PIECES_MAX: usize = 4;
+
+impl Replicas {
+    /// Returns the patch from `base` to `result`, which `git apply` takes. This machine need not
+    /// hold the repository. If the patch is cut off, the stream's last item is an error.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if no machine that has both commits can be reached.
+    pub async fn diff(
+        &self,
+        repo: &str,
+        base: &str,
+        result: &Stored,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let commits = [base.to_owned(), result.commit.clone()];
+        if let Some(replica) = Replica::existing(&self.folder(repo)?) {
+            let (own, both) = (replica.clone(), commits.clone());
+            if blocking(&self.context.jobs, move || own.missing(&both)).await?.is_empty() {
+                return self.local_diff(replica, commits).await;
+            }
+        }
+        let [base, commit] = commits;
+        let request = Request::Diff { repo: repo.to_owned(), base, commit };
+        let peers = self.peers(repo, &result.copies)?.all();
+        let mut failures = Vec::new();
+        for peer in &peers {
+            match self.remote_diff(peer, &request).await {
+                Ok(diff) => return Ok(diff),
+                Err(error) => failures.push((peer, error)),
+            }
+        }
+        let action = format!("cannot get the diff of commit {}", short(&result.commit));
+        Err(peers::all_failed(&action, &failures))
+    }
+
+    async fn local_diff(
+        &self,
+        replica: Replica,
+        [base, commit]: [String; 2],
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let permit = server::permit(&self.diffs).await?;
+        let (sender, mut receiver) = mpsc::channel(PIECES_MAX);
+        let replica = replica.until(self.context.jobs.token());
+        let ended = self.context.jobs.blocking("git diff", move || {
+            let _permit = permit;
+            replica.write_diff(&base, &commit, &mut PieceWriter(sender))
+        });
+        let failure = stream::once(ended).filter_map(|ended| {
+            let why = match ended {
+                Ok(written) => written.err().map(|error| error_chain(&error)),
+                Err(error) => Some(error.to_string()),
+            };
+            std::future::ready(why.map(|why| Err(io::Error::other(why))))
+        });
+        let pieces = stream::poll_fn(move |context| receiver.poll_recv(context));
+        Ok(pieces.map(Ok).chain(failure).boxed())
+    }
+
+    async fn remote_diff(
+        &self,
+        peer: &Peer,
+        request: &Request,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let mut channel = self.connect(peer, request).await?;
+        channel.receive::<()>(STALL_TIMEOUT).await?;
+        Ok(stream::try_unfold(channel, next_piece).boxed())
+    }
+}
+
+async fn next_piece(mut channel: Channel) -> io::Result<Option<(Bytes, Channel)>> {
+    let piece = channel.receive_data(WORK_TIMEOUT).await.map_err(io::Error::other)?;
+    Ok(piece.map(|piece| (piece, channel)))
+}
+
+/// Passes git's output to the reader of a diff, and fails once the reader is gone.
+struct PieceWriter(mpsc::Sender<Bytes>);
+
+impl Write for PieceWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = bytes.get(..CHUNK_BYTES).unwrap_or(bytes);
+        match self.0.blocking_send(Bytes::copy_from_slice(piece)) {
+            Ok(()) => Ok(piece.len()),
+            Err(_closed) => Err(ErrorKind::BrokenPipe.into()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! Chooses the machines that a transfer tries, and explains why none of them helped.
+
+use std::collections::BTreeSet;
+
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
+
+use crate::error::RepoError;
+
+/// The reason why a machine that is recorded as asleep or down did not help.
+pub(super) const OFFLINE: &str = "it is offline";
+
+/// Another member that has or takes a repository's commits.
+#[derive(Debug, Clone)]
+pub(super) struct Peer {
+    pub(super) node: NodeId,
+    name: String,
+    /// True unless the log records it as asleep or down.
+    pub(super) is_up: bool,
+    /// True if it runs the repository's tasks, and so gets their sessions.
+    pub(super) is_worker: bool,
+    is_unresponsive: bool,
+}
+
+/// The members to try for a repository.
+#[derive(Debug)]
+pub(super) struct Peers {
+    list: Vec<Peer>,
+    /// True if the log refuses a commit with one copy while another holder is up.
+    pub(super) needs_second_copy: bool,
+}
+
+impl Peers {
+    /// Lists `first` and then the holders, without this node and without former members.
+    pub(super) fn read(
+        state: &impl Read,
+        repo: &str,
+        own: NodeId,
+        first: &[NodeId],
+        unresponsive: &BTreeSet<NodeId>,
+    ) -> Result<Self, Fault> {
+        let row = repos::repository(state, repo)?.unwrap_or_default();
+        let workers = repos::workers(state, repo)?;
+        let (mut seen, mut list) = (BTreeSet::from([own]), Vec::new());
+        for node in first.iter().copied().chain(row.holders.iter().map(|holder| holder.node)) {
+            if seen.insert(node)
+                && let Some(member) = cluster::member(state, node)?
+            {
+                list.push(Peer {
+                    node,
+                    name: member.name,
+                    is_up: conversations::node_state(state, node)? == NodeState::Up,
+                    is_worker: workers.contains(&node),
+                    is_unresponsive: unresponsive.contains(&node),
+                });
+            }
+        }
+        Ok(Self { list, needs_second_copy: row.target.is_some() })
+    }
+
+    /// Returns the machines to fetch from. Offline ones come last: the log may be behind.
+    pub(super) fn all(&self) -> Vec<Peer> {
+        let mut list = self.list.clone();
+        list.sort_by_key(|peer| (!peer.is_up, peer.is_unresponsive));
+        list
+    }
+
+    /// Like [`Self::all`], without the offline machines.
+    pub(super) fn online(&self) -> Vec<Peer> {
+        self.all().into_iter().filter(|peer| peer.is_up).collect()
+    }
+
+    /// Returns the machines to copy to, workers first: they can resume a task at once.
+    pub(super) fn receivers(&self) -> Vec<Peer> {
+        let mut list = self.online();
+        list.sort_by_key(|peer| (peer.is_unresponsive, !peer.is_worker));
+        list
+    }
+}
+
+/// Combines the failures of all machines. A retry may succeed unless all of them are permanent.
+pub(super) fn all_failed(action: &str, failures: &[(&Peer, RepoError)]) -> RepoError {
+    if failures.is_empty() {
+        return RepoError::Unavailable(format!(
+            "{action}: no other machine with this repository is online; see `nexus status`"
+        ));
+    }
+    let reasons = failures.iter().map(|(peer, error)| format!("{}: {error}", peer.name));
+    let text = format!("{action} ({})", reasons.collect::<Vec<_>>().join("; "));
+    if failures.iter().any(|(_, error)| error.is_transient()) {
+        RepoError::Unavailable(text)
+    } else {
+        RepoError::Invalid(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn peer(node: NodeId, is_up: bool, is_worker: bool, is_unresponsive: bool) -> Peer {
+        Peer { node, name: format!("m{node}"), is_up, is_worker, is_unresponsive }
+    }
+
+    #[test]
+    fn copies_go_to_responsive_workers_first_and_never_to_offline_machines() {
+        let list = vec![
+            peer(1, false, true, false),
+            peer(2, true, true, true),
+            peer(3, true, false, false),
+            peer(4, true, true, false),
+        ];
+        let peers = Peers { list, needs_second_copy: true };
+        let nodes = |list: Vec<Peer>| list.iter().map(|peer| peer.node).collect::<Vec<_>>();
+        assert_eq!(nodes(peers.receivers()), [4, 3, 2]);
+        assert_eq!(nodes(peers.all()), [3, 4, 2, 1]);
+    }
+
+    #[test]
+    fn error_names_each_machine_and_is_transient_if_one_may_still_help() {
+        let (one, two) = (peer(1, true, true, false), peer(2, false, true, false));
+        let mut failures = vec![(&one, RepoError::Invalid("it refused".to_owned()))];
+        assert!(!all_failed("cannot fetch", &failures).is_transient());
+        failures.push((&two, RepoError::Unavailable(OFFLINE.to_owned())));
+        let error = all_failed("cannot fetch", &failures);
+        assert_eq!(error.to_string(), "cannot fetch (m1: it refused; m2: it is offline)");
+        assert!(error.is_transient() && all_failed("cannot fetch", &[]).is_transient());
+    }
+}

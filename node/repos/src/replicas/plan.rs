@@ -1,0 +1,107 @@
+//! Reads the refs that a replica should have from the log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nexus_agents::repos::{LoggedRefs, TaskRefs};
+use nexus_domain::command::repos::Stored;
+use nexus_domain::repos::{self, Target};
+use nexus_domain::tasks::{self, Code, Task};
+use nexus_domain::{Fault, NodeId, Read};
+
+/// The tasks whose refs may be out of date. The target branch is always compared.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Scope {
+    pub(super) has_all_tasks: bool,
+    pub(super) tasks: BTreeSet<u64>,
+}
+
+impl Scope {
+    pub(super) fn all() -> Self {
+        Self { has_all_tasks: true, tasks: BTreeSet::new() }
+    }
+
+    pub(super) fn add(&mut self, other: Self) {
+        self.has_all_tasks |= other.has_all_tasks;
+        self.tasks.extend(other.tasks);
+    }
+}
+
+/// The refs in a scope, and the machines that have their commits.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) refs: LoggedRefs,
+    copies: BTreeMap<String, Vec<NodeId>>,
+}
+
+impl Plan {
+    /// Reads the plan of one machine; `None` if the cluster does not have the repository.
+    pub(super) fn read(
+        state: &impl Read,
+        repo: &str,
+        node: NodeId,
+        scope: &Scope,
+    ) -> Result<Option<Self>, Fault> {
+        let Some(row) = repos::repository(state, repo)? else { return Ok(None) };
+        let is_worker = repos::workers(state, repo)?.contains(&node);
+        let mut plan = Self::default();
+        plan.refs.has_all_tasks = scope.has_all_tasks;
+        if let Some(Target { branch, head, .. }) = row.target {
+            plan.copies.insert(head.commit.clone(), head.copies);
+            plan.refs.target = Some((branch, head.commit));
+        }
+        if scope.has_all_tasks {
+            for task in repos::tasks_of(state, repo) {
+                let task = task?;
+                plan.add_task(task.id, code_in(task, repo), is_worker);
+            }
+        } else {
+            for &id in &scope.tasks {
+                let code = tasks::task(state, id)?.and_then(|task| code_in(task, repo));
+                plan.add_task(id, code, is_worker);
+            }
+        }
+        Ok(Some(plan))
+    }
+
+    fn add_task(&mut self, task: u64, code: Option<Code>, is_worker: bool) {
+        let code = code.unwrap_or_default();
+        let refs = task_refs(&code, is_worker);
+        if let Some((session, checkpoint)) = refs.session.as_ref().zip(code.checkpoint.as_ref()) {
+            self.copies.insert(session.clone(), checkpoint.files.copies.clone());
+        }
+        for Stored { commit, copies } in commits_of(&code) {
+            self.copies.entry(commit.clone()).or_default().extend(copies);
+        }
+        self.refs.tasks.insert(task, refs);
+    }
+
+    /// Returns the machines that had any of these commits when their refs moved.
+    pub(super) fn copies_of(&self, commits: &[String]) -> Vec<NodeId> {
+        commits.iter().filter_map(|commit| self.copies.get(commit)).flatten().copied().collect()
+    }
+}
+
+/// Returns a task's code, if it belongs to this repository.
+pub(super) fn code_in(task: Task, repo: &str) -> Option<Code> {
+    task.work?.code.filter(|code| code.repo == repo)
+}
+
+/// Returns a task's refs. Only a worker's replica has the session.
+pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
+    let commit = |stored: &Stored| stored.commit.clone();
+    let checkpoint = code.checkpoint.as_ref();
+    TaskRefs {
+        base: code.base.as_ref().map(commit),
+        checkpoint: checkpoint.map(|checkpoint| commit(&checkpoint.files)),
+        session: checkpoint.filter(|_| is_worker).and_then(|checkpoint| checkpoint.session.clone()),
+        result: code.result.as_ref().map(commit),
+        rescued: code.rescued.iter().map(|(name, stored)| (name.clone(), commit(stored))).collect(),
+    }
+}
+
+/// Returns a task's commits, without its session.
+pub(super) fn commits_of(code: &Code) -> impl Iterator<Item = &Stored> {
+    let checkpoint = code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files);
+    let rescued = code.rescued.iter().map(|(_, stored)| stored);
+    code.base.iter().chain(checkpoint).chain(&code.result).chain(rescued)
+}

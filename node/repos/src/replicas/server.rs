@@ -1,0 +1,136 @@
+//! Answers the streams that other nodes open.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use nexus_agents::repos::{Replica, Wanted};
+use nexus_domain::NodeId;
+use nexus_raft::StreamHandler;
+use nexus_raft::transport::Duplex;
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+
+use super::channel::{BlockingChannel, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
+use super::protocol::{self, Request};
+use super::{Replicas, access};
+use crate::error::RepoError;
+
+/// The time for which a request waits while the limit of transfers or diffs is reached.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The handler for streams. The reference is weak because [`Replicas`] holds the cluster, which
+/// holds this. A cycle would keep the databases open.
+#[derive(Debug)]
+pub(super) struct Server(pub(super) Weak<Replicas>);
+
+impl StreamHandler for Server {
+    fn serve(&self, from: NodeId, stream: Duplex) -> BoxFuture<'static, ()> {
+        let replicas = self.0.upgrade();
+        Box::pin(async move {
+            if let Some(replicas) = replicas
+                && let Err(error) = replicas.answer(from, stream).await
+            {
+                tracing::debug!(from, "a git transfer failed: {error}");
+            }
+        })
+    }
+}
+
+/// A request that may be served now.
+struct Admitted {
+    replica: Replica,
+    work: Work,
+    _permit: OwnedSemaphorePermit,
+    _first_copy: Option<OwnedMutexGuard<()>>,
+}
+
+/// This node's side of a transfer.
+enum Work {
+    Send(Wanted),
+    Receive(Wanted),
+    Diff { base: String, commit: String },
+}
+
+impl Replicas {
+    async fn answer(&self, from: NodeId, stream: Duplex) -> Result<(), RepoError> {
+        let mut channel = Channel::new(stream, Arc::clone(&self.pacer));
+        let admitted = match channel.receive::<Request>(STALL_TIMEOUT).await {
+            Ok(request) => self.admit(from, request).await,
+            Err(error) => Err(error),
+        };
+        match admitted {
+            Ok(Admitted { replica, work, _permit, _first_copy }) => {
+                self.transfer(replica, channel, move |replica, channel| work.run(replica, channel))
+                    .await
+            }
+            Err(error) => {
+                channel.fail(&error).await;
+                Err(error)
+            }
+        }
+    }
+
+    async fn admit(&self, from: NodeId, request: Request) -> Result<Admitted, RepoError> {
+        let is_diff = matches!(request, Request::Diff { .. });
+        let permit = permit(if is_diff { &self.diffs } else { &self.served }).await?;
+        if self.check_access(from, &request).await.is_err() {
+            // The other node may have applied an entry that this one has not.
+            self.context.cluster.read(|_| Ok(())).await?;
+            self.check_access(from, &request).await?;
+        }
+        let (replica, work, first_copy) = match request {
+            Request::Fetch { repo, wanted } => (self.existing(&repo)?, Work::Send(wanted), None),
+            Request::Diff { repo, base, commit } => {
+                (self.existing(&repo)?, Work::Diff { base, commit }, None)
+            }
+            Request::Copy { repo, commits } => {
+                let replica = self.open(&repo).await?;
+                let (wanted, first_copy) = self.wanted(&repo, &replica, &commits).await?;
+                (replica, Work::Receive(wanted), first_copy)
+            }
+        };
+        Ok(Admitted { replica, work, _permit: permit, _first_copy: first_copy })
+    }
+
+    async fn check_access(&self, from: NodeId, request: &Request) -> Result<(), RepoError> {
+        let replica = Replica::existing(&self.folder(request.repo())?);
+        let (cluster, request) = (self.context.cluster.clone(), request.clone());
+        let check = move || access::check(&cluster, replica.as_ref(), from, &request);
+        let checked = self.context.jobs.blocking("git access", check).await;
+        checked.map_err(|error| RepoError::Unavailable(error.to_string()))?
+    }
+
+    fn existing(&self, repo: &str) -> Result<Replica, RepoError> {
+        Replica::existing(&self.folder(repo)?)
+            .ok_or_else(|| RepoError::Unavailable("it has no copy of the repository".to_owned()))
+    }
+}
+
+impl Work {
+    fn run(self, replica: &Replica, channel: &mut BlockingChannel) -> Result<(), RepoError> {
+        match self {
+            Self::Send(mut wanted) => {
+                let missing = replica.missing(&wanted.commits)?;
+                wanted.commits.retain(|commit| !missing.contains(commit));
+                protocol::send_commits(replica, channel, &wanted)
+            }
+            Self::Receive(wanted) => protocol::receive_copy(replica, channel, &wanted),
+            Self::Diff { base, commit } => {
+                if !replica.missing(&[base.clone(), commit.clone()])?.is_empty() {
+                    return Err(RepoError::Unavailable("it does not have the commit".to_owned()));
+                }
+                channel.send(&())?;
+                // A person may be reading the diff in a pager.
+                channel.write_data(WORK_TIMEOUT, |to| replica.write_diff(&base, &commit, to))
+            }
+        }
+    }
+}
+
+/// Waits briefly for one of a limited number of permits.
+pub(super) async fn permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, RepoError> {
+    let permit = tokio::time::timeout(PERMIT_TIMEOUT, Arc::clone(permits).acquire_owned()).await;
+    permit.ok().and_then(Result::ok).ok_or_else(|| {
+        RepoError::Unavailable("too many transfers are running: try again in a moment".to_owned())
+    })
+}

@@ -1,0 +1,234 @@
+//! The job that keeps this machine's replicas up to date with the log.
+//!
+//! Every holder fetches every commit that the log names. So a commit that was stored while no other
+//! holder was up gets its second copy as soon as one returns. After the first pass, the job looks
+//! only at the tasks that events name, and it does nothing while there are no events.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use nexus_agents::repos::Replica;
+use nexus_domain::{Event, repos, tasks};
+use nexus_raft::Hint;
+use nexus_rt::Backoff;
+use tokio::sync::Notify;
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Replicas;
+use super::plan::{Plan, Scope, code_in};
+use crate::error::{RepoError, blocking};
+use crate::log::{repository, wait_for_event};
+
+/// The first delay before a failed pass is repeated.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The longest delay. A machine that returns ends it early.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+/// The time from a change to the maintenance that it may make necessary.
+const MAINTENANCE_DELAY: Duration = Duration::from_secs(10);
+/// The pause after maintenance has failed.
+const MAINTENANCE_RETRY_DELAY: Duration = Duration::from_secs(600);
+
+/// The reason for the next pass.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wake {
+    /// Refs may have moved.
+    Change,
+    /// The commits that were unavailable may be available.
+    Retry,
+}
+
+impl Replicas {
+    /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
+    pub async fn run(&self) {
+        let mut hints = self.context.cluster.hints();
+        let (mut followed, mut followers) = (BTreeSet::new(), FuturesUnordered::new());
+        loop {
+            for repo in self.held() {
+                if followed.insert(repo.clone()) {
+                    followers.push(self.keep_up(repo));
+                }
+            }
+            tokio::select! {
+                () = wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. })) => {}
+                Some(repo) = followers.next() => {
+                    followed.remove(&repo);
+                }
+            }
+        }
+    }
+
+    /// Brings a replica up to date with all writes that were acknowledged before this call; without
+    /// a quorum, with the local state. This machine need not hold the repository.
+    ///
+    /// # Errors
+    /// If the head of the target branch is unavailable. A task's branch whose commit is unavailable
+    /// only stays as it is.
+    pub async fn sync(&self, repo: &str) -> Result<(), RepoError> {
+        self.context.cluster.read(|_| Ok(())).await?;
+        repository(&self.context.cluster, repo)?;
+        self.reconcile(repo, Scope::all()).await.map(drop)
+    }
+
+    fn held(&self) -> Vec<String> {
+        let cluster = &self.context.cluster;
+        let rows = cluster.read_local(|view| repos::all(view)).unwrap_or_default().into_iter();
+        rows.filter(|row| row.holder(cluster.node()).is_some()).map(|row| row.id).collect()
+    }
+
+    /// Follows and maintains a repository until this machine stops holding it; returns its id.
+    async fn keep_up(&self, repo: String) -> String {
+        let changed = Notify::new();
+        tokio::select! {
+            () = self.follow(&repo, &changed) => {}
+            () = self.maintain(&repo, &changed) => {}
+        }
+        repo
+    }
+
+    async fn follow(&self, repo: &str, changed: &Notify) {
+        let mut hints = self.context.cluster.hints();
+        let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
+        let mut scope = Scope::all();
+        // Failed tasks wait here, so that events of other tasks do not repeat their transfers.
+        let mut retry: Option<(Instant, Scope)> = None;
+        let mut is_reported = false;
+        while self.held().iter().any(|held| held == repo) {
+            let outcome = self.reconcile(repo, scope.clone()).await;
+            changed.notify_one();
+            let compared = std::mem::take(&mut scope);
+            if let Some(error) = outcome.unwrap_or_else(Some) {
+                if !std::mem::replace(&mut is_reported, true) {
+                    tracing::warn!(repo, "the replica is behind the log, retrying: {error}");
+                }
+                let first = || (Instant::now() + backoff.next(), Scope::default());
+                retry.get_or_insert_with(first).1.add(compared);
+            } else if retry.is_none() {
+                backoff.reset();
+                is_reported = false;
+            }
+            let due = retry.as_ref().map(|(due, _)| *due);
+            let wake = tokio::select! {
+                wake = self.next_change(repo, &mut hints, &mut scope, due.is_some()) => wake,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Wake::Retry,
+            };
+            if let Some((_, failed)) = retry.take_if(|_| wake == Wake::Retry) {
+                scope.add(failed);
+            }
+        }
+    }
+
+    /// Waits for events that concern a repository, and adds their tasks to the scope.
+    async fn next_change(
+        &self,
+        repo: &str,
+        hints: &mut Receiver<Hint>,
+        scope: &mut Scope,
+        has_failed: bool,
+    ) -> Wake {
+        let mut wake = None;
+        loop {
+            let events = match hints.recv().await {
+                Ok(Hint::Applied { events, .. }) => events,
+                Ok(Hint::Reset) | Err(RecvError::Lagged(_)) => {
+                    *hints = hints.resubscribe();
+                    scope.has_all_tasks = true;
+                    return Wake::Retry;
+                }
+                // The node is stopping, and will cancel this future.
+                Err(RecvError::Closed) => std::future::pending().await,
+            };
+            for event in events.iter() {
+                if has_failed && matches!(event, Event::Members { .. }) {
+                    wake = Some(Wake::Retry);
+                } else if matches!(event, Event::Repo { id } if id == repo) {
+                    wake.get_or_insert(Wake::Change);
+                } else if let Event::Task { id } = event
+                    && self.concerns(*id, repo)
+                {
+                    scope.tasks.insert(*id);
+                    wake.get_or_insert(Wake::Change);
+                }
+            }
+            // One pass covers all the events that arrived during the previous one.
+            if let Some(wake) = wake.filter(|_| hints.is_empty()) {
+                return wake;
+            }
+        }
+    }
+
+    /// Returns whether a task belongs to a repository, or may have before it expired.
+    fn concerns(&self, task: u64, repo: &str) -> bool {
+        let task = self.context.cluster.read_local(|view| tasks::task(view, task));
+        task.ok().flatten().is_none_or(|task| code_in(task, repo).is_some())
+    }
+
+    /// Fetches the commits in a scope, and moves their refs. It fails if the head is unavailable,
+    /// and returns the error for tasks' commits that are.
+    async fn reconcile(&self, repo: &str, scope: Scope) -> Result<Option<RepoError>, RepoError> {
+        let _syncing = self.locks(repo).sync.lock_owned().await;
+        let (cluster, id) = (self.context.cluster.clone(), repo.to_owned());
+        // A repository may have thousands of tasks.
+        let read = move || cluster.read_local(|view| Plan::read(view, &id, cluster.node(), &scope));
+        let plan = self.context.jobs.blocking("repository refs", read).await;
+        let plan = plan.map_err(|error| RepoError::Unavailable(error.to_string()))??;
+        let Some(plan) = plan else { return Ok(None) };
+        let replica = self.open(repo).await?;
+        let missing = self.move_refs(&replica, &plan).await?;
+        if missing.is_empty() {
+            return Ok(None);
+        }
+        // The head travels alone, so that a task's commit cannot make it fail.
+        let logged_head = plan.refs.target.as_ref().map(|(_, head)| head);
+        let (head, others): (Vec<_>, Vec<_>) =
+            missing.into_iter().partition(|commit| Some(commit) == logged_head);
+        let head = self.fetch_planned(repo, &plan, &head).await;
+        let others = self.fetch_planned(repo, &plan, &others).await;
+        self.move_refs(&replica, &plan).await?;
+        head.map(|()| others.err())
+    }
+
+    async fn fetch_planned(
+        &self,
+        repo: &str,
+        plan: &Plan,
+        commits: &[String],
+    ) -> Result<(), RepoError> {
+        if commits.is_empty() {
+            return Ok(());
+        }
+        let peers = self.peers(repo, &plan.copies_of(commits))?.online();
+        self.fetch_from(repo, commits, &peers).await
+    }
+
+    /// Moves the refs whose commits are here, and returns the other commits.
+    async fn move_refs(&self, replica: &Replica, plan: &Plan) -> Result<Vec<String>, RepoError> {
+        let (replica, refs) = (replica.clone(), plan.refs.clone());
+        blocking(&self.context.jobs, move || replica.follow(&refs)).await
+    }
+
+    /// Repacks a replica and collects its garbage after changes, if that is due. Never returns.
+    async fn maintain(&self, repo: &str, changed: &Notify) {
+        loop {
+            changed.notified().await;
+            sleep(MAINTENANCE_DELAY).await;
+            if let Err(error) = self.maintain_now(repo).await {
+                tracing::warn!(repo, "cannot repack the replica: {error}");
+                sleep(MAINTENANCE_RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn maintain_now(&self, repo: &str) -> Result<(), RepoError> {
+        let _only_one = self.maintenance.lock().await;
+        let Some(replica) = Replica::existing(&self.folder(repo)?) else { return Ok(()) };
+        let token = self.context.jobs.token().child_token();
+        let _cancel = token.clone().drop_guard();
+        let workspaces = self.context.data.join(tasks::WORKTREES);
+        let now = self.context.clock.wall_millis() / 1000;
+        blocking(&self.context.jobs, move || replica.until(token).maintain(&workspaces, now)).await
+    }
+}
