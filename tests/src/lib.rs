@@ -12,6 +12,8 @@ pub mod api;
 pub mod browser;
 pub mod call;
 pub mod command;
+#[cfg(target_os = "linux")]
+mod logind;
 pub mod network;
 pub mod process;
 pub mod random;
@@ -23,4 +25,6 @@ pub mod udp_proxy;
 pub mod wait;
 pub mod web;
 
+#[cfg(target_os = "linux")]
+pub use logind::SystemBus;
 pub use skip::skip;

@@ -1,117 +1,19 @@
 //! Sleep with notice: systemd-logind tells the node, which lets the others continue without it.
 #![cfg(target_os = "linux")]
-#![expect(
-    clippy::disallowed_types,
-    reason = "all of this file is a test, and zbus makes a map of interfaces"
-)]
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
-use nexus_rt::Jobs;
 use nexus_tests::call::CallOptions;
 use nexus_tests::network::Network;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
-use nexus_tests::{command, skip, wait};
+use nexus_tests::{SystemBus, command, skip, wait};
 use serde_json::{Value, json};
-use zbus::OwnedFd;
-use zbus::object_server::SignalEmitter;
-
-/// A fake logind that grants delay inhibitors and announces sleep.
-#[derive(Default)]
-struct Logind {
-    /// Our ends of the inhibitors that the node holds.
-    held: Arc<Mutex<Vec<UnixStream>>>,
-}
-
-#[zbus::interface(name = "org.freedesktop.login1.Manager")]
-impl Logind {
-    fn inhibit(&self, what: &str, _who: &str, _why: &str, mode: &str) -> OwnedFd {
-        assert_eq!((what, mode), ("sleep", "delay"));
-        let (ours, theirs) = UnixStream::pair().unwrap();
-        self.held.lock().unwrap().push(ours);
-        std::os::fd::OwnedFd::from(theirs).into()
-    }
-
-    #[zbus(signal)]
-    async fn prepare_for_sleep(emitter: &SignalEmitter<'_>, start: bool) -> zbus::Result<()>;
-}
-
-/// A machine's system bus, with its logind.
-struct Bus {
-    daemon: Child,
-    address: String,
-    connection: zbus::Connection,
-    held: Arc<Mutex<Vec<UnixStream>>>,
-    jobs: Jobs,
-}
-
-impl Drop for Bus {
-    fn drop(&mut self) {
-        self.daemon.kill().ok();
-        self.daemon.wait().ok();
-    }
-}
-
-impl Bus {
-    /// Starts one; `None` where there is no D-Bus.
-    async fn start(folder: &Path) -> Option<Self> {
-        let (socket, config) = (folder.join("bus"), folder.join("bus.conf"));
-        let address = format!("unix:path={}", socket.display());
-        let text = format!(
-            "<busconfig><type>session</type><listen>{address}</listen><policy context=\"default\">\
-             <allow user=\"*\"/><allow own=\"*\"/><allow send_destination=\"*\"/>\
-             <allow receive_sender=\"*\"/></policy></busconfig>"
-        );
-        std::fs::write(&config, text).unwrap();
-        let option = format!("--config-file={}", config.display());
-        let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
-        wait::until(
-            "the bus",
-            TIMEOUT,
-            async || if socket.exists() { Ok(()) } else { Err("none") },
-        )
-        .await;
-        let logind = Logind::default();
-        let held = Arc::clone(&logind.held);
-        let builder = zbus::connection::Builder::address(address.as_str());
-        let builder = builder.name("org.freedesktop.login1");
-        let builder = builder.serve_at("/org/freedesktop/login1", logind);
-        let connection = builder.build().await.unwrap();
-        Some(Self { daemon, address, connection, held, jobs: Jobs::new() })
-    }
-
-    /// Waits until the node holds an inhibitor.
-    async fn wait_for_inhibitor(&self) {
-        wait::until("a node that wants notice", TIMEOUT, async || {
-            if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
-        })
-        .await;
-    }
-
-    async fn say(&self, start: bool) {
-        let emitter = SignalEmitter::new(&self.connection, "/org/freedesktop/login1").unwrap();
-        Logind::prepare_for_sleep(&emitter, start).await.unwrap();
-    }
-
-    /// Announces sleep, and waits until the node releases its inhibitor.
-    async fn suspend(&self) {
-        self.wait_for_inhibitor().await;
-        let mut held = self.held.lock().unwrap().pop().unwrap();
-        self.say(true).await;
-        held.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let closed = self.jobs.blocking("sleep", move || held.read(&mut [0])).await.unwrap();
-        assert_eq!(closed.unwrap(), 0, "the node never lets the machine sleep");
-    }
-}
 
 /// A node on a machine of its own, which has a bus.
-async fn node(name: &str, folder: &Path, inviter: Option<&Node>) -> Option<(Node, Bus)> {
+async fn node(name: &str, folder: &Path, inviter: Option<&Node>) -> Option<(Node, SystemBus)> {
     node_with(name, folder, inviter, Setup::default()).await
 }
 
@@ -120,10 +22,10 @@ async fn node_with(
     folder: &Path,
     inviter: Option<&Node>,
     setup: Setup,
-) -> Option<(Node, Bus)> {
+) -> Option<(Node, SystemBus)> {
     std::fs::create_dir_all(folder).unwrap();
-    let bus = Bus::start(folder).await?;
-    let variables = vec![("DBUS_SYSTEM_BUS_ADDRESS".to_owned(), bus.address.clone())];
+    let bus = SystemBus::start(folder).await?;
+    let variables = vec![bus.variable()];
     let mut node = Node::with(name, Setup { variables, ..setup });
     match inviter {
         Some(inviter) => node.join_via(inviter, &["--voter"]).await,
@@ -174,7 +76,7 @@ async fn either_of_two_machines_can_sleep() {
         say(&stays.0, &format!("round {round}")).await;
         shows(&stays.0, goes.0.name(), "asleep").await;
         goes.0.thaw();
-        goes.1.say(false).await;
+        goes.1.wake_up().await;
         shows(&stays.0, goes.0.name(), "up").await;
         std::mem::swap(&mut goes, &mut stays);
     }
@@ -212,7 +114,7 @@ async fn write_one(node: &Node, words: &str) -> Option<Value> {
 }
 
 /// Returns the leader, and then the other node.
-async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
+async fn leader_first(pair: [&(Node, SystemBus); 2]) -> [&(Node, SystemBus); 2] {
     let [one, two] = pair;
     let leader = wait::until("a machine that decides, and a copy", TIMEOUT, async || {
         let (here, there) = (one.0.status().await, two.0.status().await);
@@ -226,7 +128,7 @@ async fn leader_first(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
 }
 
 /// Suspends each machine with and without notice, and checks whether the other can still write.
-async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
+async fn sleep_and_wake(pair: [&(Node, SystemBus); 2]) {
     for _ in 0..2 {
         let [goes, stays] = leader_first(pair).await;
         goes.1.suspend().await;
@@ -234,7 +136,7 @@ async fn sleep_and_wake(pair: [&(Node, Bus); 2]) {
         let answer = write_one(&stays.0, "with notice").await.unwrap();
         assert!(answer["messageId"].is_u64(), "the other one goes on: {answer}");
         goes.0.thaw();
-        goes.1.say(false).await;
+        goes.1.wake_up().await;
     }
     let [decides, other] = leader_first(pair).await;
     let shown = decides.0.nexus(&["status"]).await.success().stdout;
