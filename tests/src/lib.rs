@@ -4,7 +4,7 @@
 //! [`process`] runs nodes, [`command`] runs commands, [`call`] makes HTTP requests, and [`wait`]
 //! polls for a state. `tests/clients/` holds the scripted model behind the real clients, and the
 //! programs that use the official SDKs. The calls in [`api`] also serve `tests/handlers`, whose
-//! nodes are not processes.
+//! nodes are not processes. [`repos`] starts three machines that run the tasks of a repository.
 #![expect(clippy::indexing_slicing, reason = "JSON without the key gives null, and a test fails")]
 
 pub mod agent;
@@ -17,6 +17,7 @@ mod logind;
 pub mod network;
 pub mod process;
 pub mod random;
+pub mod repos;
 pub mod scripted;
 pub mod sdks;
 mod skip;

@@ -176,6 +176,11 @@ impl Node {
         self.child.as_ref().expect("the node runs").id()
     }
 
+    /// Returns whether the node was started, and was not seen to end.
+    pub fn is_running(&self) -> bool {
+        self.child.is_some()
+    }
+
     /// Returns what `nexus up` has logged since the last start.
     pub fn log(&self) -> String {
         command::read(&self.file("stderr"))

@@ -1,0 +1,108 @@
+#!/bin/sh
+# Imitates Claude Code at work on a task: its output, its session files, and the question that it
+# asks the node before each tool call. tests/src/repos/agent.rs installs it as HOME/bin/claude.
+#
+# The work is the script that the task's title names. It runs in the task's folder, and can use:
+#
+#   $task, $machine   the task's id and the machine's name
+#   $turn             the number of prompts in this session, from 1
+#   $prompt           the prompt, as a line of JSON
+#   $answer           the final answer, which it may set
+#   tool COMMAND...   runs a command as a tool call, after which the node makes a checkpoint
+#   signal NAME       tells the test something
+#   await NAME        blocks until the test sends this signal
+#   usage_limit S     fails with a usage limit that ends in S seconds
+if [ "$1" = --version ]; then
+  echo "2.1.0 (Claude Code)"
+  exit
+fi
+home=$(cd "$(dirname "$0")/.." && pwd)
+machine=${home##*/}
+shared=${home%/*}/agent
+folder=$(pwd -P)
+
+resumed=""
+while [ $# -gt 0 ]; do
+  if [ "$1" = --resume ]; then resumed=$2; fi
+  shift
+done
+
+is_confined=""
+read -r prompt || exit 1
+case "$prompt" in *'"subtype":"initialize"'*)
+  is_confined=yes
+  echo '{"type":"control_response","response":{"subtype":"success","request_id":"policy"}}'
+  read -r prompt || exit 1
+  ;;
+esac
+heading=${prompt#*'"content":"Task '}
+task=${heading%%[!0-9]*}
+title=${heading#*: }
+title=${title%%'\n'*}
+
+session=${resumed:-$(printf '6a1b0000-0000-4000-8000-%06x%06x' "$task" $$)}
+file="$home/.claude/projects/$(echo "$folder" | tr -c 'A-Za-z0-9\n' -)/$session.jsonl"
+# Claude Code looks only among the sessions of its working directory.
+if [ -n "$resumed" ] && [ ! -e "$file" ]; then
+  echo "No conversation found with session ID: $session" >&2
+  exit 1
+fi
+
+# Prints a line of output. $1 has its fields.
+emit() {
+  printf '{%s,"session_id":"%s"}\n' "$1" "$session"
+}
+
+# Appends a line to the session. $1 has its fields.
+remember() {
+  printf '{%s,"sessionId":"%s","cwd":"%s","timestamp":"%s"}\n' \
+    "$1" "$session" "$folder" "$(date -u +%FT%T.000Z)" >>"$file"
+}
+
+tool() {
+  if [ -n "$is_confined" ]; then
+    call="\"subtype\":\"hook_callback\",\"input\":{\"tool_name\":\"Write\",\"cwd\":\"$folder\"}"
+    emit "\"type\":\"control_request\",\"request_id\":\"hook\",\"request\":{$call}"
+    read -r _ || exit 1
+  fi
+  emit '"type":"assistant","message":{"content":[{"type":"tool_use","name":"Write"}]}'
+  "$@" >&2 </dev/null
+  emit '"type":"user","message":{"content":[{"type":"tool_result","content":""}]}'
+}
+
+signal() {
+  : >"$shared/signals/$1"
+}
+
+await() {
+  until [ -e "$shared/signals/$1" ]; do
+    [ -d "$shared" ] || exit 1
+    sleep 0.1
+  done
+}
+
+usage_limit() {
+  limit="\"status\":\"rejected\",\"resetsAt\":$(($(date +%s) + $1))"
+  emit "\"type\":\"rate_limit_event\",\"rate_limit_info\":{$limit}"
+  emit '"type":"assistant","error":"rate_limit","message":{"content":[]}'
+  emit '"type":"result","subtype":"success","is_error":true,"result":"You have hit your limit"'
+  exit 1
+}
+
+mkdir -p "${file%/*}"
+fields=${prompt#?}
+remember "${fields%?}"
+turn=$(grep -c '"type":"user"' "$file")
+printf '{"machine":"%s","session":"%s","turn":%s,"pid":%s,"folder":"%s","input":%s}\n' \
+  "$machine" "$session" "$turn" $$ "$folder" "$prompt" >>"$shared/turns/$task"
+emit '"type":"system","subtype":"init","model":"scripted"'
+
+answer="Done. All tests pass."
+# shellcheck disable=SC1090 # The test writes the script.
+. "$shared/scripts/$title"
+
+words="[{\"type\":\"text\",\"text\":\"$answer\"}]"
+said="\"type\":\"assistant\",\"message\":{\"id\":\"m$$\",\"role\":\"assistant\",\"content\":$words}"
+remember "$said"
+emit "$said"
+emit "\"type\":\"result\",\"subtype\":\"success\",\"is_error\":false,\"result\":\"$answer\""

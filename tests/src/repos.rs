@@ -1,0 +1,221 @@
+//! Three machines that share a git repository and run its tasks, driven through the command line
+//! and plain git.
+//!
+//! [`Team::with_project`] starts all of it. For other agents, networks or projects, change a
+//! [`TeamSetup`] and take the steps one by one. A failing test prints its latest tasks, and the end
+//! of each node's log.
+
+mod agent;
+mod machine;
+mod tasks;
+
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+pub use agent::{ScriptedAgent, Turn};
+pub use machine::{Machine, is_alive, write_file, write_script};
+pub use tasks::Task;
+
+use crate::command;
+use crate::network::Network;
+use crate::process::{Node, Setup, start_voters, wait_upgraded};
+use crate::udp_proxy::UdpProxy;
+
+/// The names of the machines. The first one leads at the start.
+pub const NAMES: [&str; 3] = ["desk", "lap", "mini"];
+/// The name of the repository, and of each clone's folder.
+pub const PROJECT: &str = "shop";
+
+/// The network between the machines.
+#[derive(Debug)]
+pub enum Link {
+    /// Loopback, which cannot be cut.
+    Loopback,
+    /// A proxy, which can be cut without root.
+    Proxy(UdpProxy),
+    /// A namespace for each machine.
+    Namespaces(Network),
+}
+
+impl Link {
+    /// Starts a proxy for the machines.
+    pub fn proxy() -> Self {
+        Self::Proxy(UdpProxy::new(NAMES.len()))
+    }
+
+    fn setup(&mut self, at: usize) -> Setup {
+        match self {
+            Self::Loopback => Setup::default(),
+            Self::Proxy(proxy) => proxy.setup(at),
+            Self::Namespaces(network) => {
+                let host = network.host(host_number(at)).expect("a host can be added");
+                Setup { namespace: Some(host), ..Setup::default() }
+            }
+        }
+    }
+}
+
+fn host_number(at: usize) -> u8 {
+    u8::try_from(at + 1).expect("there are three machines")
+}
+
+/// A team before its start.
+#[derive(Debug)]
+pub struct TeamSetup {
+    /// The setup of each node. A variable that is appended overrides an earlier one.
+    pub nodes: [Setup; 3],
+    agent: ScriptedAgent,
+    link: Link,
+    folder: tempfile::TempDir,
+}
+
+impl TeamSetup {
+    /// Creates a home for each machine, with a git identity and the scripted agent.
+    ///
+    /// # Panics
+    /// When a home cannot be written.
+    pub fn new(mut link: Link) -> Self {
+        let folder = tempfile::Builder::new().prefix("team-").tempdir_in(command::scratch());
+        let folder = folder.expect("a folder can be made");
+        let agent = ScriptedAgent::install(folder.path(), &NAMES);
+        let nodes = std::array::from_fn(|at| {
+            let variables = machine::prepare_home(&folder.path().join(NAMES[at]), NAMES[at]);
+            Setup { variables, ..link.setup(at) }
+        });
+        Self { nodes, agent, link, folder }
+    }
+
+    /// Returns the folder that has a home under the name of each machine.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Starts three voters, and waits for the newest state version.
+    pub async fn start(self) -> Team {
+        let team = self.start_mixed().await;
+        wait_upgraded(&team.machines[0].node).await;
+        team
+    }
+
+    /// Starts three voters, of which some may run an earlier release.
+    pub async fn start_mixed(self) -> Team {
+        let Self { nodes, agent, link, folder } = self;
+        let nodes = std::array::from_fn(|at| Node::with(NAMES[at], nodes[at].clone()));
+        let nodes = Box::pin(start_voters(nodes)).await;
+        let machines = nodes.into_iter().map(|node| Machine::new(node, folder.path())).collect();
+        Team { machines, agent, watched: Mutex::default(), cut_off: None, link, folder }
+    }
+}
+
+/// A running cluster of three machines.
+#[derive(Debug)]
+pub struct Team {
+    /// The machines, in the order of [`NAMES`].
+    pub machines: Vec<Machine>,
+    /// The agent that all machines have.
+    pub agent: ScriptedAgent,
+    /// The tasks that the test has looked at, the latest last.
+    watched: Mutex<Vec<String>>,
+    cut_off: Option<usize>,
+    link: Link,
+    folder: tempfile::TempDir,
+}
+
+impl Team {
+    /// Starts a team on loopback, in which each machine has added a project with these files.
+    /// `arguments` are those of `nexus repo add`.
+    pub async fn with_project(files: &[(&str, &str)], arguments: &[&str]) -> Self {
+        let team = Box::pin(TeamSetup::new(Link::Loopback).start()).await;
+        team.create_project(files).await;
+        team.add_repository(arguments).await;
+        team
+    }
+
+    /// Returns the folder of the homes and of origin.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Returns the bare repository that is the remote `origin` of all clones.
+    pub fn origin(&self) -> PathBuf {
+        self.folder().join("origin.git")
+    }
+
+    /// Creates origin and a clone on each machine. The branch `main` has two commits, which add a
+    /// `README.md` and then these files.
+    pub async fn create_project(&self, files: &[(&str, &str)]) {
+        let (first, origin) = (&self.machines[0], self.origin().display().to_string());
+        first.git_in(first.home(), &["init", "--bare", &origin]).await;
+        first.git_in(first.home(), &["init", PROJECT]).await;
+        first.commit("Start the shop", &[("README.md", "# Shop\n")]).await;
+        first.commit("Add the files", files).await;
+        first.git(&["remote", "add", "origin", &origin]).await;
+        first.git(&["push", "--set-upstream", "origin", "main"]).await;
+        for machine in &self.machines[1..] {
+            machine.git_in(machine.home(), &["clone", &origin, PROJECT]).await;
+        }
+    }
+
+    /// Runs `nexus repo add` on all machines.
+    pub async fn add_repository(&self, arguments: &[&str]) {
+        for machine in &self.machines {
+            machine.add_repository(arguments).await;
+        }
+    }
+
+    /// Returns the position of a machine in [`Self::machines`].
+    ///
+    /// # Panics
+    /// When no machine has that name.
+    pub fn position(name: &str) -> usize {
+        let found = NAMES.iter().position(|known| *known == name);
+        found.unwrap_or_else(|| panic!("there is no machine {name:?}"))
+    }
+
+    /// Returns the first machine that runs and is connected.
+    ///
+    /// # Panics
+    /// When there is none.
+    pub fn available(&self) -> &Machine {
+        self.find_available().expect("a machine is available")
+    }
+
+    fn find_available(&self) -> Option<&Machine> {
+        let mut machines = self.machines.iter().enumerate();
+        let found = machines.find(|(at, machine)| machine.is_awake() && self.cut_off != Some(*at));
+        found.map(|(_, machine)| machine)
+    }
+
+    /// Disconnects one machine from the others, until [`Self::reconnect`].
+    ///
+    /// # Panics
+    /// On loopback.
+    pub fn cut_off(&mut self, at: usize) {
+        self.reconnect();
+        match &self.link {
+            Link::Loopback => panic!("loopback cannot be cut: use another link"),
+            Link::Proxy(proxy) => proxy.isolate(at),
+            Link::Namespaces(network) => network.unplug(host_number(at)),
+        }
+        self.cut_off = Some(at);
+    }
+
+    /// Reconnects the machine that was cut off, if any.
+    pub fn reconnect(&mut self) {
+        let Some(at) = self.cut_off.take() else { return };
+        match &self.link {
+            Link::Loopback => {}
+            Link::Proxy(proxy) => proxy.heal(),
+            Link::Namespaces(network) => network.plug_in(host_number(at)),
+        }
+    }
+}
+
+impl Drop for Team {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.folder.disable_cleanup(true);
+            self.print_state();
+        }
+    }
+}
