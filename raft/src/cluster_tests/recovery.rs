@@ -13,8 +13,8 @@ use tempfile::TempDir;
 
 use super::{Node, TIMEOUT, config, wait_for};
 use crate::{
-    Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start, inspect, recover,
-    restore, summarize_folder, wait_until_closed,
+    ATTACHMENTS_FOLDER, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start,
+    inspect, recover, remove_attachments, restore, summarize_folder, wait_until_closed,
 };
 
 fn destination(folder: &Path) -> RebuildTarget {
@@ -120,6 +120,41 @@ async fn damaged_backup_is_reported() {
         assert!(error.to_string().contains(said), "{} bytes: {error}", bytes.len());
         assert!(!matches!(inspect(folder.path()), Ok(Folder::Member { .. })));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attachments_are_verified_and_can_be_removed() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
+    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
+    fs::write(&objects, [7; 10_000]).unwrap();
+    let mut backup = node.cluster.backup().await.unwrap().value;
+    let plain_bytes = backup.bytes();
+    assert_eq!(cluster::members(&backup.state().unwrap()).unwrap().len(), 1);
+    backup.attach("../shop", fs::File::open(&objects).unwrap()).unwrap_err();
+    backup.attach("shop", fs::File::open(&objects).unwrap()).unwrap();
+    backup.write(fs::File::create(&file).unwrap()).unwrap();
+    let whole = fs::read(&file).unwrap();
+    assert_eq!(u64::try_from(whole.len()).unwrap(), backup.bytes());
+    drop(backup);
+    node.stop().await;
+
+    let mut flipped = whole.clone();
+    flipped[whole.len() - 5_000] ^= 1;
+    let cut = &whole[..whole.len() - 5_000];
+    for (bytes, said) in [(cut, "is truncated in shop"), (&flipped[..], "is damaged in shop")] {
+        fs::write(&file, bytes).unwrap();
+        let error = restored(&file, &tempfile::tempdir().unwrap()).await.unwrap_err();
+        assert!(error.to_string().contains(said), "{error}");
+    }
+    let [with, without] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    fs::write(&file, whole).unwrap();
+    restored(&file, &with).await.unwrap();
+    assert_eq!(fs::read(with.path().join(ATTACHMENTS_FOLDER).join("shop")).unwrap(), [7; 10_000]);
+    assert_eq!(remove_attachments(&file).unwrap(), plain_bytes);
+    assert_eq!(fs::metadata(&file).unwrap().len(), plain_bytes);
+    restored(&file, &without).await.unwrap();
+    assert!(!without.path().join(ATTACHMENTS_FOLDER).exists());
 }
 
 /// After the voter of two machines is lost, the other one has every acknowledged write.

@@ -2,9 +2,13 @@
 //!
 //! A backup holds all user content and no keys. Restoring it creates a new cluster
 //! ([`crate::recovery::rebuild`]).
+//!
+//! Content outside the state, such as git objects, follows the snapshot as *attachments*: a list of
+//! files with their checksums, and then the files. A reader that knows no attachments stops before
+//! them.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Read, Seek as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +24,12 @@ use crate::snapshot::manifest::{self, FileEntry, Manifest};
 use crate::snapshot::{MANIFEST, SnapshotFolder, verify};
 use crate::store::folder::sync_files;
 use crate::store::rocks::{Direct, io_error, scan};
+use crate::wire::{seal, unseal};
 
 /// The block size of a tar archive. Headers and contents fill whole blocks.
 const TAR_BLOCK_BYTES: u64 = 512;
+/// The size of the two empty blocks that end an archive.
+const TAR_END_BYTES: u64 = 2 * TAR_BLOCK_BYTES;
 /// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval between snapshot requests, and between checks of the newest snapshot.
@@ -30,6 +37,10 @@ const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
+/// The name of the list of attachments.
+const ATTACHMENTS: &str = "attachments";
+/// The maximum size of that list, which is enough for thousands of files.
+const ATTACHMENTS_BYTES_MAX: u64 = 1 << 20;
 
 /// A failure to create or read a backup.
 #[derive(Debug, thiserror::Error)]
@@ -82,9 +93,10 @@ pub enum BackupError {
 }
 
 /// A backup that can be written. As long as it exists, its snapshot is kept.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Backup {
     snapshot: SnapshotFolder,
+    attachments: Vec<(FileEntry, File)>,
 }
 
 impl Backup {
@@ -92,11 +104,38 @@ impl Backup {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let manifest = self.snapshot.manifest();
-        let first = u64::try_from(manifest.to_bytes().len()).unwrap_or(u64::MAX);
-        let contents = std::iter::once(first).chain(manifest.files.iter().map(|file| file.bytes));
-        let blocks = contents.map(|bytes| bytes.div_ceil(TAR_BLOCK_BYTES).saturating_add(1));
-        // Two empty blocks end an archive.
-        blocks.fold(2, u64::saturating_add).saturating_mul(TAR_BLOCK_BYTES)
+        let state = state_bytes(length_of(&manifest.to_bytes()), manifest);
+        let list = self.attachment_list().map(|list| length_of(&list));
+        let files = self.attachments.iter().map(|(entry, _)| entry.bytes);
+        let attached = list.into_iter().chain(files).map(entry_bytes);
+        attached.fold(state, u64::saturating_add).saturating_add(TAR_END_BYTES)
+    }
+
+    /// Opens the state that the backup holds. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Fails if the snapshot cannot be read.
+    pub fn state(&self) -> Result<OpenBackup, BackupError> {
+        OpenBackup::open(self.snapshot.path())
+    }
+
+    /// Adds a file, which a restore puts into [`crate::ATTACHMENTS_FOLDER`]. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Fails if the name is not a plain file name, or the file cannot be read.
+    pub fn attach(&mut self, name: &str, mut file: File) -> io::Result<()> {
+        if !manifest::is_plain(name) {
+            return Err(io::Error::other(format!("{name:?} is not a plain file name")));
+        }
+        file.rewind()?;
+        let (bytes, sha256) = manifest::checksum_of(&file)?;
+        self.attachments.push((FileEntry { name: name.to_owned(), bytes, sha256 }, file));
+        Ok(())
+    }
+
+    fn attachment_list(&self) -> Option<Vec<u8>> {
+        let list: Vec<_> = self.attachments.iter().map(|(entry, _)| entry.clone()).collect();
+        (!list.is_empty()).then(|| seal(&list))
     }
 
     /// Writes the backup as a tar archive. Blocks on the disk and the writer.
@@ -107,14 +146,58 @@ impl Backup {
         let manifest = self.snapshot.manifest();
         let mut archive = tar::Builder::new(to);
         let description = manifest.to_bytes();
-        let length = u64::try_from(description.len()).unwrap_or(u64::MAX);
+        let length = length_of(&description);
         archive.append_data(&mut header(length), MANIFEST, description.as_slice())?;
         for FileEntry { name, bytes, .. } in &manifest.files {
             let file = File::open(self.snapshot.path().join(name))?;
             archive.append_data(&mut header(*bytes), name, file.take(*bytes))?;
         }
+        if let Some(list) = self.attachment_list() {
+            archive.append_data(&mut header(length_of(&list)), ATTACHMENTS, list.as_slice())?;
+        }
+        for (FileEntry { name, bytes, .. }, file) in &self.attachments {
+            let mut file: &File = file;
+            file.rewind()?;
+            archive.append_data(&mut header(*bytes), name, file.take(*bytes))?;
+        }
         archive.into_inner()?.flush()
     }
+}
+
+fn length_of(bytes: &[u8]) -> u64 {
+    u64::try_from(bytes.len()).unwrap_or(u64::MAX)
+}
+
+/// Returns the room that a file takes in an archive, with its header.
+fn entry_bytes(bytes: u64) -> u64 {
+    bytes.div_ceil(TAR_BLOCK_BYTES).saturating_add(1).saturating_mul(TAR_BLOCK_BYTES)
+}
+
+/// Returns the position in an archive at which the snapshot ends.
+fn state_bytes(manifest_bytes: u64, manifest: &Manifest) -> u64 {
+    let files = manifest.files.iter().map(|file| entry_bytes(file.bytes));
+    files.fold(entry_bytes(manifest_bytes), u64::saturating_add)
+}
+
+/// Cuts the attachments off a backup file, and returns its new size. The rest stays a valid backup.
+///
+/// # Errors
+/// Fails if the file is not a backup, or cannot be changed.
+pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
+    let unusable = |source| BackupError::Io { path: path.into(), source };
+    let file = File::options().read(true).write(true).open(path).map_err(unusable)?;
+    let total = file.metadata().map_err(unusable)?.len();
+    let mut archive = Archive::new(&file);
+    let entries = archive.entries().map_err(unusable)?;
+    let mut unpacking = Unpacking { path, entries, read: 0, total, progress: &|_, _| {} };
+    let manifest = unpacking.manifest()?;
+    let end = state_bytes(unpacking.read, &manifest);
+    let bytes = end.saturating_add(TAR_END_BYTES);
+    if bytes < total {
+        // Extending the file again fills it with the zeros that end an archive.
+        file.set_len(end).and_then(|()| file.set_len(bytes)).map_err(unusable)?;
+    }
+    Ok(bytes.min(total))
 }
 
 fn header(bytes: u64) -> Header {
@@ -135,7 +218,7 @@ impl Core {
         let Fresh { applied, stale, .. } = self.read(|_view| Ok(())).await?;
         let snapshot = self.snapshot_from(applied).await.ok_or(BackupError::NoSnapshot)?;
         let applied = snapshot.manifest().index();
-        Ok(Fresh { value: Backup { snapshot }, applied, stale })
+        Ok(Fresh { value: Backup { snapshot, attachments: Vec::new() }, applied, stale })
     }
 
     /// Returns a snapshot that reaches at least up to an index, and makes one if there is none.
@@ -161,6 +244,14 @@ impl Core {
 
 /// The state that a backup holds, for reading.
 pub struct OpenBackup(rocksdb::DB);
+
+impl OpenBackup {
+    fn open(folder: &Path) -> Result<Self, BackupError> {
+        let opened = rocksdb::DB::open_for_read_only(&rocksdb::Options::default(), folder, false);
+        let unusable = |error| BackupError::Io { path: folder.into(), source: io_error(error) };
+        opened.map(Self).map_err(unusable)
+    }
+}
 
 impl std::fmt::Debug for OpenBackup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -188,20 +279,19 @@ pub fn open_backup(
     to: &Path,
     progress: &dyn Fn(u64, u64),
 ) -> Result<OpenBackup, BackupError> {
-    unpack(path, to, progress)?;
-    let opened = rocksdb::DB::open_for_read_only(&rocksdb::Options::default(), to, false);
-    let unusable = |error| BackupError::Io { path: to.into(), source: io_error(error) };
-    opened.map(OpenBackup).map_err(unusable)
+    unpack(path, to, None, progress)?;
+    OpenBackup::open(to)
 }
 
-/// Unpacks a backup into a new folder, checks all of it, and makes it durable. `progress` receives
-/// the bytes read and the total.
+/// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
+/// attachments only if they have a folder too. `progress` receives the bytes read and the total.
 ///
 /// # Errors
 /// See [`BackupError`]; the folder then holds whatever was unpacked.
 pub(crate) fn unpack(
     path: &Path,
     to: &Path,
+    attachments_to: Option<&Path>,
     progress: &dyn Fn(u64, u64),
 ) -> Result<Manifest, BackupError> {
     let unusable = |path: &Path| {
@@ -219,11 +309,16 @@ pub(crate) fn unpack(
         unpacking.file(file, to)?;
     }
     sync_files(to).map_err(unusable(to))?;
-    match verify(to, &manifest) {
-        Ok(None) => Ok(manifest),
-        Ok(Some(text)) => Err(BackupError::TooNew { path: path.into(), text }),
-        Err(source) => Err(unusable(path)(source)),
+    if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
+        return Err(BackupError::TooNew { path: path.into(), text });
     }
+    if let Some(folder) = attachments_to {
+        for file in unpacking.attachment_list()? {
+            fs::create_dir_all(folder).map_err(unusable(folder))?;
+            unpacking.file(&file, folder)?;
+        }
+    }
+    Ok(manifest)
 }
 
 /// A backup that is being unpacked.
@@ -249,12 +344,29 @@ impl<R: Read> Unpacking<'_, R> {
         if read.is_err() || u64::try_from(bytes.len()).ok() != Some(length) {
             return Err(self.cut_short(MANIFEST));
         }
+        self.read = length;
         Manifest::from_bytes(&bytes).map_err(|wrong| match wrong {
             manifest::ManifestError::TooNew(text) => {
                 BackupError::TooNew { path: self.path.into(), text }
             }
             manifest::ManifestError::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
         })
+    }
+
+    fn attachment_list(&mut self) -> Result<Vec<FileEntry>, BackupError> {
+        let Some(entry) = self.entries.next() else { return Ok(Vec::new()) };
+        let mut entry = entry.map_err(|_torn| self.cut_short(ATTACHMENTS))?;
+        let length = entry.size();
+        if entry.path_bytes().as_ref() != ATTACHMENTS.as_bytes() || length > ATTACHMENTS_BYTES_MAX {
+            return Err(self.damaged(ATTACHMENTS));
+        }
+        let mut bytes = Vec::new();
+        if entry.read_to_end(&mut bytes).is_err() || length_of(&bytes) != length {
+            return Err(self.cut_short(ATTACHMENTS));
+        }
+        let list = unseal::<Vec<FileEntry>>(&bytes).ok();
+        list.filter(|list| list.iter().all(|file| manifest::is_plain(&file.name)))
+            .ok_or_else(|| self.damaged(ATTACHMENTS))
     }
 
     fn file(&mut self, expected: &FileEntry, to: &Path) -> Result<(), BackupError> {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use nexus_domain::cluster::{self, NewCluster};
+use nexus_domain::repos::{self, Repository};
 use nexus_domain::{NodeId, Overlay, codec, digest};
 use nexus_rt::{Jobs, error_chain};
 use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _};
@@ -34,6 +35,8 @@ use crate::store::rocks::{Direct, cache};
 use crate::store::state::{Generation, StateStore, first_generation};
 use crate::types::{LogEntry, LogId, Membership, StoredMembership, Vote, log_id};
 
+/// The subfolder of [`RebuildTarget::data`] into which a restore unpacks a backup's attachments.
+pub const ATTACHMENTS_FOLDER: &str = "attachments";
 /// The timeout for closing the databases.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -65,6 +68,8 @@ pub struct Rebuilt {
     pub index: u64,
     /// The time of that entry, in milliseconds since 1970.
     pub at_millis: u64,
+    /// The repositories of the new cluster. Their objects are not part of the state.
+    pub repositories: Vec<Repository>,
 }
 
 /// The data recovered from a machine that has lost the other members.
@@ -224,8 +229,9 @@ pub async fn restore(
     progress: impl Fn(u64, u64) + Send + 'static,
 ) -> Result<Rebuilt, RebuildError> {
     let (path, to) = (backup.to_owned(), first_generation(&destination.data));
-    let unpacked =
-        destination.jobs.blocking("unpack backup", move || unpack(&path, &to, &progress));
+    let attachments = destination.data.join(ATTACHMENTS_FOLDER);
+    let work = move || unpack(&path, &to, Some(&attachments), &progress);
+    let unpacked = destination.jobs.blocking("unpack backup", work);
     unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
     let state = StateStore::open(&destination.data, &cache())?;
     rebuild(destination, state, "cluster.restore").await
@@ -347,6 +353,7 @@ async fn rebuild(
             .map_err(|error| unusable(io::Error::other(error)))?;
     let membership = StoredMembership::new(Some(id), alone);
     generation.write(overlay.changes(), id, &membership).map_err(unusable)?;
+    let repositories = repos::all(&*generation).map_err(fault)?;
     drop(generation);
 
     begin_log(data, id).await?;
@@ -363,8 +370,8 @@ async fn rebuild(
     };
     save_member(data, &member)?;
     let members = members.into_iter().map(|member| member.name).collect();
-    let index = applied.index;
-    Ok(Rebuilt { cluster: founding.cluster, before: before.cluster, members, index, at_millis })
+    let (cluster, before, index) = (founding.cluster, before.cluster, applied.index);
+    Ok(Rebuilt { cluster, before, members, index, at_millis, repositories })
 }
 
 /// Makes an empty log that begins after an entry.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::Path;
 
 use minicbor::{Decode, Encode};
@@ -161,7 +161,8 @@ impl Manifest {
     }
 }
 
-fn is_plain(name: &str) -> bool {
+/// Returns whether a name can be joined to a folder without leaving it.
+pub(crate) fn is_plain(name: &str) -> bool {
     !name.is_empty()
         && name.len() <= NAME_BYTES_MAX
         && !name.starts_with('.')
@@ -176,7 +177,14 @@ fn is_plain(name: &str) -> bool {
 /// # Errors
 /// Fails if it cannot be read.
 pub(crate) fn checksum(path: &Path) -> io::Result<(u64, Vec<u8>)> {
-    let mut file = File::open(path)?;
+    checksum_of(File::open(path)?)
+}
+
+/// Like [`checksum`], for the rest of an open file.
+///
+/// # Errors
+/// Fails if it cannot be read.
+pub(crate) fn checksum_of(mut file: impl Read) -> io::Result<(u64, Vec<u8>)> {
     let mut hash = Sha256::new();
     let mut buffer = vec![0_u8; 256 << 10];
     let mut total = 0_u64;
