@@ -5,8 +5,10 @@
 //!
 //! `refs` reads and writes refs, and `log_refs` makes them follow the log. `packs` sends objects,
 //! `incoming` receives them, `checkouts` does both for repositories on this machine, and
-//! `large_files` handles Git LFS. `maintenance` repacks and collects garbage.
+//! `large_files` handles Git LFS. `maintenance` repacks and collects garbage, and `archive` makes
+//! backups.
 
+mod archive;
 mod checkouts;
 mod incoming;
 mod large_files;

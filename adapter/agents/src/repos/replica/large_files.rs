@@ -27,7 +27,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 pub struct LargeFile {
     /// The SHA-256 of its content.
     pub(super) id: String,
-    bytes: u64,
+    pub(super) bytes: u64,
 }
 
 impl LargeFile {

@@ -345,3 +345,41 @@ fn garbage_is_collected_once_no_workspace_can_be_using_it() {
     assert!(!is_kept(6));
     assert!(replica.has(&landed).unwrap() && replica.folder.join(landed_file).exists());
 }
+
+#[test]
+fn archive_has_branches_and_large_files_but_no_sessions() {
+    let fixture = Fixture::new();
+    let (head, large_file) = fixture.commit_large_file(b"content", b"content");
+    fixture.replica.import(&fixture.clone, &head).unwrap();
+    let [expired, checkpoint, session] = ["expired", "checkpoint", "session"]
+        .map(|name| fixture.commit(&fixture.first, &[(name, b"text")]));
+    let mut log = fixture.log(&head, &[(1, expired.as_str())]);
+    log.tasks.insert(2, TaskRefs { session: Some(session.clone()), ..TaskRefs::default() });
+    fixture.replica.follow(&log).unwrap();
+    let (path, absent) = (fixture.root.path().join("archive"), "0123456789".repeat(4));
+    let commits = [checkpoint.clone(), absent.clone()];
+    let left_out = fixture.replica.write_archive(&commits, &mut File::create(&path).unwrap());
+    assert_eq!(left_out.unwrap(), [absent]);
+
+    let other = fixture.second_replica();
+    let whole = fs::read(&path).unwrap();
+    fs::write(&path, &whole[..whole.len() - 1]).unwrap();
+    other.read_archive(&path).unwrap_err();
+    assert!(!other.has(&head).unwrap());
+    fs::write(&path, whole).unwrap();
+    other.read_archive(&path).unwrap();
+    assert_eq!(other.refs().unwrap()["refs/heads/task/1"], expired);
+    assert_eq!(other.missing(&[head, checkpoint, session.clone()]).unwrap(), [session]);
+    assert_eq!(fs::read(other.folder().join(large_file)).unwrap(), b"content");
+}
+
+#[test]
+fn copy_of_a_replica_outlives_the_original() {
+    let fixture = Fixture::new();
+    let folder = fixture.root.path().join("data/copy.git");
+    fixture.replica.copy_to(&folder).unwrap();
+    fs::remove_dir_all(fixture.replica.folder()).unwrap();
+    let copy = Replica::existing(&folder).unwrap();
+    assert_eq!(copy.read_file(&fixture.first, "a.txt", 100).unwrap().unwrap(), b"one\n");
+    assert!(copy.stored_bytes() > 0);
+}
