@@ -30,8 +30,9 @@ use connect::ProofLayer;
 
 /// The default timeout for a response. The node itself gives up on a write after ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for the start of a download: for a backup, the node first takes a snapshot.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
+/// The timeout for the start of a download. For a backup, the node first takes a snapshot and packs
+/// its repositories.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 /// The time for which a call is retried while the node is down, counted from the first failure:
 /// long enough for a killed node to restart, and less than any client's own timeout.
 pub const RETRY_FOR: Duration = Duration::from_secs(10);

@@ -20,6 +20,7 @@
 //! once, with 130.
 
 mod carried_messages;
+mod carried_replicas;
 mod entry;
 #[cfg(feature = "testing")]
 pub(crate) mod in_memory;
@@ -226,10 +227,8 @@ impl App {
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
         let daily = DailyBackups {
-            cluster: node.cluster.clone(),
-            clock: Arc::clone(&clock),
-            jobs: jobs.clone(),
-            data: config.folder.path().to_owned(),
+            context: node.context.clone(),
+            replicas: Arc::clone(&node.agents.repos.replicas),
             keep: config.backups,
         };
         jobs.spawn("wakes", follow_wakes(Arc::clone(&node), clock, jobs.token()));

@@ -56,7 +56,8 @@ pub const PATH_INVITES: &str = "/api/invites";
 pub const PATH_LAN: &str = "/api/lan";
 /// `GET` the [`QuotaView`]. `PUT` a [`QuotaRequest`]; returns the new [`QuotaView`].
 pub const PATH_QUOTA: &str = "/api/quota";
-/// `GET` a backup: a tar archive of all user content. `nexus restore` reads it.
+/// `GET` a backup: a tar archive of all user content. `nexus restore` reads it. With
+/// `stateOnly=true`, it lacks the objects of repositories.
 pub const PATH_BACKUP: &str = "/api/backup";
 /// `POST` without a body; returns [`Done`], and the node stops.
 pub const PATH_STOP: &str = "/api/node/stop";
@@ -73,6 +74,8 @@ pub const HEADER_STALE: &str = "nexus-stale";
 /// The header that says when such a response was last known to be true; see
 /// [`crate::ReadMarks::as_of`].
 pub const HEADER_AS_OF: &str = "nexus-as-of";
+/// The header that says what a backup lacks: texts separated by zero bytes, in Base64.
+pub const HEADER_WARNINGS: &str = "nexus-warnings";
 /// `GET` the metrics in the text format of Prometheus.
 pub const PATH_METRICS: &str = "/metrics";
 

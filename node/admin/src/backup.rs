@@ -5,6 +5,8 @@ use std::io::{self, BufWriter, Write};
 use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
+use nexus_node_repos::Replicas;
+use nexus_node_repos::backups::attach_repositories;
 use nexus_raft::{Backup, BackupError, Fresh};
 use tokio::sync::mpsc;
 
@@ -22,14 +24,24 @@ pub struct BackupStream {
     pub parts: mpsc::Receiver<io::Result<Vec<u8>>>,
     /// The staleness marks: a stale backup may lack acknowledged writes.
     pub marks: ReadMarks,
+    /// A warning for each repository whose commits it lacks.
+    pub warnings: Vec<String>,
 }
 
-/// Takes a snapshot and starts streaming it. Dropping the receiver cancels the stream.
+/// Takes a snapshot and starts streaming it, with the repositories of `replicas` if given. Dropping
+/// the receiver cancels the stream.
 ///
 /// # Errors
 /// If no snapshot can be made.
-pub async fn backup(context: &Context) -> Result<BackupStream, ApiError> {
+pub async fn backup(
+    context: &Context,
+    replicas: Option<&Replicas>,
+) -> Result<BackupStream, ApiError> {
     let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
+    let (backup, warnings) = match replicas {
+        Some(replicas) => Box::pin(attach_repositories(context, replicas, backup)).await?,
+        None => (backup, Vec::new()),
+    };
     let (sender, parts) = mpsc::channel(PARTS_MAX);
     let bytes = backup.bytes();
     let writing = context.jobs.blocking("write backup", move || write(&backup, &sender));
@@ -39,7 +51,7 @@ pub async fn backup(context: &Context) -> Result<BackupStream, ApiError> {
         as_of: stale.map(|stale| time::as_of(stale.as_of, None)),
         ..ReadMarks::default()
     };
-    Ok(BackupStream { bytes, parts, marks })
+    Ok(BackupStream { bytes, parts, marks, warnings })
 }
 
 fn failed(error: BackupError) -> ApiError {

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_node_config::folder::{BACKUPS, backup_name};
-use nexus_raft::{Backup, Cluster, Fresh};
-use nexus_rt::{Clock, Jobs};
+use nexus_node_core::Context;
+use nexus_node_repos::Replicas;
+use nexus_node_repos::backups::{attach_repositories, replica_bytes};
+use nexus_raft::{Backup, Fresh, remove_attachments};
 use tokio_util::sync::CancellationToken;
 
 /// The interval between backups.
@@ -34,14 +36,10 @@ fn parse(name: &str) -> Option<(u64, u64)> {
 /// Makes the daily backups.
 #[derive(Debug)]
 pub struct DailyBackups {
-    /// The log and the state.
-    pub cluster: Cluster,
-    /// The clock.
-    pub clock: Arc<dyn Clock>,
-    /// Runs the blocking writes.
-    pub jobs: Jobs,
-    /// The data folder.
-    pub data: PathBuf,
+    /// The node's handles.
+    pub context: Context,
+    /// The repositories of this machine.
+    pub replicas: Arc<Replicas>,
     /// The number of backups to keep; 0 disables them.
     pub keep: u32,
 }
@@ -56,7 +54,7 @@ impl DailyBackups {
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 if let Err(error) = self.make_if_due().await {
-                    let folder = self.data.join(BACKUPS);
+                    let folder = self.context.data.join(BACKUPS);
                     tracing::warn!("{}: no backup today: {error:#}", folder.display());
                 }
             }
@@ -65,24 +63,46 @@ impl DailyBackups {
     }
 
     async fn make_if_due(&self) -> anyhow::Result<()> {
-        let folder = self.data.join(BACKUPS);
-        let now = self.clock.wall_millis();
+        let folder = self.context.data.join(BACKUPS);
+        let now = self.context.clock.wall_millis();
         let newest = list(&folder)?.pop();
         if newest.as_ref().is_some_and(|saved| !saved.is_old(now)) {
             return Ok(());
         }
-        let Fresh { value: backup, applied, .. } = self.cluster.backup().await?;
+        let Fresh { value: backup, applied, .. } = self.context.cluster.backup().await?;
         if newest.is_some_and(|saved| saved.applied == applied) {
             return Ok(());
         }
+        let (backup, warnings) = self.with_repositories(backup).await?;
         let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
         let write = move || {
             save(&backup, &path)?;
             prune(&folder, keep)
         };
-        self.jobs.blocking("daily backup", write).await??;
+        self.context.jobs.blocking("daily backup", write).await??;
         tracing::info!(applied, "daily backup written");
+        for warning in warnings {
+            tracing::warn!("daily backup: {warning}");
+        }
         Ok(())
+    }
+
+    /// Attaches the repositories if the disk has room for them twice: packed, and in the backup.
+    /// A large repository must neither fill the disk nor prevent a backup of the state.
+    async fn with_repositories(&self, backup: Backup) -> anyhow::Result<(Backup, Vec<String>)> {
+        let data = Arc::clone(&self.context.data);
+        let measure = move || anyhow::Ok((replica_bytes(&data), free_bytes(&data)?));
+        let (bytes, free) = self.context.jobs.blocking("measure replicas", measure).await??;
+        let state = backup.bytes().saturating_add(RESERVE_BYTES);
+        let needed = bytes.saturating_mul(2).saturating_add(state);
+        if free < needed {
+            let warning = format!(
+                "the backup lacks all repositories: the disk has {free} bytes free, and {needed} \
+                 are needed"
+            );
+            return Ok((backup, vec![warning]));
+        }
+        Ok(Box::pin(attach_repositories(&self.context, &self.replicas, backup)).await?)
     }
 }
 
@@ -119,12 +139,16 @@ fn list(folder: &Path) -> io::Result<Vec<BackupFile>> {
     Ok(saved)
 }
 
+fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(folder)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// Writes a backup, which gets its name only once it is complete.
 fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
     let folder = path.parent().unwrap_or_else(|| Path::new("."));
     fs::create_dir_all(folder)?;
-    let disk = rustix::fs::statvfs(folder)?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let free = free_bytes(folder)?;
     let needed = backup.bytes().saturating_add(RESERVE_BYTES);
     anyhow::ensure!(free >= needed, "the disk has {free} bytes free, and {needed} are needed");
     let file = tempfile::NamedTempFile::new_in(folder)?;
@@ -135,12 +159,17 @@ fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Deletes the oldest backups that exceed the count or the size limit.
+/// Deletes the oldest backups that exceed the count or the size limit. Over that limit, older
+/// backups lose their repositories first, since the newest backup has the same history.
 fn prune(folder: &Path, keep: u32) -> anyhow::Result<()> {
+    let saved = list(folder)?;
+    let older = saved.iter().rev().skip(1).map(|saved| saved.bytes);
+    let is_over_limit = older.fold(0, u64::saturating_add) > OLDER_BYTES_MAX;
     let (mut count, mut older_bytes) = (0, 0_u64);
-    for BackupFile { bytes, path, .. } in list(folder)?.into_iter().rev() {
+    for BackupFile { bytes, path, .. } in saved.into_iter().rev() {
         if count > 0 {
-            older_bytes = older_bytes.saturating_add(bytes);
+            let left = is_over_limit.then(|| remove_attachments(&path).ok()).flatten();
+            older_bytes = older_bytes.saturating_add(left.unwrap_or(bytes));
         }
         if count >= keep || older_bytes > OLDER_BYTES_MAX {
             fs::remove_file(path)?;

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use bytesize::ByteSize;
+use data_encoding::BASE64;
 use nexus_adapter::client::Download;
-use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, PATH_BACKUP};
+use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, HEADER_WARNINGS, PATH_BACKUP};
 use nexus_node_config::folder::{BACKUPS, backup_name};
 use nexus_node_format::to_u64;
 use nexus_rt::{Clock as _, SystemClock};
@@ -18,8 +19,8 @@ use crate::{Exit, Failure, LocalArgs, progress};
 
 const AFTER_HELP: &str = "\
 The node keeps running during the backup. The file contains all messages, meetings, projects,
-documents and tasks, but none of the cluster's keys. `nexus restore FILE` creates a new cluster
-from it.
+documents and tasks, and the repositories that were added on this machine, but none of the
+cluster's keys. `nexus restore FILE` creates a new cluster from it.
 
 Each machine also keeps daily backups in backups/ in its data folder (setting \"backups\").";
 
@@ -55,6 +56,18 @@ pub struct BackupResult {
     /// The time up to which stale data is complete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
+    /// A warning for each repository whose commits the backup lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+/// The contents of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contents {
+    /// The cluster's state, and the objects of repositories.
+    All,
+    /// Only the cluster's state.
+    State,
 }
 
 /// Runs the command.
@@ -86,7 +99,7 @@ pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
             format!("{} already exists: choose another name, or add --force", file.display());
         return Err(Failure::Usage(text));
     }
-    let written = fetch(&args.local, &file, out).await?;
+    let written = fetch(&args.local, &file, Contents::All, out).await?;
     if out.is_json() {
         out.value(&written);
     } else if !to_stdout {
@@ -109,11 +122,18 @@ fn data_folder_of(file: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// If the node does not answer, or the file cannot be written.
-pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<BackupResult, Failure> {
+pub async fn fetch(
+    local: &LocalArgs,
+    file: &Path,
+    contents: Contents,
+    out: &mut Out,
+) -> Result<BackupResult, Failure> {
     let (sender, progress_bytes) = watch::channel((0, 0));
     let node = local.node()?;
     let work = async {
-        let download = node.download(PATH_BACKUP).await?;
+        let query = if contents == Contents::State { "?stateOnly=true" } else { "" };
+        let download = node.download(&format!("{PATH_BACKUP}{query}")).await?;
+        let warnings = download.header(HEADER_WARNINGS).map(decode_warnings).unwrap_or_default();
         let header = |name| download.header(name).map(str::to_owned);
         let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
         let bytes = if file == Path::new(STDOUT) {
@@ -121,7 +141,7 @@ pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Back
         } else {
             save(download, file, &sender).await?
         };
-        Ok::<_, Failure>(BackupResult { file: file.to_owned(), bytes, stale, as_of })
+        Ok::<_, Failure>(BackupResult { file: file.to_owned(), bytes, stale, as_of, warnings })
     };
     let written = progress::follow(out, "backup", &progress_bytes, work).await??;
     if written.stale == Some(true) {
@@ -131,7 +151,15 @@ pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Back
              complete up to {as_of}"
         ));
     }
+    for warning in &written.warnings {
+        out.warning(warning);
+    }
     Ok(written)
+}
+
+fn decode_warnings(header: &str) -> Vec<String> {
+    let bytes = BASE64.decode(header.as_bytes()).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect()
 }
 
 /// Writes the file, readable only by its owner. It gets its name only once it is complete.

@@ -6,9 +6,10 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → queue, registry → origins → checks → replicas → log → error, text,
+//! Layers: repos → backups, queue, registry → origins → checks → replicas → log → error, text,
 //! fixture.
 
+pub mod backups;
 mod checks;
 mod error;
 #[cfg(test)]

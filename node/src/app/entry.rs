@@ -28,6 +28,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::carried_messages::carry_over;
+use super::carried_replicas::carry_replicas;
 use super::{port, raft_config};
 
 /// The time to search for the inviting node before printing troubleshooting advice.
@@ -516,6 +517,7 @@ impl Parts<'_> {
         match self.join(code, out).await {
             Ok(cluster) => {
                 carry_over(&cluster, &id, &aside, folder.path(), out).await;
+                carry_replicas(&cluster, &aside, folder.path(), out).await;
                 Ok(Entered { cluster, lock })
             }
             Err(error) => {

@@ -86,7 +86,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         Some(file) => (file.clone(), (None, None)),
         None => {
             let file = scratch.path().join("backup.tar");
-            let fetched = backup::fetch(&args.local, &file, out).await?;
+            let fetched = backup::fetch(&args.local, &file, backup::Contents::State, out).await?;
             (file, (fetched.stale, fetched.as_of))
         }
     };

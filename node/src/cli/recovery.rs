@@ -10,8 +10,9 @@ use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
 use nexus_node_format::time::{self, file_timestamp, local_time};
+use nexus_node_repos::backups::{has_replica, link_replicas, restore_replicas};
 use nexus_raft::{
-    Folder as FolderState, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered,
+    ATTACHMENTS_FOLDER, Folder as FolderState, FolderSummary, RebuildTarget, Rebuilt, Recovered,
 };
 use nexus_rt::{Clock as _, Jobs, SystemClock};
 use serde::Serialize;
@@ -107,10 +108,30 @@ struct NewCluster {
     /// The path of the old folder.
     #[serde(skip_serializing_if = "Option::is_none")]
     kept: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    repositories: Vec<NewRepository>,
+}
+
+/// A repository of the new cluster. It has no machines until `nexus repo add`.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct NewRepository {
+    name: String,
+    /// True if the data folder has a copy of the repository.
+    has_commits: bool,
+}
+
+impl NewRepository {
+    fn all(made: &Rebuilt, data: &Path) -> Vec<Self> {
+        let added = made.repositories.iter().filter(|repo| repo.target.is_some());
+        added
+            .map(|repo| Self { name: repo.name.clone(), has_commits: has_replica(data, &repo.id) })
+            .collect()
+    }
 }
 
 impl NewCluster {
-    fn new(made: &Rebuilt) -> Self {
+    fn new(made: &Rebuilt, data: &Path) -> Self {
         Self {
             cluster: made.cluster.clone(),
             from_cluster: made.before.clone(),
@@ -119,6 +140,7 @@ impl NewCluster {
             complete_until: None,
             unconfirmed: None,
             kept: None,
+            repositories: NewRepository::all(made, data),
         }
     }
 }
@@ -194,10 +216,10 @@ impl LockedFolder {
         out: &mut Out,
         what: &str,
         seen: &watch::Receiver<progress::Bytes>,
-        work: impl Future<Output = Result<T, RebuildError>>,
+        work: impl Future<Output = anyhow::Result<T>>,
     ) -> Result<T, Failure> {
         let made = match progress::follow(out, what, seen, work).await {
-            Ok(made) => made.map_err(|error| anyhow::Error::new(error).into()),
+            Ok(made) => made.map_err(Failure::from),
             Err(interrupted) => Err(interrupted),
         };
         if made.is_err() {
@@ -244,18 +266,25 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     let on_progress = move |done, total| {
         sender.send_replace((done, total));
     };
-    let work = nexus_raft::restore(&staging, &args.file, on_progress);
+    let work = async {
+        let made = Box::pin(nexus_raft::restore(&staging, &args.file, on_progress)).await?;
+        let (data, repositories) = (staging.data.clone(), made.repositories.clone());
+        let unpack = move || restore_replicas(&data.join(ATTACHMENTS_FOLDER), &data, &repositories);
+        staging.jobs.blocking("restore repositories", unpack).await??;
+        anyhow::Ok(made)
+    };
     let made = locked.build(out, "restore", &seen, work).await?;
     locked.adopt(&staging.data, &made.cluster)?;
     locked.clear()?;
     let up = locked.up(&args.target);
     drop(locked.lock);
     if out.is_json() {
-        out.value(&NewCluster::new(&made));
+        out.value(&NewCluster::new(&made, path));
         return Ok(Exit::Done);
     }
     out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
     print_next_steps(out, &up, &made.members);
+    print_repositories(out, &NewRepository::all(&made, path));
     Ok(Exit::Done)
 }
 
@@ -290,7 +319,13 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     }
     let staging = locked.staging()?;
     let (_sender, seen) = watch::channel((0, 0));
-    let work = nexus_raft::recover(&staging, locked.folder.path(), args.drop_tail);
+    let work = async {
+        let old = locked.folder.path();
+        let recovered = Box::pin(nexus_raft::recover(&staging, old, args.drop_tail)).await?;
+        link_replicas(old, &staging.data, &recovered.cluster.repositories)
+            .context("cannot copy the repositories")?;
+        anyhow::Ok(recovered)
+    };
     let recovered = locked.build(out, "recover", &seen, work).await?;
     write_tail(&staging.data.join(TAIL_FILE), &recovered)?;
     // Queued messages are sent in the new cluster.
@@ -305,7 +340,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
             complete_until: recovered.complete_until.map(time::text),
             unconfirmed: Some(recovered.unconfirmed.len()),
             kept: Some(aside),
-            ..NewCluster::new(made)
+            ..NewCluster::new(made, locked.folder.path())
         });
         return Ok(Exit::Done);
     }
@@ -313,6 +348,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     out.line(&format!("The old data folder is kept as {}.", aside.display()));
     let others = made.members.iter().filter(|name| **name != survey.name);
     print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
+    print_repositories(out, &NewRepository::all(made, locked.folder.path()));
     Ok(Exit::Done)
 }
 
@@ -372,6 +408,20 @@ fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
     std::fs::write(path, lines.collect::<String>())
         .with_context(|| format!("cannot write {}", path.display()))?;
     Ok(())
+}
+
+fn print_repositories(out: &mut Out, repositories: &[NewRepository]) {
+    for NewRepository { name, has_commits } in repositories {
+        if *has_commits {
+            out.hint(&format!("then run `nexus repo add` in a clone of {name}, to use it again"));
+        } else {
+            out.warning(&format!(
+                "this machine lacks the commits of repository {name}: let a machine that had it \
+                 join again, and run `nexus repo add` there. To start over from a clone instead, \
+                 run `nexus repo remove {name}` first"
+            ));
+        }
+    }
 }
 
 fn print_next_steps(out: &mut Out, up: &str, others: &[String]) {

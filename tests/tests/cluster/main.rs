@@ -18,6 +18,7 @@ mod packages;
 mod port_takeover;
 mod presence;
 mod recovery;
+mod repo_backups;
 mod roaming;
 mod service;
 mod sleep;

@@ -1,0 +1,94 @@
+//! Backups and recoveries keep the commits that only nexus has.
+
+use std::fs;
+
+use nexus_tests::agent::git;
+use nexus_tests::process::{Node, TIMEOUT, text};
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::merge_queue::{Shop, add, tip};
+
+/// Lands one task, and leaves a second in review. Returns their results.
+async fn land_and_submit(shop: &Shop) -> [String; 2] {
+    let landed = shop.submit("1", "a", "landed").await;
+    shop.approve("1", "done").await;
+    [landed, shop.submit("2", "b", "in review").await]
+}
+
+/// Adds a new clone of origin, which has none of the results, and fetches them from the node.
+async fn assert_has_results(node: &Node, shop: &Shop, [head, result]: &[String; 2]) {
+    fs::remove_dir_all(&shop.clone).unwrap();
+    git(shop.home.path(), &["clone", "origin.git", "shop"]).await;
+    add(node, &shop.clone, &[]).await;
+    git(&shop.clone, &["fetch", "nexus"]).await;
+    assert_eq!(tip(&shop.clone, "nexus/main").await, *head);
+    assert_eq!(tip(&shop.clone, "nexus/task/2").await, *result);
+    let diff = node.nexus(&["task", "show", "2", "--diff"]).await.success();
+    assert!(diff.stdout.contains("+in review"), "{diff:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_brings_back_the_head_and_task_results() {
+    let mut shop = Shop::new(&[]).await;
+    let results = land_and_submit(&shop).await;
+    let mut other = Node::join("lap", &shop.node, &[]).await;
+    let files = ["whole.tar", "partial.tar"].map(|name| shop.home.path().join(name));
+    let [whole, partial] = files.each_ref().map(|file| file.to_str().unwrap());
+    let made = shop.node.nexus(&["backup", whole, "--json"]).await.success().json();
+    assert_eq!(made.get("warnings"), None, "{made}");
+    assert_eq!(made["bytes"].as_u64(), Some(files[0].metadata().unwrap().len()), "{made}");
+    let made = other.nexus(&["backup", partial]).await.success();
+    assert!(
+        made.stderr.contains("lacks the commits of shop: this machine has no copy"),
+        "{made:?}"
+    );
+    shop.node.kill();
+    other.kill();
+
+    let lacking = Node::new("lacking").nexus(&["restore", partial]).await.success();
+    assert!(lacking.stderr.contains("lacks the commits of repository shop"), "{lacking:?}");
+    let mut new = Node::new("new");
+    let restored = new.nexus(&["restore", whole, "--json"]).await.success().json();
+    assert_eq!(restored["repositories"], json!([{"name": "shop", "hasCommits": true}]));
+    new.start(&[]).await;
+    assert_has_results(&new, &shop, &results).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
+    let mut shop = Shop::new(&[]).await;
+    let results = land_and_submit(&shop).await;
+    let mut other = Node::join("lap", &shop.node, &[]).await;
+    let file = shop.home.path().join("partial.tar");
+    other.nexus(&["backup", file.to_str().unwrap()]).await.success();
+    shop.node.kill();
+    other.kill();
+    let mut new = Node::new("new");
+    new.nexus(&["restore", file.to_str().unwrap()]).await.success();
+    new.start(&[]).await;
+    let invite = new.invite(&[]).await;
+    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    shop.node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
+    assert_has_results(&shop.node, &shop, &results).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_keeps_the_machines_repositories() {
+    let mut shop = Shop::new(&[]).await;
+    let mut two = Node::join("two", &shop.node, &["--voter"]).await;
+    let folder = shop.home.path().join("second");
+    git(shop.home.path(), &["clone", "origin.git", "second"]).await;
+    add(&two, &folder, &[]).await;
+    wait::until("a second copy", TIMEOUT, async || {
+        let warnings = shop.node.status().await["warnings"].to_string();
+        if warnings.contains("are stored only on") { Err(warnings) } else { Ok(()) }
+    })
+    .await;
+    let results = land_and_submit(&shop).await;
+    shop.node.kill();
+    two.terminate().await;
+    two.nexus(&["recover", "--yes"]).await.success();
+    two.start(&[]).await;
+    assert_has_results(&two, &shop, &results).await;
+}
