@@ -199,10 +199,11 @@ fn period_start(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
 }
 
 /// All stages of the board.
-const STAGES: [tasks::Stage; 8] = [
+const STAGES: [tasks::Stage; 9] = [
     tasks::Stage::Escalated,
     tasks::Stage::Unconfirmed,
     tasks::Stage::Review,
+    tasks::Stage::Merging,
     tasks::Stage::InProgress,
     tasks::Stage::Ready,
     tasks::Stage::Waiting,

@@ -15,7 +15,8 @@ use crate::error::RepoError;
 /// [`RepoError::Conflict`] if a compare-and-set fails, and [`RepoError::Unavailable`] if there is
 /// no quorum or the outcome is unknown.
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
-    let request = Request { actor: Actor::Node, id: None, command: Command::Repo(command) };
+    let command = Command::Repo(command.truncated());
+    let request = Request { actor: Actor::Node, id: None, command };
     cluster.propose(request).await?;
     Ok(())
 }

@@ -140,6 +140,8 @@ fn label(action: &str) -> &str {
         "project.sync" => "Project saved",
         "project.update" => "Project updated",
         "room.gates" => "Loop protection changed",
+        "repo.add" => "Repository added",
+        "repo.remove" => "Repository removed",
         "run.begin" => "Run started",
         "run.end" => "Run ended",
         "session.move" => "Session moved",

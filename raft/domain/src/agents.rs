@@ -19,6 +19,7 @@ pub(crate) use crate::agents::approvals::{close_all, expire};
 pub use crate::agents::permissions::{
     Grant, access_levels, grants, level, level_at, permanent_grants,
 };
+pub(crate) use crate::agents::session_owners::follow_task;
 pub use crate::agents::session_owners::{SessionOwner, session_owner};
 pub(crate) use crate::agents::temporary::expire_grant;
 #[cfg(feature = "testing")]

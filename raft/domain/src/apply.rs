@@ -34,7 +34,7 @@ use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
     agents, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
-    reminders, revisions, rooms, system, tasks,
+    reminders, repos, revisions, rooms, system, tasks,
 };
 
 /// Applies one entry to the state.
@@ -208,6 +208,7 @@ fn run_command(
         Command::Reminder(command) => reminders::run(context, command),
         Command::Principle(command) => principles::run(context, command),
         Command::Bus(command) => bus::run(context, command),
+        Command::Repo(command) => repos::run(context, command),
     };
     match done {
         Ok(reply) => {

@@ -368,6 +368,10 @@ fn describe(
         tables::MEMBERS.put(context.state, context.node, &member)?;
         context.events.push(Event::Members { node: context.node });
     }
+    if member.name != before.name && context.version >= crate::VERSION_REPOSITORIES {
+        // A task may wait for a machine with this name.
+        crate::tasks::schedule_assignment(context)?;
+    }
     Ok(Reply::Named { name: member.name })
 }
 

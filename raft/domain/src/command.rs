@@ -18,6 +18,7 @@ pub mod presence;
 pub mod principles;
 pub mod projects;
 pub mod reminders;
+pub mod repos;
 pub mod revisions;
 pub mod rooms;
 mod system;
@@ -40,6 +41,7 @@ pub use crate::command::meetings::MeetingCommand;
 pub use crate::command::principles::PrincipleCommand;
 pub use crate::command::projects::ProjectCommand;
 pub use crate::command::reminders::ReminderCommand;
+pub use crate::command::repos::RepoCommand;
 pub use crate::command::revisions::Revise;
 pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
@@ -99,6 +101,9 @@ pub enum Command {
     /// Agents of 0xAgent.
     #[n(16)]
     Bus(#[n(0)] BusCommand),
+    /// Replicated repositories, and the commits of their tasks.
+    #[n(17)]
+    Repo(#[n(0)] RepoCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -125,6 +130,7 @@ impl Command {
             Self::Revise(command) => command.origin(),
             Self::Agents(command) => command.origin(),
             Self::Board(command) => command.origin(),
+            Self::Repo(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
             | Self::Task(_)
@@ -169,7 +175,8 @@ impl Command {
             | Self::Decision(_)
             | Self::Reminder(_)
             | Self::Principle(_)
-            | Self::Bus(_) => Cow::Borrowed(self),
+            | Self::Bus(_)
+            | Self::Repo(_) => Cow::Borrowed(self),
         }
     }
 
@@ -181,7 +188,10 @@ impl Command {
                 crate::VERSION_TEMPORARY_GRANTS
             }
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
-            Self::Board(BoardCommand::Edit { .. } | BoardCommand::Comment { .. }) => {
+            Self::Board(command) if command.needs_repositories_version() => {
+                crate::VERSION_REPOSITORIES
+            }
+            Self::Repo(_) | Self::System(SystemCommand::Fire { kind: DueKind::Failover, .. }) => {
                 crate::VERSION_REPOSITORIES
             }
             Self::Room(_)
@@ -232,6 +242,7 @@ impl Command {
             Self::Reminder(command) => command.kind(),
             Self::Principle(command) => command.kind(),
             Self::Bus(command) => command.kind(),
+            Self::Repo(command) => command.kind(),
         }
     }
 }

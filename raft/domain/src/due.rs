@@ -112,6 +112,7 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::AssignTasks => 18,
         DueKind::Decision => 19,
         DueKind::Alarm => 20,
+        DueKind::Failover => 21,
     }
 }
 
@@ -139,6 +140,7 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         18 => Some(DueKind::AssignTasks),
         19 => Some(DueKind::Decision),
         20 => Some(DueKind::Alarm),
+        21 => Some(DueKind::Failover),
         _ => None,
     }
 }

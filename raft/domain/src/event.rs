@@ -66,4 +66,9 @@ pub enum Event {
     },
     /// Gates, decisions, reminders, principles, or the configuration of worker machines changed.
     Team,
+    /// A repository's head, settings, merge queue or holders changed, or it was removed.
+    Repo {
+        /// The repository's id.
+        id: String,
+    },
 }

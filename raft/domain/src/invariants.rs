@@ -9,6 +9,7 @@ mod board;
 mod inboxes;
 mod meetings;
 mod projects;
+mod repos;
 mod tasks;
 mod team;
 
@@ -45,6 +46,7 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     meetings::check(state, &mut found)?;
     tasks::check(state, &mut found)?;
     board::check(state, &mut found)?;
+    repos::check(state, &mut found)?;
     team::check(state, &mut found)?;
     inboxes::check(state, &mut found)?;
     agents::check(state, &mut found)?;

@@ -25,7 +25,7 @@
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
 //!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
-//!    agents of 0xAgent take part in them.
+//!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -101,6 +101,7 @@ pub mod projects;
 pub mod rejection;
 pub mod reminders;
 pub mod reply;
+pub mod repos;
 pub mod requests;
 mod revisions;
 pub mod rooms;

@@ -5,6 +5,7 @@
 //! `assertions` checks the relations between them.
 
 mod assertions;
+pub mod repos;
 pub mod team;
 
 /// One hour of ticks.

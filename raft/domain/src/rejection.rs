@@ -214,7 +214,7 @@ pub enum EntityKind {
     /// A document.
     #[n(11)]
     Document,
-    /// A decision, by its number. State version 5, as are those below.
+    /// A decision, by its number. State version 5, as are the next five.
     #[n(12)]
     Decision,
     /// A reminder that is still to come, by its number.
@@ -232,6 +232,9 @@ pub enum EntityKind {
     /// A task of the board on which another is to depend, by its number.
     #[n(17)]
     Dependency,
+    /// A repository, by its id. State version 9.
+    #[n(18)]
+    Repository,
 }
 
 impl fmt::Display for EntityKind {
@@ -255,6 +258,7 @@ impl fmt::Display for EntityKind {
             Self::Owner => "owner",
             Self::Approver => "approver",
             Self::Dependency => "dependency",
+            Self::Repository => "repository",
         })
     }
 }

@@ -226,5 +226,6 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Comma
         DueKind::AssignTasks => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::fire(context),
+        DueKind::Failover => tasks::fail_over(context),
     }
 }

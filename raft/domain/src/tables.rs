@@ -34,6 +34,7 @@ use crate::notices::{Notice, NoticeWindow};
 use crate::principles::Lesson;
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::reminders::Reminder;
+use crate::repos::Repository;
 use crate::requests::{Record, Watermark};
 use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
@@ -242,6 +243,11 @@ pub(crate) const BUS_AGENTS: Table<String, Agent> = Table::new(0x78);
 pub(crate) const BROADCASTS: Table<(u64, u64, String), String> = Table::new(0x79);
 /// The keys of those broadcasts, in a ring buffer.
 pub(crate) const BROADCAST_ORDER: Table<u64, (u64, u64, String)> = Table::new(0x7a);
+
+/// Repositories by id.
+pub(crate) const REPOS: Table<String, Repository> = Table::new(0x7b);
+/// The tasks that were assigned in each repository: its id, the group of the task, the task.
+pub(crate) const REPO_TASKS: Table<(String, u8, u64), ()> = Table::new(0x7c);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

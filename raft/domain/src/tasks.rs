@@ -1,7 +1,7 @@
 //! Tasks: work that people and conversations give each other.
 //!
 //! ```text
-//! unconfirmed → waiting → ready → in progress ⇄ review → done
+//! unconfirmed → waiting → ready → in progress ⇄ review → (merging →) done
 //!                           ↑──────────┘ └→ escalated: a person assigns or cancels it
 //! ```
 //!
@@ -22,22 +22,32 @@
 //! through `card`, from `plans`, `transitions`, `edits`, `review`, `leases`, `scheduler`,
 //! `migration` and `promises`. `notifications` sends their messages, and `workers` has the worker
 //! machines.
+//!
+//! A task of a repository also has commits, in `code`. `reports` applies what its worker reports,
+//! `failover` moves it when that machine is away, and `queue` lands it. `machines` chooses a worker
+//! for any task, and `waiting` explains why there is none.
 
 mod card;
+mod code;
 mod commands;
 mod edits;
 mod evidence;
 mod expiry;
+mod failover;
 mod leases;
+mod machines;
 mod migration;
 mod notifications;
 mod plans;
 mod promises;
+mod queue;
+mod reports;
 mod review;
 mod rows;
 mod scheduler;
 mod stages;
 mod transitions;
+mod waiting;
 mod workers;
 
 use alloc::string::String;
@@ -55,22 +65,32 @@ use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
+pub use crate::tasks::code::{Code, last_check, overlaps};
+pub(crate) use crate::tasks::code::{keep_rescued, push_result};
 pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, run};
 pub use crate::tasks::edits::comments_for_owner;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::failover::stranded;
+pub(crate) use crate::tasks::failover::{fail_over, schedule_failover};
 pub(crate) use crate::tasks::migration::follow_session;
 pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
+pub(crate) use crate::tasks::plans::project_name;
 pub(crate) use crate::tasks::promises::fire_promise_alarm;
+pub(crate) use crate::tasks::reports::report;
 pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
 pub use crate::tasks::stages::{Action, Stage};
-pub(crate) use crate::tasks::workers::forget_member;
+pub use crate::tasks::waiting::{Waiting, waiting_for};
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
+pub(crate) use crate::tasks::workers::{
+    forget_member, pause, replace_offer, set_other_agents, unpause, withdraw_offer_in,
+};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -7,6 +7,7 @@
 //! to the arm that returns `None`.
 
 mod legacy;
+mod repos;
 mod rooms;
 mod tasks;
 
@@ -14,6 +15,7 @@ use alloc::string::String;
 
 use crate::VERSION_REPOSITORIES;
 use crate::wording::legacy::Legacy;
+pub(crate) use crate::wording::repos::{Absence, RepoText};
 pub(crate) use crate::wording::rooms::{ApproverChange, Named, Refusal, RoomText, VoteText};
 pub(crate) use crate::wording::tasks::{
     Approval, Brief, Reason, TaskNews, TaskNotification, comment_list,

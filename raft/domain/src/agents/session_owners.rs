@@ -98,6 +98,19 @@ pub(super) fn move_session(
     Ok(Reply::Done)
 }
 
+/// Gives a moved session to the machine that resumes its task, which would otherwise refuse it.
+pub(crate) fn follow_task(
+    context: &mut Context<'_, impl Store>,
+    (agent, session): (&str, &str),
+    to: NodeId,
+) -> Result<(), Fault> {
+    let known = tables::SESSION_OWNERS.get(context.state, (agent, session))?;
+    let Some(known) = known.filter(|known| known.node != to) else { return Ok(()) };
+    context.events.extend([known.node, to].map(|node| Event::Agents { node }));
+    let owner = SessionOwner { node: to, at: context.now.at, ..known };
+    tables::SESSION_OWNERS.put(context.state, (agent, session), &owner)
+}
+
 /// Evicts the session that was moved longest ago, if there are too many.
 fn make_room(state: &mut impl Store) -> Result<(), Fault> {
     let all = tables::SESSION_OWNERS.all();

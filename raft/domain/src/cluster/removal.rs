@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::{agents, conversations, events, requests, tables, tasks};
+use crate::{agents, conversations, events, repos, requests, tables, tasks};
 
 pub(super) fn remove(
     context: &mut Context<'_, impl Store>,
@@ -49,6 +49,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
     requests::retire(context.state, node)?;
     conversations::nodes::forget_node(context, node)?;
     agents::forget_member(context, node)?;
+    repos::forget_member(context, node)?;
     tasks::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;

@@ -48,6 +48,31 @@ pub struct Plan {
     /// The task's metadata.
     #[n(11)]
     pub metadata: Option<Metadata>,
+    /// The agent, model and machine that have to do the work. State version 9.
+    #[n(12)]
+    pub placement: Option<Placement>,
+}
+
+/// The requirements for the agent that is started for a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Placement {
+    /// The coding agent. If absent, the machine starts that of its offer.
+    #[n(0)]
+    pub agent: Option<String>,
+    /// The model, as the agent names it.
+    #[n(1)]
+    pub model: Option<String>,
+    /// The name of the machine.
+    #[n(2)]
+    pub machine: Option<String>,
+}
+
+impl Placement {
+    /// Returns whether the placement requires nothing.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// A change to a task. An absent field keeps its value.
@@ -226,6 +251,19 @@ pub struct Offer {
     /// True if the agents run commands without asking for approval.
     #[n(4)]
     pub skips_approvals: bool,
+    /// The id of the repository, if `repo add` made the offer. State version 9.
+    #[n(5)]
+    pub repo: Option<String>,
+    /// The other coding agents that a task may name. State version 9.
+    #[n(6)]
+    pub other_agents: Option<Vec<String>>,
+}
+
+impl Offer {
+    /// Returns all agents that the machine can start, the default one first.
+    pub fn agents(&self) -> impl Iterator<Item = &str> {
+        [&self.agent].into_iter().chain(self.other_agents.iter().flatten()).map(String::as_str)
+    }
 }
 
 /// Commands of the board.
@@ -314,6 +352,19 @@ impl BoardCommand {
             | Self::Edit { .. }
             | Self::Comment { .. } => Origin::Caller,
             Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
+        }
+    }
+
+    /// Returns whether the command needs state version 9.
+    pub(super) fn needs_repositories_version(&self) -> bool {
+        match self {
+            Self::Create(plan) => plan.placement.is_some(),
+            Self::Offer(offer) => offer.repo.is_some() || offer.other_agents.is_some(),
+            Self::Edit { .. } | Self::Comment { .. } => true,
+            Self::Move { .. }
+            | Self::Observe { .. }
+            | Self::SetTokenLimit(_)
+            | Self::SetOverBudget(_) => false,
         }
     }
 

@@ -115,7 +115,7 @@ pub enum DueKind {
     /// An approval expires after a day. State version 4.
     #[n(17)]
     Approval,
-    /// Assigns the tasks that are ready. State version 5, as are those below.
+    /// Assigns the tasks that are ready. State version 5, as are the next two.
     #[n(18)]
     AssignTasks,
     /// A decision's phase ends.
@@ -124,6 +124,9 @@ pub enum DueKind {
     /// An alarm is due at a wall-clock time.
     #[n(20)]
     Alarm,
+    /// Takes the tasks and merges of repositories from machines that are away. State version 9.
+    #[n(21)]
+    Failover,
 }
 
 impl SystemCommand {

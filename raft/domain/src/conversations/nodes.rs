@@ -182,7 +182,7 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
         NodeState::Asleep => {}
     }
     context.events.push(Event::Members { node });
-    Ok(())
+    tasks::schedule_failover(context)
 }
 
 /// Deletes a removed node's record. It will not return, so it counts as having always been up.

@@ -30,6 +30,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         tables::IN_PROGRESS.all(),
         tables::DEPENDENTS.all(),
         tables::STEPS.all(),
+        tables::REPO_TASKS.all(),
     ] {
         for row in state.scan(range, Direction::Forward) {
             let (key, _) = row?;
@@ -60,13 +61,14 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         Stage::Review => {
             is_timed == work.reviewer.as_ref().is_some_and(|id| !people::is_person(id))
         }
+        Stage::Merging => is_timed == work.code.as_ref().is_some_and(|code| code.merger.is_some()),
         Stage::Escalated => work.attention_reason.is_some() && !is_timed,
         Stage::Waiting | Stage::Done | Stage::Cancelled => !is_timed,
         Stage::Failed => false,
     };
     let promise_ends = work.promise.as_ref().is_none_or(|promise| match promise.status {
         PromiseStatus::Asked | PromiseStatus::Confirmed => {
-            !is_finished && (promise.alarm_at.is_some() || work.stage == Stage::Review)
+            !is_finished && (promise.alarm_at.is_some() || work.stage.is_submitted())
         }
         PromiseStatus::Broken => promise.reminders_sent <= team::PROMISE_REMINDERS_MAX,
         PromiseStatus::Kept | PromiseStatus::Void => promise.alarm_at.is_none(),

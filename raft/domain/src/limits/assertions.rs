@@ -82,6 +82,9 @@ const _: () = assert!(
 const _: () = {
     let (notification, card, dependent) = (10, 14, 7);
     assert!(team::ASSIGNED_MAX * (card + 2 * notification) + 12 <= FIRE_ROWS_MAX);
+    // A repository's task that a machine resumes also changes its row in the repository's index,
+    // its session's owner and a counter, but notifies no owner. The same holds for a failover.
+    assert!(team::ASSIGNED_MAX * (card + 3 + notification) + 12 <= FIRE_ROWS_MAX);
     assert!(team::ALERTED_MAX * notification + 12 <= FIRE_ROWS_MAX);
     assert!(
         team::DEPENDENTS_MAX * dependent + team::ALERTED_MAX * notification + 60
@@ -104,4 +107,18 @@ const _: () = assert!(
         + team::NOTE_CHARS_MAX * 4
         + 2_048
         <= ENTRY_BYTES_MAX
+);
+// Without its diff, the largest submission fits an entry: its files, four bytes for each character
+// of its summary, output and check, and its copies. So do the notes about a workspace.
+const _: () = assert!(
+    team::FILES_MAX * (team::LINE_CHARS_MAX + 3)
+        + (team::NOTE_CHARS_MAX + 2 * team::OUTPUT_CHARS_MAX + repos::COMMAND_CHARS_MAX) * 4
+        + MEMBERS_MAX * 9
+        + 1_024
+        <= repos::SUBMISSION_BYTES_MAX
+);
+const _: () = assert!(repos::NOTES_MAX * team::NOTE_CHARS_MAX * 4 + 4_096 <= ENTRY_BYTES_MAX);
+// A removal also changes the row of each repository.
+const _: () = assert!(
+    APPROVALS_MAX * 2 + MEMBERS_MAX * 4 + INVITES_MAX + repos::REPOS_MAX + 60 <= COMMAND_ROWS_MAX
 );

@@ -1,13 +1,17 @@
-//! A task that a command is changing. Saving it updates its indexes, its timer, its promise and its
-//! dependent tasks, whatever the change was.
+//! A task that a command is changing. Saving it updates its indexes, its timer, its promise, its
+//! merge queue and its dependent tasks, whatever the change was.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::workers::is_machine_over_budget;
-use super::{Action, Stage, Step, StepKind, Work, dependents, notifications, promises, scheduler};
+use super::{
+    Action, Stage, Step, StepKind, Work, code, dependents, notifications, promises, queue,
+    scheduler,
+};
 use crate::command::board::Evidence;
+use crate::command::repos::Check;
 use crate::context::{CommandError, Context};
 use crate::conversations::caller_row;
 use crate::event::Event;
@@ -16,7 +20,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
-use crate::{chat, people, tables, tally};
+use crate::{VERSION_REPOSITORIES, chat, people, repos, tables, tally};
 
 /// A task with criteria.
 pub(super) struct Card {
@@ -79,17 +83,26 @@ impl Card {
         text: &str,
         evidence: Option<&Evidence>,
     ) -> Result<(), Fault> {
-        let (by, evidence) = (self.by.clone(), evidence.cloned());
-        let step = Step {
-            at: context.now.at,
-            by,
-            kind,
-            text: text.into(),
-            evidence,
-            file: None,
-            line: None,
-        };
+        let step = Step { evidence: evidence.cloned(), ..self.step(context.now.at, kind, text) };
         self.push_step(context.state, &step)
+    }
+
+    /// Adds a step for which nexus may have run a check.
+    pub(super) fn add_check_step(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+        kind: StepKind,
+        text: &str,
+        check: Option<&Check>,
+    ) -> Result<(), Fault> {
+        let step = Step { check: check.cloned(), ..self.step(context.now.at, kind, text) };
+        self.push_step(context.state, &step)
+    }
+
+    /// Returns a step of the caller that has only a text.
+    pub(super) fn step(&self, at: u64, kind: StepKind, text: &str) -> Step {
+        let (by, text) = (self.by.clone(), text.into());
+        Step { at, by, kind, text, evidence: None, file: None, line: None, check: None }
     }
 
     /// Appends a step to the history, and deletes the oldest one if there are too many.
@@ -110,11 +123,15 @@ impl Card {
         }
         (work.stage, work.until_tick, work.is_deadline_extended) = (stage, None, false);
         (work.reviewer, work.attention_reason, work.reason) = (None, None, None);
+        if let Some(code) = &mut work.code {
+            (code.merger, code.approval, code.blocked) = (None, None, None);
+            code.is_handed_over = false;
+        }
     }
 
     /// Sets the task's deadline to one lease from now.
     pub(super) fn set_deadline(&mut self, tick: u64) {
-        self.work.until_tick = Some(tick.saturating_add(self.work.lease_ticks));
+        self.work.until_tick = Some(tick.saturating_add(self.work.lease()));
     }
 
     /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
@@ -139,6 +156,7 @@ impl Card {
         to: &str,
     ) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
+        code::bind_by_project(context.state, &mut self.work)?;
         let name = people::name_of(context.state, to)?;
         self.add_step(context, StepKind::Assigned, &format!("to {name}"), None)?;
         self.begin(context)
@@ -156,6 +174,14 @@ impl Card {
                 }
                 Some(_) => self.work.stage = Stage::Waiting,
             }
+        }
+        if self.work.stage == Stage::Ready
+            && context.version >= VERSION_REPOSITORIES
+            && let Some(project) = code::inherited_project(context.state, &self.work)?
+        {
+            self.work.project = project;
+            // The task may have been ready before, for other machines.
+            scheduler::schedule_assignment_from(context, self.task.id)?;
         }
         if self.work.stage == Stage::Ready && !self.work.former.is_empty() {
             self.set_deadline(context.now.tick);
@@ -222,7 +248,12 @@ impl Card {
         context: &mut Context<'_, impl Store>,
     ) -> Result<Reply, CommandError> {
         promises::settle(context, &mut self)?;
+        code::forget_old_session(&mut self);
+        let next_to_merge = queue::update(context, &mut self)?;
         self.write(context)?;
+        if let Some(next) = next_to_merge {
+            queue::advance(context, next)?;
+        }
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
             self.enqueue_dependents(context)?;
         }
@@ -298,6 +329,11 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     );
     keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
+    if let Some(code) = &work.code {
+        let is_active = !code.is_offered && !work.stage.status().is_finished();
+        let group = if is_active { repos::ACTIVE_TASKS } else { repos::OTHER_TASKS };
+        keys.push(tables::REPO_TASKS.key((code.repo.as_str(), group, task.id)));
+    }
     keys
 }
 

@@ -127,6 +127,7 @@ pub(super) fn comment(
         evidence: None,
         file: comment.file.clone(),
         line: comment.line,
+        check: None,
     };
     card.push_step(context.state, &step)?;
     notifications::notify_commented(context, &card, &step)?;

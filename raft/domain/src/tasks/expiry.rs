@@ -4,15 +4,13 @@ use alloc::string::ToString;
 
 use super::commands::next_updated_at;
 use super::{Stage, Task, card, leases, number, task};
-use crate::chat;
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
-use crate::limits;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::tables;
+use crate::{chat, limits, repos, tables};
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
 /// its deletion.
@@ -100,5 +98,6 @@ fn forget(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Faul
     totals.count = totals.count.saturating_sub(1);
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
     context.events.push(Event::Task { id: task.id });
-    Ok(())
+    let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+    code.map_or(Ok(()), |code| repos::release_unused(context, &code.repo))
 }

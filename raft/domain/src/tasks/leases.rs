@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Action, Stage, StepKind, Work, notifications, review};
+use super::{Action, Stage, StepKind, Work, notifications, queue, review};
 use crate::command::board::Observation;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
@@ -30,7 +30,7 @@ pub(super) fn check_epoch(card: &Card, epoch: u64) -> Result<(), Rejection> {
 pub(super) fn renew(card: &mut Card, tick: u64) {
     let work = &mut card.work;
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
-    let wanted = tick.saturating_add(work.lease_ticks).min(last);
+    let wanted = tick.saturating_add(work.lease()).min(last);
     if work.until_tick.is_some_and(|until| until < wanted) {
         (work.until_tick, work.is_deadline_extended) = (Some(wanted), false);
     }
@@ -79,6 +79,8 @@ pub(super) fn expire(
         card.record_outcome(context.state, false)?;
         notifications::notify_unassigned(context, &card, &why)?;
         release(context, &mut card, &why)?;
+    } else if card.work.stage == Stage::Merging {
+        queue::expire(context, &mut card)?;
     } else if card.work.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
         review::open_review_to_people(context, &mut card, &why)?;
@@ -127,7 +129,11 @@ pub(super) fn observe(
         Observation::Ended { text, evidence } => {
             card.by = card.work.owner.clone().unwrap_or(card.by);
             let text = texts::truncate(text, team::NOTE_CHARS_MAX);
-            review::submit(context, &mut card, &text, evidence)?;
+            if let Some(code) = &mut card.work.code {
+                // This submission has no commit, so an earlier one must not pass for it.
+                code.result = None;
+            }
+            review::submit(context, &mut card, &text, evidence, None)?;
         }
         Observation::Failed { why, was_stopped } => {
             let why = texts::truncate(why, team::NOTE_CHARS_MAX);

@@ -5,7 +5,8 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Stage, StepKind, Work, leases, scheduler};
+use super::machines::Machines;
+use super::{Stage, StepKind, Work, failover, leases, scheduler};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::limits::team;
@@ -40,7 +41,7 @@ pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault>
 }
 
 /// Continues a session's task on the machine to which the session has just moved, or queues it
-/// until that machine has capacity.
+/// until that machine has capacity. The task of a repository may then go to any of its workers.
 pub(crate) fn follow_session(
     context: &mut Context<'_, impl Store>,
     (agent, session): (&str, &str),
@@ -55,7 +56,13 @@ pub(crate) fn follow_session(
         &format!("to {machine_name}, where its agent has moved"),
         None,
     )?;
-    if scheduler::find_capacity(context.state, &mut card.work)? == Some(true) {
+    let machines = Machines::load(context.state)?;
+    let has_capacity = if card.work.repo().is_some() {
+        failover::follow(&machines, &mut card.work, to)
+    } else {
+        scheduler::find_capacity(context.state, &machines, &mut card.work)? == Some(true)
+    };
+    if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
         card.work.epoch = card.work.epoch.saturating_add(1);
         leases::renew(&mut card, context.now.tick);

@@ -4,8 +4,9 @@
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Stage, Step, StepKind, Work, comments_for_owner, steps};
+use super::{Stage, Step, Work, comments_for_owner, steps};
 use crate::command::board::Evidence;
+use crate::command::repos::Check;
 use crate::context::Context;
 use crate::mail::{self, Subject};
 use crate::store::{Fault, Read, Store};
@@ -19,10 +20,8 @@ use crate::{people, system};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Fault> {
-    let is_rejection =
-        |kind| matches!(kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused);
     let rejection = steps(state, task.id)
-        .find(|step| !step.as_ref().is_ok_and(|step| !is_rejection(step.kind)))
+        .find(|step| !step.as_ref().is_ok_and(|step| !step.kind.is_rejection()))
         .transpose()?;
     let description = tasks::text(state, task.id)?;
     let comments = comments_for_owner(state, task.id)?;
@@ -90,10 +89,11 @@ pub(super) fn notify_submitted(
     card: &Card,
     comment: &str,
     evidence: &Evidence,
+    check: Option<&Check>,
 ) -> Result<(), Fault> {
     let Some(to) = &card.work.reviewer else { return Ok(()) };
     let by = people::name_of(context.state, &card.by)?;
-    send(context, card, to, TaskNews::Submitted { by: &by, comment, evidence })
+    send(context, card, to, TaskNews::Submitted { by: &by, comment, evidence, check })
 }
 
 pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {

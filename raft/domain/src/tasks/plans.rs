@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
 use super::{Action, Stage, Work, dependents};
-use crate::command::board::Plan;
+use crate::command::board::{Placement, Plan};
 use crate::context::{CommandError, Context};
-use crate::limits::{TASK_TITLE_CHARS_MAX, team};
+use crate::limits::{AGENT_NAME_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
@@ -27,7 +27,8 @@ pub(super) fn create(
     };
     let work = Work {
         criteria: criteria(&plan.criteria)?,
-        project: project(&plan.project)?,
+        project: project("project", &plan.project)?,
+        placement: placement(plan.placement.as_ref())?,
         owner: named(EntityKind::Owner, &plan.owner)?,
         approver: named(EntityKind::Approver, &plan.approver)?,
         is_risky: plan.is_risky,
@@ -78,14 +79,31 @@ pub(super) fn check_owner(work: &Work, owner: Option<&str>) -> Result<(), Reject
     Ok(())
 }
 
-/// Checks the name of a project, and returns it as it is compared.
-pub(super) fn project(given: &str) -> Result<String, Rejection> {
+/// Checks the name of an offer or repository, and returns it as it is compared.
+pub(crate) fn project_name(field: &str, given: &str) -> Result<String, Rejection> {
+    project(field, texts::trimmed_line(field, given, team::LINE_CHARS_MAX)?)
+}
+
+/// Checks a placement, and returns it trimmed; `None` if it requires nothing.
+fn placement(given: Option<&Placement>) -> Result<Option<Placement>, Rejection> {
+    let Some(Placement { agent, model, machine }) = given else { return Ok(None) };
+    let line = |field: &str, text: &Option<String>| {
+        let text = text.as_deref().map(|it| texts::trimmed_line(field, it, AGENT_NAME_CHARS_MAX));
+        text.transpose().map(|text| text.map(String::from))
+    };
+    let placement = Placement {
+        agent: line("agent", agent)?,
+        model: line("model", model)?,
+        machine: line("machine", machine)?,
+    };
+    Ok((!placement.is_empty()).then_some(placement))
+}
+
+/// Checks the name of a project, which may be empty, and returns it as it is compared.
+fn project(field: &str, given: &str) -> Result<String, Rejection> {
     let name = given.trim();
     if name.contains(['/', '\\']) || !texts::is_plain(name) || name.len() > team::LINE_CHARS_MAX {
-        return Err(Rejection::invalid(
-            "project",
-            "must be the name of a folder, without its path",
-        ));
+        return Err(Rejection::invalid(field, "must be the name of a folder, without its path"));
     }
     Ok(name.to_ascii_lowercase())
 }

@@ -81,13 +81,15 @@ fn asked(card: &Card) -> Result<Promise, Rejection> {
 pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
     let Some(mut promise) = card.work.promise.clone() else { return Ok(()) };
     let (is_over, stage) = (context.now.at >= promise.at, card.work.stage);
-    let was_in_review = card.task.work.as_ref().is_some_and(|work| work.stage == Stage::Review);
+    let was_submitted = card.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
     let status = match (promise.status, stage) {
         (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
         (PromiseStatus::Confirmed, Stage::Cancelled) => PromiseStatus::Void,
         (PromiseStatus::Confirmed, Stage::Done) => PromiseStatus::Kept,
-        // The promiser has no control over how long a review takes.
-        (PromiseStatus::Confirmed, Stage::Review) if was_in_review => PromiseStatus::Confirmed,
+        // The promiser has no control over how long a review or a merge takes.
+        (PromiseStatus::Confirmed, Stage::Review | Stage::Merging) if was_submitted => {
+            PromiseStatus::Confirmed
+        }
         (PromiseStatus::Confirmed, _) if is_over => PromiseStatus::Broken,
         (status, _) => status,
     };
@@ -116,7 +118,7 @@ pub(crate) fn fire_promise_alarm(
     let mut card = Card::load(context, task)?;
     let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
-    if card.work.stage != Stage::Review {
+    if !card.work.stage.is_submitted() {
         if promise.alarm_at.is_some() {
             let news = TaskNews::DueDateNear { at: promise.at };
             notifications::send(context, &card, &promise.by, news)?;

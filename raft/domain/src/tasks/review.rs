@@ -4,8 +4,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Action, Stage, StepKind, evidence, last_submission, leases, notifications, scheduler};
+use super::machines::Machines;
+use super::{
+    Action, Code, Stage, Step, StepKind, code, evidence, last_submission, leases, notifications,
+    queue, scheduler,
+};
 use crate::command::board::Evidence;
+use crate::command::repos::Check;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::Rejection;
@@ -20,9 +25,11 @@ pub(super) fn submit(
     card: &mut Card,
     text: &str,
     evidence: &Evidence,
+    check: Option<&Check>,
 ) -> Result<(), CommandError> {
     evidence::check(evidence)?;
-    let is_shown = evidence::shows_something(evidence, context.version);
+    let is_shown = evidence::shows_something(evidence, context.version)
+        || card.work.code.as_ref().is_some_and(Code::has_changes);
     if !is_shown && card.work.refusals < team::STRIKES_MAX {
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
@@ -39,7 +46,9 @@ pub(super) fn submit(
     }
     card.enter(Stage::Review, context.now.tick);
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
-    card.add_step(context, StepKind::Submitted, text, Some(evidence))?;
+    let step = card.step(context.now.at, StepKind::Submitted, text);
+    let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), ..step };
+    card.push_step(context.state, &step)?;
     if !is_shown {
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, card, &why)?);
@@ -49,7 +58,7 @@ pub(super) fn submit(
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.set_deadline(context.now.tick);
     }
-    Ok(notifications::notify_submitted(context, card, text, evidence)?)
+    Ok(notifications::notify_submitted(context, card, text, evidence, check)?)
 }
 
 /// Opens the review to any person.
@@ -90,12 +99,25 @@ pub(super) fn accept(
     if why.is_empty() && !card.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
+    let approval = reason(context, card, why)?;
+    card.add_step(context, StepKind::Accepted, why, None)?;
+    match queue::target_to_land_on(context.state, card)? {
+        Some(target) => queue::enqueue(context, card, &target, approval),
+        None => Ok(finish(context, card, approval)?),
+    }
+}
+
+/// Finishes a task that was accepted and, if it has to, has landed.
+pub(super) fn finish(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    approval: String,
+) -> Result<(), Fault> {
     card.enter(Stage::Done, context.now.tick);
-    card.work.reason = Some(reason(context, card, why)?);
+    card.work.reason = Some(approval);
     card.record_outcome(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
-    card.add_step(context, StepKind::Accepted, why, None)?;
-    Ok(notifications::accepted(context, card)?)
+    notifications::accepted(context, card)
 }
 
 /// Returns the acceptance summary that is stored with the task.
@@ -142,6 +164,7 @@ pub(super) fn reopen(
         .into());
     }
     card.add_step(context, StepKind::Reopened, why, None)?;
+    code::reopen(context.state, &mut card.work)?;
     Ok(rework(context, card)?)
 }
 
@@ -157,10 +180,19 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
         let why = context.render(&Reason::ChangesRequestedThreeTimes);
         return card.escalate(context, &why);
     }
+    give_back(context, card)
+}
+
+/// Gives a submitted task back to its owner, or makes it wait for a machine that can resume it.
+pub(super) fn give_back(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+) -> Result<(), Fault> {
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);
     }
-    if !scheduler::resume(context, card)? {
+    let machines = Machines::load(context.state)?;
+    if !scheduler::resume(context, card, &machines)? {
         card.enter(Stage::Ready, context.now.tick);
     }
     Ok(())

@@ -6,9 +6,11 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Stage};
-use crate::command::board::Evidence;
+use super::{Action, Code, Stage};
+use crate::command::board::{Evidence, Offer, Placement};
+use crate::command::repos::Check;
 use crate::entry::NodeId;
+use crate::limits::repos::MERGE_LEASE_TICKS;
 
 /// The criteria, assignment and review of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -100,6 +102,15 @@ pub struct Work {
     /// The commit from which its started agent began; another machine needs it after a move.
     #[n(28)]
     pub base: Option<String>,
+    /// The repository and commits, once the task is assigned in a repository. State version 9.
+    #[n(29)]
+    pub code: Option<Code>,
+    /// The agent, model and machine that have to do the work. State version 9.
+    #[n(30)]
+    pub placement: Option<Placement>,
+    /// The number of consecutive checks or commits that have failed. State version 9.
+    #[n(31)]
+    pub check_failures: Option<u32>,
 }
 
 impl Work {
@@ -107,6 +118,23 @@ impl Work {
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
         self.earlier_tokens.into_iter().chain(self.latest_tokens).reduce(u64::saturating_add)
+    }
+
+    /// Returns the agent that runs the task under an offer.
+    #[must_use]
+    pub fn agent_under<'a>(&'a self, offer: &'a Offer) -> &'a str {
+        let named = self.placement.as_ref().and_then(|placement| placement.agent.as_ref());
+        named.unwrap_or(&offer.agent)
+    }
+
+    /// Returns the length of a lease in the current stage, in ticks.
+    pub(super) fn lease(&self) -> u64 {
+        if self.stage == Stage::Merging { MERGE_LEASE_TICKS } else { self.lease_ticks }
+    }
+
+    /// Returns the name of the machine that has to run the task.
+    pub(super) fn placed_on(&self) -> Option<&str> {
+        self.placement.as_ref()?.machine.as_deref()
     }
 
     /// Returns whether a confirmation would change anything.
@@ -185,6 +213,9 @@ pub struct Step {
     /// The line in that file, from 1.
     #[n(6)]
     pub line: Option<u64>,
+    /// The check that nexus ran for this step.
+    #[n(7)]
+    pub check: Option<Check>,
 }
 
 /// An action in a task's history.
@@ -200,7 +231,7 @@ pub enum StepKind {
     /// The owner gave the task up, or the lease expired.
     #[n(2)]
     Released,
-    /// The task was submitted without evidence.
+    /// The task was submitted without evidence, or its work could not be committed.
     #[n(3)]
     Refused,
     /// The task was submitted for review.
@@ -230,6 +261,38 @@ pub enum StepKind {
     /// A comment was added. State version 9.
     #[n(12)]
     Commented,
+    /// A workspace was prepared. State version 9, as are those below.
+    #[n(13)]
+    Prepared,
+    /// The check failed, on the result or after its merge.
+    #[n(14)]
+    CheckFailed,
+    /// The work or the merge was cut off, through no fault of the agent.
+    #[n(15)]
+    Interrupted,
+    /// The task entered the merge queue.
+    #[n(16)]
+    Queued,
+    /// The result conflicts with the target branch.
+    #[n(17)]
+    Conflicted,
+    /// The result was merged, or its pull request was opened.
+    #[n(18)]
+    Landed,
+    /// Work that no checkpoint has was kept under a branch.
+    #[n(19)]
+    Rescued,
+}
+
+impl StepKind {
+    /// Returns whether the step sends a task back to its owner, and gives the reason.
+    #[must_use]
+    pub fn is_rejection(self) -> bool {
+        matches!(
+            self,
+            Self::Returned | Self::Reopened | Self::Refused | Self::CheckFailed | Self::Conflicted
+        )
+    }
 }
 
 /// A date by which a task is to be submitted.

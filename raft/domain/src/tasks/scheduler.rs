@@ -1,5 +1,6 @@
 //! The scheduler: a ready task goes to the best matching conversation that is waiting for messages,
-//! or else to a worker machine that starts an agent for it.
+//! or else to a worker machine that starts an agent for it. A task of a repository, or one with a
+//! placement, goes to a conversation only if that is its owner.
 //!
 //! Any change that could make a task assignable sets one timer, and only while a task is ready. An
 //! idle board therefore writes no entries.
@@ -10,18 +11,14 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::card::Card;
-use super::rows::machine;
+use super::machines::Machines;
 use super::workers::is_machine_over_budget;
-use super::{
-    History, Stage, Started, StepKind, Work, WorkerConfig, load, moved_to, worker_configs,
-};
-use crate::command::board::Offer;
+use super::{History, Stage, Started, StepKind, Work, failover, load, moved_to};
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, node_state};
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
@@ -74,13 +71,17 @@ pub(super) fn has_priority(work: &Work) -> bool {
     work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
 }
 
-/// Gives a task back to its previous owner. Returns `false` if that needs an agent for which the
-/// machine has no capacity now.
+/// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
+/// machine has capacity now.
 pub(super) fn resume(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
+    machines: &Machines,
 ) -> Result<bool, Fault> {
-    match find_capacity(context.state, &mut card.work)? {
+    if card.work.started.is_some() && card.work.repo().is_some() {
+        return failover::resume(context, card, machines);
+    }
+    match find_capacity(context.state, machines, &mut card.work)? {
         None => {
             let why = context.render(&Reason::NoWorker);
             card.escalate(context, &why)?;
@@ -94,13 +95,39 @@ pub(super) fn resume(
 /// Moves a task to the machine where its started agent is, and returns whether that machine has
 /// capacity; `None` if the machine does not offer the project. A task without a started agent needs
 /// no capacity.
-pub(super) fn find_capacity(state: &impl Read, work: &mut Work) -> Result<Option<bool>, Fault> {
+pub(super) fn find_capacity(
+    state: &impl Read,
+    machines: &Machines,
+    work: &mut Work,
+) -> Result<Option<bool>, Fault> {
     let moved = moved_to(state, work)?;
-    let Some(Started { node, project }) = &mut work.started else { return Ok(Some(true)) };
-    *node = moved.unwrap_or(*node);
-    let config = tables::WORKER_CONFIGS.get(state, *node)?.unwrap_or_default();
-    let load = load(state, &machine(*node))?;
-    Ok(config.offer_for(project).map(|offer| !config.is_over_budget && has_capacity(offer, load)))
+    let Some(started) = &mut work.started else { return Ok(Some(true)) };
+    started.node = moved.unwrap_or(started.node);
+    let Some(machine) = machines.get(started.node) else { return Ok(None) };
+    let offer = machine.config.offer_for(&started.project);
+    Ok(offer.map(|offer| machine.check_capacity(work, offer).is_ok()))
+}
+
+/// Starts a new agent for a task. Returns `false` if no machine can do that now.
+fn start(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    machines: &Machines,
+) -> Result<bool, Fault> {
+    if !card.work.is_confirmed || card.work.owner.is_some() {
+        return Ok(false);
+    }
+    let Some((node, offer)) = machines.choose(&card.work, None) else { return Ok(false) };
+    if let Some(repo) = &offer.repo {
+        card.work.bind(repo, &offer.project);
+    }
+    let started = Started { node, project: offer.project.clone() };
+    (card.work.started, card.work.refusals) = (Some(started), 0);
+    card.work.check_failures = None;
+    let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
+    card.add_step(context, StepKind::Assigned, &text, None)?;
+    card.begin(context)?;
+    Ok(true)
 }
 
 /// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
@@ -123,10 +150,6 @@ fn next(state: &impl Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> 
     let start = tables::STAGES.key((stage, first));
     let range = KeyRange { start, ..tables::STAGES.prefix_range::<u8>(stage) };
     tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
-}
-
-fn has_capacity(offer: &Offer, load: usize) -> bool {
-    u32::try_from(load).is_ok_and(|load| load < offer.max_agents)
 }
 
 fn is_idle(row: &CallerRow) -> bool {
@@ -152,22 +175,12 @@ pub(crate) fn assign_ready(
         first = id.saturating_add(1);
         let mut card = Card::load(context, id)?;
         if card.work.started.is_some() {
-            if !resume(context, &mut card)? {
+            if !resume(context, &mut card, &candidates.machines)? {
                 continue;
             }
         } else if let Some(owner) = candidates.conversation_for(context.state, &card)? {
             card.assign_to(context, &owner)?;
-        } else if let Some(started) = candidates.machine_for(&card) {
-            let machine_name = cluster::display_name(context.state, started.node)?;
-            (card.work.started, card.work.refusals) = (Some(started), 0);
-            card.add_step(
-                context,
-                StepKind::Assigned,
-                &format!("to a new agent on {machine_name}"),
-                None,
-            )?;
-            card.begin(context)?;
-        } else {
+        } else if !start(context, &mut card, &candidates.machines)? {
             continue;
         }
         if card.work.stage == Stage::InProgress {
@@ -184,18 +197,17 @@ pub(crate) fn assign_ready(
 struct Candidates {
     /// The idle conversations, best score first.
     conversations: Vec<(CallerRow, usize)>,
-    machines: Vec<(NodeId, WorkerConfig, usize)>,
+    machines: Machines,
 }
 
 impl Candidates {
     fn load(state: &impl Read) -> Result<Self, Fault> {
-        let worker_configs = worker_configs(state)?;
+        let machines = Machines::load(state)?;
         let is_open = |node| {
-            let is_over_budget =
-                worker_configs.get(&node).is_some_and(|config| config.is_over_budget);
+            let is_over_budget = machines.get(node).is_some_and(|it| it.config.is_over_budget);
             Ok::<_, Fault>(!is_over_budget && node_state(state, node)? == NodeState::Up)
         };
-        let (mut scored, mut machines) = (Vec::new(), Vec::new());
+        let mut scored = Vec::new();
         for row in conversations::peers(state, None, usize::MAX)? {
             if is_idle(&row) && is_open(row.home)? {
                 let history = tables::HISTORIES.get(state, &row.id)?.unwrap_or_default();
@@ -204,20 +216,12 @@ impl Candidates {
             }
         }
         scored.sort_by(|one, other| (one.0, &one.1.id).cmp(&(other.0, &other.1.id)));
-        for (node, config) in &worker_configs {
-            if is_open(*node)? {
-                machines.push((*node, config.clone(), load(state, &machine(*node))?));
-            }
-        }
         let conversations = scored.into_iter().map(|(_, row, load)| (row, load)).collect();
         Ok(Self { conversations, machines })
     }
 
     fn is_any_free(&self) -> bool {
-        let starts = |(_, config, load): &(NodeId, WorkerConfig, usize)| {
-            config.offers.iter().any(|offer| has_capacity(offer, *load))
-        };
-        self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.iter().any(starts)
+        self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.is_any_free()
     }
 
     /// Returns the conversation that gets a task. A task that was given up does not wait for an
@@ -226,6 +230,9 @@ impl Candidates {
         let Card { task, work, .. } = card;
         if let Some(owner) = &work.owner {
             return Ok((!is_machine_over_budget(state, owner)?).then(|| owner.clone()));
+        }
+        if self.machines.needs_worker(work) {
+            return Ok(None);
         }
         for (row, load) in &self.conversations {
             let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
@@ -244,22 +251,6 @@ impl Candidates {
             }
         }
         Ok(None)
-    }
-
-    /// Chooses the machine that starts an agent for a task. It prefers machines that have not
-    /// failed at the task, and then the lowest load.
-    fn machine_for(&self, card: &Card) -> Option<Started> {
-        let work = &card.work;
-        let fitting = self
-            .machines
-            .iter()
-            .filter(|_| work.is_confirmed && work.owner.is_none())
-            .filter_map(|(node, config, load)| {
-                let offer = config.offer_for(&work.project)?;
-                has_capacity(offer, *load)
-                    .then(|| (work.former.contains(&machine(*node)), *load, *node, &offer.project))
-            });
-        fitting.min().map(|(_, _, node, project)| Started { node, project: project.clone() })
     }
 }
 

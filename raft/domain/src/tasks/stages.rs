@@ -26,6 +26,9 @@ pub enum Stage {
     /// The task was submitted.
     #[n(4)]
     Review,
+    /// The task was accepted, and is in its repository's merge queue. State version 9.
+    #[n(9)]
+    Merging,
     /// A person has to assign or cancel it.
     #[n(5)]
     Escalated,
@@ -49,7 +52,7 @@ impl Stage {
             Self::Unconfirmed | Self::Waiting | Self::Ready | Self::Escalated => {
                 TaskStatus::Pending
             }
-            Self::InProgress | Self::Review => TaskStatus::Running,
+            Self::InProgress | Self::Review | Self::Merging => TaskStatus::Running,
             Self::Done => TaskStatus::Completed,
             Self::Cancelled => TaskStatus::Cancelled,
             Self::Failed => TaskStatus::Failed,
@@ -77,11 +80,17 @@ impl Stage {
             Self::Ready => "is ready",
             Self::InProgress => "is in progress",
             Self::Review => "is in review",
+            Self::Merging => "is in the merge queue",
             Self::Escalated => "is waiting for a person to assign or cancel it",
             Self::Done => "is done",
             Self::Cancelled => "is cancelled",
             Self::Failed => "has failed",
         }
+    }
+
+    /// Returns whether the owner has submitted the task, and waits for others to finish it.
+    pub(crate) fn is_submitted(self) -> bool {
+        matches!(self, Self::Review | Self::Merging)
     }
 
     /// Returns its number in keys. These numbers never change.
@@ -96,6 +105,7 @@ impl Stage {
             Self::Done => 6,
             Self::Cancelled => 7,
             Self::Failed => 8,
+            Self::Merging => 9,
         }
     }
 }
@@ -156,9 +166,11 @@ impl Action {
     #[must_use]
     pub fn stages(self, has_criteria: bool) -> &'static [Stage] {
         use Stage::{
-            Cancelled, Done, Escalated, Failed, InProgress, Ready, Review, Unconfirmed, Waiting,
+            Cancelled, Done, Escalated, Failed, InProgress, Merging, Ready, Review, Unconfirmed,
+            Waiting,
         };
-        const OPEN: &[Stage] = &[Unconfirmed, Waiting, Ready, InProgress, Review, Escalated];
+        const OPEN: &[Stage] =
+            &[Unconfirmed, Waiting, Ready, InProgress, Review, Merging, Escalated];
         let (with_criteria, without): (&'static [Stage], &'static [Stage]) = match self {
             Self::Claim => (&[Ready], &[Ready]),
             Self::Renew => (&[InProgress], &[]),
@@ -167,7 +179,7 @@ impl Action {
             Self::Accept | Self::Return => (&[Review], &[]),
             Self::Reopen => (&[Done], &[Done, Failed, Cancelled]),
             Self::Assign => {
-                (&[Waiting, Ready, InProgress, Review, Escalated], &[Ready, InProgress])
+                (&[Waiting, Ready, InProgress, Review, Merging, Escalated], &[Ready, InProgress])
             }
             Self::Depend => (&[Unconfirmed, Waiting, Ready, Escalated], &[]),
             Self::Confirm | Self::Promise | Self::Decline => (OPEN, &[]),

@@ -43,7 +43,7 @@ pub(super) fn run(
                 automatically";
             return Err(card.conflict(why).into());
         }
-        Move::Submit(evidence) => review::submit(context, &mut card, text, evidence)?,
+        Move::Submit(evidence) => review::submit(context, &mut card, text, evidence, None)?,
         Move::Accept => review::accept(context, &mut card, text)?,
         Move::Return => review::request_changes(context, &mut card, text)?,
         Move::Reopen => review::reopen(context, &mut card, text)?,

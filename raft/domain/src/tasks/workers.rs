@@ -8,17 +8,19 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{plans, scheduler};
+use super::{failover, plans, scheduler};
 use crate::command::board::Offer;
+use crate::command::repos::Pause;
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
+use crate::limits::repos::AGENTS_MAX;
 use crate::limits::{self, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::WORKER_CONFIGS;
-use crate::{conversations, events, people, texts};
+use crate::{VERSION_REPOSITORIES, conversations, events, people, repos, texts};
 
 /// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -35,6 +37,9 @@ pub struct WorkerConfig {
     /// True if the daily budget is used up.
     #[n(3)]
     pub is_over_budget: bool,
+    /// The agents that the machine does not start for now, if there are any. State version 9.
+    #[n(4)]
+    pub pauses: Option<Vec<Pause>>,
 }
 
 impl WorkerConfig {
@@ -46,6 +51,25 @@ impl WorkerConfig {
             [only] if project.is_empty() => Some(only),
             all => all.iter().find(|offer| offer.project == project),
         }
+    }
+
+    /// Returns the offer for an added repository, by the repository's id.
+    #[must_use]
+    pub fn offer_in(&self, repo: &str) -> Option<&Offer> {
+        self.offers.iter().find(|offer| offer.repo.as_deref() == Some(repo))
+    }
+
+    /// Returns the pause of an agent.
+    #[must_use]
+    pub fn pause_of(&self, agent: &str) -> Option<&Pause> {
+        self.pauses.iter().flatten().find(|pause| pause.agent.eq_ignore_ascii_case(agent))
+    }
+
+    /// Removes and returns all pauses, except that of one agent, which ends.
+    fn take_other_pauses(&mut self, agent: &str) -> Vec<Pause> {
+        let mut pauses = self.pauses.take().unwrap_or_default();
+        pauses.retain(|pause| !pause.agent.eq_ignore_ascii_case(agent));
+        pauses
     }
 }
 
@@ -62,27 +86,126 @@ pub(super) fn offer(
     offer: &Offer,
 ) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
-    let project =
-        plans::project(texts::trimmed_line("project", &offer.project, team::LINE_CHARS_MAX)?)?;
+    let project = plans::project_name("project", &offer.project)?;
+    if offer.max_agents > 0 && offer.repo.is_some() {
+        return Err(Rejection::invalid("repo", "is set only by `nexus repo add`").into());
+    }
+    if offer.max_agents > 0 && repos::by_name(context.state, &project)?.is_some() {
+        return Err(Rejection::conflict(format!(
+            "project: {project} is an added repository; run `nexus repo add` in a clone of it"
+        ))
+        .into());
+    }
+    let detail = format!("at most {} at a time", offer.max_agents);
+    events::record(context, "board.offer", Some(project.clone()), Some(detail))?;
+    replace_offer(context, by, Offer { project, repo: None, ..offer.clone() })
+}
+
+/// Replaces this machine's offer of a project; one for no agents withdraws it.
+pub(crate) fn replace_offer(
+    context: &mut Context<'_, impl Store>,
+    by: &str,
+    offer: Offer,
+) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
-    config.offers.retain(|known| known.project != project);
+    let is_withdrawal = offer.max_agents == 0 && offer.repo.is_none();
+    let known = config.offers.iter().find(|known| known.project == offer.project);
+    if let Some(known) = known.filter(|known| known.repo.is_none() && known.folder != offer.folder)
+        && !is_withdrawal
+        && context.version >= VERSION_REPOSITORIES
+    {
+        return Err(Rejection::conflict(format!(
+            "project: another folder is offered under this name, so withdraw that offer first: {}",
+            known.folder
+        ))
+        .into());
+    }
+    config.offers.retain(|known| known.project != offer.project);
+    if is_withdrawal || offer.repo.is_some() {
+        repos::detach_offer(context, &offer.project)?;
+        failover::schedule_failover(context)?;
+    }
     if offer.max_agents > 0 {
-        texts::check_line("folder", &offer.folder, limits::CWD_BYTES_MAX)?;
-        texts::check_line("agent", &offer.agent, limits::AGENT_NAME_CHARS_MAX)?;
-        if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::IN_PROGRESS_MAX) {
-            return Err(Rejection::invalid("most", "must be 0 to 4").into());
-        }
+        check_offer(&offer)?;
         if config.offers.len() >= team::OFFERS_MAX {
             return Err(Rejection::full(
                 "offers: this machine has 32 workers, which is the limit; remove one first",
             )
             .into());
         }
-        config.offers.push(Offer { project: project.clone(), ..offer.clone() });
+        config.offers.push(offer);
     }
     config.by = by.into();
-    let detail = format!("at most {} at a time", offer.max_agents);
-    events::record(context, "board.offer", Some(project), Some(detail))?;
+    save(context, &config)
+}
+
+fn check_offer(offer: &Offer) -> Result<(), Rejection> {
+    texts::check_line("folder", &offer.folder, limits::CWD_BYTES_MAX)?;
+    for agent in offer.agents() {
+        texts::check_line("agent", agent, limits::AGENT_NAME_CHARS_MAX)?;
+    }
+    if offer.other_agents.as_ref().is_some_and(|agents| agents.len() > AGENTS_MAX) {
+        return Err(Rejection::invalid("other_agents", "must be at most 32"));
+    }
+    if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::IN_PROGRESS_MAX) {
+        return Err(Rejection::invalid("most", "must be 0 to 4"));
+    }
+    Ok(())
+}
+
+/// Withdraws this machine's offer for a repository that it has stopped holding.
+pub(crate) fn withdraw_offer_in(
+    context: &mut Context<'_, impl Store>,
+    by: &str,
+    repo: &str,
+) -> Result<Reply, CommandError> {
+    let mut config = own_config(context)?;
+    config.offers.retain(|offer| offer.repo.as_deref() != Some(repo));
+    config.by = by.into();
+    failover::schedule_failover(context)?;
+    save(context, &config)
+}
+
+/// Replaces the other agents of this machine's offer for a repository, if it has one.
+pub(crate) fn set_other_agents(
+    context: &mut Context<'_, impl Store>,
+    repo: &str,
+    agents: Vec<String>,
+) -> Result<Reply, CommandError> {
+    let mut config = own_config(context)?;
+    let Some(offer) = config.offers.iter_mut().find(|offer| offer.repo.as_deref() == Some(repo))
+    else {
+        return Ok(Reply::Done);
+    };
+    offer.other_agents = Some(agents);
+    check_offer(offer)?;
+    save(context, &config)
+}
+
+/// Pauses an agent on this machine, or replaces its pause. Tasks in progress are not affected.
+pub(crate) fn pause(
+    context: &mut Context<'_, impl Store>,
+    pause: Pause,
+) -> Result<Reply, CommandError> {
+    texts::check_line("agent", &pause.agent, limits::AGENT_NAME_CHARS_MAX)?;
+    let mut config = own_config(context)?;
+    let mut pauses = config.take_other_pauses(&pause.agent);
+    if pauses.len() >= AGENTS_MAX {
+        let what = "pauses: this machine has 32, which is the limit; end one first";
+        return Err(Rejection::full(what).into());
+    }
+    pauses.push(pause);
+    config.pauses = Some(pauses);
+    save(context, &config)
+}
+
+pub(crate) fn unpause(
+    context: &mut Context<'_, impl Store>,
+    agent: &str,
+) -> Result<Reply, CommandError> {
+    let mut config = own_config(context)?;
+    let pauses = config.take_other_pauses(agent);
+    config.pauses = (!pauses.is_empty()).then_some(pauses);
     save(context, &config)
 }
 
@@ -120,12 +243,14 @@ pub(super) fn set_over_budget(
     )
 }
 
-/// Deletes a removed member's configuration. The leases of its tasks expire by themselves.
+/// Deletes a removed member's configuration. Its tasks of repositories fail over, and the leases of
+/// the others expire by themselves.
 pub(crate) fn forget_member(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
 ) -> Result<(), Fault> {
     WORKER_CONFIGS.delete_if_present(context.state, node)?;
+    failover::schedule_failover(context)?;
     scheduler::schedule_assignment(context)
 }
 

@@ -37,7 +37,7 @@ impl Legacy for TaskNotification<'_> {
                 format!("Task {id} is yours: {title}\nWritten by {author}.\n\n{brief}{advice}")
             }
             TaskNews::Unassigned { why } => format!("{heading} is yours no more: {why}"),
-            TaskNews::Submitted { by, comment, evidence } => {
+            TaskNews::Submitted { by, comment, evidence, .. } => {
                 let advice = tool(&format!(
                     "board takes action accept or return, with taskId {id}, epoch {epoch}, and why \
                      as text."

@@ -5,7 +5,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Text;
+use super::repos::check_outcome;
 use crate::command::board::Evidence;
+use crate::command::repos::Check;
 use crate::limits::team;
 use crate::tasks::{Step, StepKind, Task, Work};
 use crate::{calendar, texts};
@@ -27,7 +29,7 @@ pub(crate) struct TaskNotification<'a> {
 pub(crate) enum TaskNews<'a> {
     Assigned { author: &'a str, brief: &'a str },
     Unassigned { why: &'a str },
-    Submitted { by: &'a str, comment: &'a str, evidence: &'a Evidence },
+    Submitted { by: &'a str, comment: &'a str, evidence: &'a Evidence, check: Option<&'a Check> },
     Approved,
     Escalated { why: &'a str },
     DueDateRequested { at: u64 },
@@ -52,14 +54,18 @@ impl TaskNotification<'_> {
         let task = format!("Task {id} ({})", texts::truncate(title, TITLE_CHARS_MAX));
         match self.news {
             TaskNews::Assigned { author, brief } => {
-                format!("Task {id} is assigned to you: {title}\nCreated by {author}.\n\n{brief}")
+                let push = self.push_advice();
+                format!(
+                    "Task {id} is assigned to you: {title}\nCreated by {author}.\n\n{brief}{push}"
+                )
             }
             TaskNews::Unassigned { why } => {
                 format!("{task} is no longer assigned to you: {why}\nStop working on it.")
             }
-            TaskNews::Submitted { by, comment, evidence } => format!(
-                "{task} is ready for your review.\nSubmitted by {by}.\n\n{}{}",
+            TaskNews::Submitted { by, comment, evidence, check } => format!(
+                "{task} is ready for your review.\nSubmitted by {by}.\n\n{}{}{}",
                 criteria(&self.work.criteria),
+                self.check_paragraph(check),
                 submission(comment, evidence)
             ),
             TaskNews::Edited { by, summary, brief } => {
@@ -83,6 +89,29 @@ impl TaskNotification<'_> {
                 text
             }
         }
+    }
+
+    /// Returns a paragraph that tells the owner of a repository's task how to deliver commits.
+    fn push_advice(&self) -> String {
+        let (id, project) = (self.task.id, &self.work.project);
+        let Some(code) = self.work.code.as_ref().filter(|code| !code.is_offered) else {
+            return String::new();
+        };
+        let first = if code.must_merge_head { "merge its target branch, " } else { "" };
+        format!(
+            "\n\nBefore you submit, commit your work in a clone of {project}, {first}and run `git \
+             push nexus HEAD:refs/heads/task/{id}`. That commit is reviewed and merged."
+        )
+    }
+
+    /// Returns a paragraph that sets what nexus has verified apart from the owner's own words.
+    fn check_paragraph(&self, check: Option<&Check>) -> String {
+        let outcome = match (check, self.work.repo()) {
+            (Some(check), _) => check_outcome(check),
+            (None, Some(_)) => "none so far".into(),
+            (None, None) => return String::new(),
+        };
+        format!("\n\nCheck run by nexus: {outcome}. The summary and output are the owner's own.")
     }
 
     /// Returns the tool calls with which an agent responds.
@@ -162,15 +191,21 @@ pub(crate) struct Brief<'a> {
 impl Text for Brief<'_> {
     fn current(&self) -> String {
         let mut parts = Vec::new();
-        if let Some(Step { kind, text, .. }) = self.rejection {
+        if let Some(Step { kind, text, check, .. }) = self.rejection {
             let label = if *kind == StepKind::Returned {
                 "Changes requested"
             } else if *kind == StepKind::Reopened {
                 "Reopened"
+            } else if *kind == StepKind::CheckFailed {
+                "Check failed"
+            } else if *kind == StepKind::Conflicted {
+                "Merge failed"
             } else {
                 "Submission rejected"
             };
             parts.push(format!("{label}: {text}"));
+            let output = check.iter().map(|check| &check.output).filter(|it| !it.is_empty());
+            parts.extend(output.map(|output| format!("Output of the check:\n{output}")));
         }
         parts.extend(self.comments.map(String::from));
         parts.extend(self.description.map(|text| texts::truncate(text, team::OUTPUT_CHARS_MAX)));

@@ -6,7 +6,7 @@ use nexus_domain::command::bus::ReadPositions;
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::reply::IdRange;
-use nexus_domain::tasks::{self, PromiseStatus, Stage, StepKind};
+use nexus_domain::tasks::{self, PromiseStatus, Stage};
 use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms};
 use nexus_node_format::{time, to_u64};
 use nexus_raft::View;
@@ -200,7 +200,7 @@ impl Reader<'_> {
         });
         for step in tasks::steps(self.view, id) {
             let step = step?;
-            if matches!(step.kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused) {
+            if step.kind.is_rejection() {
                 let payload = with_field(payload, "action", "rework".into());
                 let comments = tasks::comments_for_owner(self.view, id)?;
                 let note: Vec<_> = [step.text].into_iter().chain(comments).collect();

@@ -223,6 +223,7 @@ impl Delivery {
                 | Event::Document { .. }
                 | Event::Strategy
                 | Event::Team
+                | Event::Repo { .. }
                 | Event::Task { .. } => {}
             }
         }

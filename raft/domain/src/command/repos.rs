@@ -1,0 +1,432 @@
+//! Commands about replicated repositories and their tasks, from state version 9 on.
+//!
+//! The log holds refs, never objects. A commit is its id in lower-case hexadecimal digits.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::Origin;
+use super::board::Evidence;
+use crate::entry::NodeId;
+
+/// The way in which accepted work reaches the target branch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum LandMode {
+    /// The merge queue moves the cluster's branch.
+    #[default]
+    #[n(0)]
+    Merge,
+    /// The merge queue moves the cluster's branch, which is then pushed to origin.
+    #[n(1)]
+    Push,
+    /// The merge queue pushes the task's branch to origin and opens a pull request.
+    #[n(2)]
+    PullRequest,
+    /// The result stays on the task's branch.
+    #[n(3)]
+    Branch,
+}
+
+/// The settings of a repository, which all of its machines share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RepoSettings {
+    /// The shell command that prepares a workspace.
+    #[n(0)]
+    pub setup: Option<String>,
+    /// The shell command that must pass before work is reviewed and before it lands.
+    #[n(1)]
+    pub check: Option<String>,
+    /// The timeout of these commands.
+    #[n(2)]
+    pub check_timeout_seconds: Option<u32>,
+    /// The way in which accepted work lands.
+    #[n(3)]
+    pub land: LandMode,
+}
+
+/// A commit, and the machines that had it on disk when a ref moved to it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Stored {
+    /// The commit's id.
+    #[n(0)]
+    pub commit: String,
+    /// The machines with a copy.
+    #[n(1)]
+    pub copies: Vec<NodeId>,
+}
+
+/// A repository that a person adds on the proposing machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AddRepo {
+    /// The repository's id: the root commit on the first-parent line of its target branch.
+    #[n(0)]
+    pub repo: String,
+    /// The name by which tasks refer to the repository.
+    #[n(1)]
+    pub name: String,
+    /// The person's clone.
+    #[n(2)]
+    pub folder: String,
+    /// The target branch.
+    #[n(3)]
+    pub branch: String,
+    /// The first head of that branch. It is ignored if the repository is already added.
+    #[n(4)]
+    pub head: String,
+    /// The new settings. If absent, the current ones stay.
+    #[n(5)]
+    pub settings: Option<RepoSettings>,
+    /// The coding agent to start by default.
+    #[n(6)]
+    pub agent: String,
+    /// The other coding agents that the machine can start.
+    #[n(7)]
+    pub other_agents: Vec<String>,
+    /// The maximum number of agents that work on the machine at once; 0 only keeps a copy.
+    #[n(8)]
+    pub max_agents: u32,
+    /// True if the agents run commands without asking for approval.
+    #[n(9)]
+    pub skips_approvals: bool,
+}
+
+/// One run of a repository's check.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Check {
+    /// The shell command.
+    #[n(0)]
+    pub command: String,
+    /// The commit that was checked.
+    #[n(1)]
+    pub commit: String,
+    /// The exit code; absent if the command was killed.
+    #[n(2)]
+    pub exit_code: Option<i32>,
+    /// True if the command exceeded its timeout.
+    #[n(3)]
+    pub timed_out: bool,
+    /// The start and the end of the output, in at most 8,000 characters.
+    #[n(4)]
+    pub output: String,
+    /// The duration in milliseconds.
+    #[n(5)]
+    pub millis: u64,
+}
+
+impl Check {
+    /// Returns whether the command succeeded within its timeout.
+    #[must_use]
+    pub fn passed(&self) -> bool {
+        self.exit_code == Some(0) && !self.timed_out
+    }
+}
+
+/// A snapshot of a running task, from which another machine can resume it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Checkpoint {
+    /// The commit that holds the workspace's files.
+    #[n(0)]
+    pub files: Stored,
+    /// The commit that holds the agent's session.
+    #[n(1)]
+    pub session: Option<String>,
+    /// The first 100 files that differ from the task's base.
+    #[n(2)]
+    pub changed: Vec<String>,
+}
+
+/// The result of a started agent's work.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Submission {
+    /// The commit against which the result is reviewed.
+    #[n(0)]
+    pub base: String,
+    /// The result; the base itself if no file changed.
+    #[n(1)]
+    pub result: Stored,
+    /// The check of the result, if the repository has one.
+    #[n(2)]
+    pub check: Option<Check>,
+    /// The agent's last message.
+    #[n(3)]
+    pub text: String,
+    /// The changed files, the diff if it is short, and the agent's summary.
+    #[n(4)]
+    pub evidence: Evidence,
+}
+
+/// The effect of landing a task.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Landing {
+    /// The target branch moves, by compare-and-set.
+    #[n(0)]
+    Head {
+        /// The head onto which the result was merged.
+        #[n(0)]
+        from: String,
+        /// The new head.
+        #[n(1)]
+        to: Stored,
+    },
+    /// A pull request was opened.
+    #[n(1)]
+    PullRequest {
+        /// The pull request's address.
+        #[n(0)]
+        url: String,
+    },
+}
+
+/// A report about a task, from the machine that runs its agent or merges it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Report {
+    /// The workspace is ready.
+    #[n(0)]
+    Prepared {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The commit from which the agent starts.
+        #[n(1)]
+        base: Stored,
+        /// Warnings for the task's history, such as a missing submodule.
+        #[n(2)]
+        notes: Vec<String>,
+    },
+    /// The work so far is saved. This renews the lease.
+    #[n(1)]
+    Checkpoint(#[n(0)] Checkpoint),
+    /// The agent has finished. A failed check returns the task to it, three times at most.
+    #[n(2)]
+    Submitted(#[n(0)] Box<Submission>),
+    /// The agent's work cannot be committed. This counts as a failed check.
+    #[n(3)]
+    NotCommitted {
+        /// The cause, such as an unfinished merge or the output of a commit hook.
+        #[n(0)]
+        why: String,
+    },
+    /// The machine is retrying after a transient error. This renews the lease.
+    #[n(4)]
+    Blocked {
+        /// The error; absent once it is over.
+        #[n(0)]
+        why: Option<String>,
+    },
+    /// The machine cannot continue, through no fault of the agent. No failure is counted.
+    #[n(5)]
+    Interrupted {
+        /// The cause.
+        #[n(0)]
+        why: String,
+    },
+    /// Only a person can resolve a problem. No failure is counted.
+    #[n(6)]
+    NeedsPerson {
+        /// The problem.
+        #[n(0)]
+        why: String,
+    },
+    /// The merge queue has landed the task, which finishes it.
+    #[n(7)]
+    Landed {
+        /// The effect.
+        #[n(0)]
+        landing: Landing,
+        /// The check of the merged commit, if the repository has one.
+        #[n(1)]
+        check: Option<Check>,
+    },
+    /// The result conflicts with the head, so the task returns to its owner.
+    #[n(8)]
+    Conflict {
+        /// The head.
+        #[n(0)]
+        head: String,
+        /// The conflicting files.
+        #[n(1)]
+        files: Vec<String>,
+    },
+    /// The check fails once the result is merged, so the task returns to its owner.
+    #[n(9)]
+    MergeCheckFailed {
+        /// The head.
+        #[n(0)]
+        head: String,
+        /// The check of the merged commit.
+        #[n(1)]
+        check: Check,
+    },
+}
+
+/// A period in which a machine does not start one kind of agent, such as after a usage limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Pause {
+    /// The coding agent.
+    #[n(0)]
+    pub agent: String,
+    /// The expected end, in milliseconds since 1970. The pause lasts until the machine ends it.
+    #[n(1)]
+    pub until: u64,
+    /// The cause.
+    #[n(2)]
+    pub why: String,
+}
+
+/// Commands about repositories. A person proposes `Add` and `Remove`, and a node all others.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RepoCommand {
+    /// Makes this machine a holder of a repository, and a worker if it may run agents.
+    #[n(0)]
+    Add(#[n(0)] Box<AddRepo>),
+    /// Stops holding a repository on this machine. The last holder deletes it.
+    #[n(1)]
+    Remove {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+    },
+    /// Makes this machine a holder of a repository in which it has an offer.
+    #[n(2)]
+    Attach {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The offer's project.
+        #[n(1)]
+        name: String,
+        /// The offer's folder.
+        #[n(2)]
+        folder: String,
+    },
+    /// Replaces the other coding agents that this machine can start in a repository.
+    #[n(3)]
+    SetAgents {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The agents.
+        #[n(1)]
+        other_agents: Vec<String>,
+    },
+    /// Moves the target branch by compare-and-set. The proposer checks that this is a fast-forward.
+    #[n(4)]
+    MoveHead {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The expected head.
+        #[n(1)]
+        from: String,
+        /// The new head.
+        #[n(2)]
+        to: Stored,
+    },
+    /// Sets the result of a task that a person or open agent has in progress, by compare-and-set.
+    #[n(5)]
+    PushResult {
+        /// The task's number.
+        #[n(0)]
+        task: u64,
+        /// The expected tip of the task's branch.
+        #[n(1)]
+        from: Option<String>,
+        /// The merge base of the result and the head.
+        #[n(2)]
+        base: String,
+        /// The new result.
+        #[n(3)]
+        result: Stored,
+    },
+    /// Records the state of the repository's origin.
+    #[n(6)]
+    SetOrigin {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The tip of the target branch on origin. If absent, the recorded one stays.
+        #[n(1)]
+        tip: Option<String>,
+        /// The reason why origin cannot be followed or pushed to, if there is one.
+        #[n(2)]
+        problem: Option<String>,
+    },
+    /// Reports on a task; from the machine that runs its agent, or from its merger.
+    #[n(7)]
+    Report {
+        /// The task's number.
+        #[n(0)]
+        task: u64,
+        /// The epoch of the assignment or of the merge.
+        #[n(1)]
+        epoch: u64,
+        /// The tokens used so far, if the agent has reported them.
+        #[n(2)]
+        tokens: Option<u64>,
+        /// The report.
+        #[n(3)]
+        report: Report,
+    },
+    /// Keeps work that no checkpoint has under a branch, in any stage and epoch of its task.
+    #[n(8)]
+    Rescued {
+        /// The task's number.
+        #[n(0)]
+        task: u64,
+        /// The branch, such as `rescued/12-desk-1a2b3c4`.
+        #[n(1)]
+        branch: String,
+        /// The commit that holds the work.
+        #[n(2)]
+        commit: Stored,
+    },
+    /// Stops starting one kind of agent on this machine.
+    #[n(9)]
+    Pause(#[n(0)] Pause),
+    /// Ends a pause of this machine.
+    #[n(10)]
+    Unpause {
+        /// The coding agent.
+        #[n(0)]
+        agent: String,
+    },
+}
+
+impl RepoCommand {
+    /// Returns the kind of sender that may propose this command.
+    pub(super) fn origin(&self) -> Origin {
+        match self {
+            Self::Add(_) | Self::Remove { .. } => Origin::Caller,
+            Self::Attach { .. }
+            | Self::SetAgents { .. }
+            | Self::MoveHead { .. }
+            | Self::PushResult { .. }
+            | Self::SetOrigin { .. }
+            | Self::Report { .. }
+            | Self::Rescued { .. }
+            | Self::Pause(_)
+            | Self::Unpause { .. } => Origin::Member,
+        }
+    }
+
+    /// Returns the command's name for logs, without its contents.
+    pub(super) fn kind(&self) -> &'static str {
+        match self {
+            Self::Add(_) => "repo_add",
+            Self::Remove { .. } => "repo_remove",
+            Self::Attach { .. } => "repo_attach",
+            Self::SetAgents { .. } => "repo_set_agents",
+            Self::MoveHead { .. } => "repo_move_head",
+            Self::PushResult { .. } => "repo_push_result",
+            Self::SetOrigin { .. } => "repo_set_origin",
+            Self::Report { .. } => "repo_report",
+            Self::Rescued { .. } => "repo_rescued",
+            Self::Pause(_) => "repo_pause",
+            Self::Unpause { .. } => "repo_unpause",
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Invariants of repositories, their workers and their merge queues.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{rows, timers};
+use crate::command::DueKind;
+use crate::limits::repos::{QUEUE_MAX, REPOS_MAX, RESCUED_MAX};
+use crate::repos::{self, Repository};
+use crate::store::{Direction, Fault, Read};
+use crate::tables;
+use crate::tasks::{self, Stage, Work};
+
+pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut all = BTreeMap::new();
+    let mut names = BTreeSet::new();
+    for row in rows!(tables::REPOS, state) {
+        let (id, repo) = row?;
+        if repo.id != id || (repo.target.is_some() && !names.insert(repo.name.clone())) {
+            found.push(format!("repository {id}: has another id, or its name is given twice"));
+        }
+        holders(state, &repo, found)?;
+        queue(state, &repo, found)?;
+        all.insert(id, repo);
+    }
+    if all.len() > REPOS_MAX {
+        found.push(format!("repositories: there are {}", all.len()));
+    }
+    for (node, config) in tasks::worker_configs(state)? {
+        for offer in &config.offers {
+            let Some(id) = &offer.repo else { continue };
+            let repo = all.get(id).filter(|repo| repo.name == offer.project);
+            if !repo.and_then(|repo| repo.holder(node)).is_some_and(|holder| holder.is_added) {
+                found.push(format!("node {node}: works in {id}, and has not added it"));
+            }
+        }
+    }
+    for row in rows!(tables::TASKS, state) {
+        let (id, task) = row?;
+        let Some(work) = task.work else { continue };
+        let broken = broken_rules(id, &work, work.repo().and_then(|repo| all.get(repo)));
+        found.extend(broken.into_iter().map(|rule| format!("task {id}: {rule}: {work:?}")));
+    }
+    if timers(state, DueKind::Failover)?.is_empty() {
+        let stranded = tasks::stranded(state)?;
+        found.extend(stranded.iter().map(|id| format!("task {id}: nothing makes it fail over")));
+    }
+    Ok(())
+}
+
+fn holders(state: &impl Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
+    let is_added = repo.holders.iter().any(|holder| holder.is_added);
+    let needs_target = is_added || repo.holders.is_empty();
+    let is_ordered = repo.holders.is_sorted_by(|one, other| one.node < other.node);
+    if !is_ordered || (needs_target && repo.target.is_none()) {
+        found.push(format!("repository {}: should not have {:?}", repo.id, repo.holders));
+    }
+    for holder in &repo.holders {
+        if !tables::MEMBERS.has(state, holder.node)? {
+            found.push(format!("repository {}: holder {} is no member", repo.id, holder.node));
+        }
+    }
+    Ok(())
+}
+
+fn queue(state: &impl Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
+    let Some(target) = &repo.target else { return Ok(()) };
+    let mut merging = Vec::new();
+    for task in repos::tasks_of(state, &repo.id) {
+        let task = task?;
+        merging.extend((task.stage() == Stage::Merging).then_some(task.id));
+    }
+    let mut queued = target.queue.clone();
+    queued.sort_unstable();
+    if queued != merging || queued.len() > QUEUE_MAX {
+        found.push(format!("repository {}: queues {queued:?}, and merges {merging:?}", repo.id));
+    }
+    Ok(())
+}
+
+/// Checks a task against its added repository, if that exists.
+fn broken_rules(id: u64, work: &Work, repo: Option<&Repository>) -> Vec<&'static str> {
+    let is_merging = work.stage == Stage::Merging;
+    let Some(code) = &work.code else {
+        return Vec::from_iter(is_merging.then_some("it is merged without commits"));
+    };
+    let target = repo.and_then(|repo| repo.target.as_ref());
+    let needs_target = !code.is_offered && !work.stage.status().is_finished();
+    let is_first = target.is_some_and(|target| target.queue.first() == Some(&id));
+    let rules = [
+        (target.is_some() || !needs_target, "its repository is gone"),
+        (!is_merging || (target.is_some() && code.has_changes()), "it has nothing to merge"),
+        (is_merging == code.approval.is_some(), "only a queued one keeps its approval"),
+        (code.merger.is_none() || is_first, "only the first of a queue has a merger"),
+        (code.landed.is_none() || work.stage == Stage::Done, "it has landed and is not done"),
+        (code.result.is_none() || code.base.is_some(), "its result has no base"),
+        (code.rescued.len() <= RESCUED_MAX, "it is out of bounds"),
+    ];
+    rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule).collect()
+}

@@ -1,0 +1,30 @@
+//! The bounds of repositories and their merge queues. They decide what `apply` does, so a change
+//! needs a new state version.
+
+/// Repositories of the cluster, including those of offers. All are read at once, and the removal
+/// of a member may change each.
+pub const REPOS_MAX: usize = 200;
+/// Bytes of a branch's name. Git stores a ref as a file, whose name has at most 255.
+pub const BRANCH_BYTES_MAX: usize = 200;
+/// Characters of a setup or check command. A longer one belongs in a script.
+pub const COMMAND_CHARS_MAX: usize = 2_000;
+/// The longest timeout of a check: a day, like the longest assignment.
+pub const CHECK_SECONDS_MAX: u32 = 24 * 60 * 60;
+/// Other agents of one offer, and pauses of one machine.
+pub const AGENTS_MAX: usize = 32;
+/// Tasks in one merge queue, which is part of its repository's row.
+pub const QUEUE_MAX: usize = 1_000;
+/// Warnings about one workspace. Later ones are dropped.
+pub const NOTES_MAX: usize = 10;
+/// Rescued branches of one task, which are part of its row.
+pub const RESCUED_MAX: usize = 32;
+/// Consecutive failed checks that go back to the agent. The next one goes to a person.
+pub const CHECK_FAILURES_MAX: u32 = 3;
+/// Returns from the merge queue to the task's owner. The next one goes to a person.
+pub const QUEUE_RETURNS_MAX: u32 = 5;
+/// The maximum time without a report from a merger. The task's own lease measures its agent.
+pub const MERGE_LEASE_TICKS: u64 = 5 * super::team::MINUTE_TICKS;
+/// Mergers of one task that are replaced after their lease ended. Then a person is asked.
+pub const MERGE_TIMEOUTS_MAX: u32 = 2;
+/// Bytes of an encoded submission, so that it fits an entry. A longer one loses its diff.
+pub const SUBMISSION_BYTES_MAX: usize = super::ENTRY_BYTES_MAX - 2_048;

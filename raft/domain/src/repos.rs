@@ -1,0 +1,206 @@
+//! Replicated git repositories. The log holds their refs, and their holders keep the objects.
+//!
+//! A repository that a person has added has a target branch and a merge queue. One that is known
+//! only from `task offer` has neither, and merely lets its tasks' results travel as commits.
+//!
+//! `holders` adds and removes repositories, `refs` moves the head and checks commits and branch
+//! names, and `truncation` makes every command fit an entry. The refs of a task are part of the
+//! task, so [`crate::tasks`] applies the commands that change them, and runs the merge queue.
+
+mod holders;
+mod refs;
+mod truncation;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::command::RepoCommand;
+use crate::command::repos::{RepoSettings, Stored};
+use crate::context::{CommandError, Context};
+use crate::entry::NodeId;
+use crate::event::Event;
+use crate::rejection::{EntityKind, Rejection};
+use crate::reply::Reply;
+pub(crate) use crate::repos::holders::{detach_offer, forget_member, release_unused};
+pub(crate) use crate::repos::refs::{
+    check_branch, check_commit, check_holder, check_stored, move_head,
+};
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{REPO_TASKS, REPOS, TASKS};
+use crate::tasks::{self, Task};
+
+/// The group in the index of a repository's tasks for the unfinished ones that need its target.
+pub(crate) const ACTIVE_TASKS: u8 = 0;
+/// The group for its finished tasks, and for those of offers.
+pub(crate) const OTHER_TASKS: u8 = 1;
+
+/// A repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Repository {
+    /// The root commit on the first-parent line of its target branch.
+    #[n(0)]
+    pub id: String,
+    /// The name by which tasks refer to it; without a target, the project of its first offer.
+    #[n(1)]
+    pub name: String,
+    /// The target branch, if a person has added the repository.
+    #[n(2)]
+    pub target: Option<Target>,
+    /// The machines that keep a replica. After they have all left the cluster, as in a restore, a
+    /// repository with a target has none until it is added again.
+    #[n(3)]
+    pub holders: Vec<Holder>,
+}
+
+impl Repository {
+    /// Returns a machine's entry among the holders.
+    #[must_use]
+    pub fn holder(&self, node: NodeId) -> Option<&Holder> {
+        self.holders.iter().find(|holder| holder.node == node)
+    }
+}
+
+/// The branch on which accepted work lands.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Target {
+    /// The branch's name.
+    #[n(0)]
+    pub branch: String,
+    /// The branch's newest commit.
+    #[n(1)]
+    pub head: Stored,
+    /// The settings.
+    #[n(2)]
+    pub settings: RepoSettings,
+    /// The tip of this branch on origin, as last seen.
+    #[n(3)]
+    pub origin_tip: Option<String>,
+    /// The reason why origin cannot be followed or pushed to.
+    #[n(4)]
+    pub problem: Option<String>,
+    /// The merge queue: accepted tasks, in the order in which they land.
+    #[n(5)]
+    pub queue: Vec<u64>,
+}
+
+/// A machine that keeps a replica of a repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Holder {
+    /// The machine.
+    #[n(0)]
+    pub node: NodeId,
+    /// The owner's clone on that machine.
+    #[n(1)]
+    pub folder: String,
+    /// True if a person added the repository there. Otherwise only offers use the replica.
+    #[n(2)]
+    pub is_added: bool,
+    /// The projects under which the machine offers folders with this history.
+    #[n(3)]
+    pub offers: Vec<String>,
+}
+
+/// Returns a repository.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn repository(state: &impl Read, id: &str) -> Result<Option<Repository>, Fault> {
+    REPOS.get(state, id)
+}
+
+/// Returns all repositories, by id.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn all(state: &impl Read) -> Result<Vec<Repository>, Fault> {
+    REPOS.rows(state, REPOS.all(), Direction::Forward).map(|row| Ok(row?.1)).collect()
+}
+
+/// Returns the added repository with a name, in any case. Such names are unique.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn by_name(state: &impl Read, name: &str) -> Result<Option<Repository>, Fault> {
+    let is_named = |repo: &Repository| repo.name.eq_ignore_ascii_case(name.trim());
+    Ok(all(state)?.into_iter().find(|repo| repo.target.is_some() && is_named(repo)))
+}
+
+/// Returns the kept tasks that were ever assigned in a repository, unfinished ones first.
+pub fn tasks_of<'a, R: Read>(
+    state: &'a R,
+    repo: &str,
+) -> impl Iterator<Item = Result<Task, Fault>> + use<'a, R> {
+    let range = REPO_TASKS.prefix_range::<String>(repo);
+    REPO_TASKS.keys(state, range, Direction::Forward).map(move |key| TASKS.require(state, key?.2))
+}
+
+/// Returns the numbers of the unfinished tasks that were assigned in an added repository.
+pub(crate) fn active_tasks<'a, R: Read>(
+    state: &'a R,
+    repo: &str,
+) -> impl Iterator<Item = Result<u64, Fault>> + use<'a, R> {
+    let range = REPO_TASKS.prefix_range::<(String, u8)>((repo, ACTIVE_TASKS));
+    REPO_TASKS.keys(state, range, Direction::Forward).map(|key| Ok(key?.2))
+}
+
+/// Returns the machines that run the tasks of an added repository, whether they are up or not.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn workers(state: &impl Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+    let configs = tasks::worker_configs(state)?.into_iter();
+    let workers = configs.filter(|(_, config)| config.offer_in(repo).is_some());
+    Ok(workers.map(|(node, _)| node).collect())
+}
+
+/// Returns a repository, or a `NotFound` refusal.
+pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Repository, CommandError> {
+    Ok(repository(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Repository, id))?)
+}
+
+/// Writes a repository if it has changed. One without a target and without holders is deleted.
+pub(crate) fn save(context: &mut Context<'_, impl Store>, repo: &Repository) -> Result<(), Fault> {
+    let after = (repo.target.is_some() || !repo.holders.is_empty()).then_some(repo);
+    if repository(context.state, &repo.id)?.as_ref() == after {
+        return Ok(());
+    }
+    match after {
+        Some(repo) => REPOS.put(context.state, &repo.id, repo)?,
+        None => REPOS.delete(context.state, &repo.id)?,
+    }
+    context.events.push(Event::Repo { id: repo.id.clone() });
+    Ok(())
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &RepoCommand,
+) -> Result<Reply, CommandError> {
+    match command.clone().truncated() {
+        RepoCommand::Add(add) => holders::add(context, &add),
+        RepoCommand::Remove { repo } => holders::remove(context, &repo),
+        RepoCommand::Attach { repo, name, folder } => {
+            holders::attach(context, &repo, &name, &folder)
+        }
+        RepoCommand::SetAgents { repo, other_agents } => {
+            tasks::set_other_agents(context, &repo, other_agents)
+        }
+        RepoCommand::MoveHead { repo, from, to } => move_head(context, &repo, &from, &to),
+        RepoCommand::PushResult { task, from, base, result } => {
+            tasks::push_result(context, task, from.as_deref(), &base, &result)
+        }
+        RepoCommand::SetOrigin { repo, tip, problem } => {
+            refs::set_origin(context, &repo, tip, problem)
+        }
+        RepoCommand::Report { task, epoch, tokens, report } => {
+            tasks::report(context, task, epoch, tokens, &report)
+        }
+        RepoCommand::Rescued { task, branch, commit } => {
+            tasks::keep_rescued(context, task, branch, commit)
+        }
+        RepoCommand::Pause(pause) => tasks::pause(context, pause),
+        RepoCommand::Unpause { agent } => tasks::unpause(context, &agent),
+    }
+}

@@ -1,0 +1,254 @@
+//! The machines that hold a repository, and its name.
+//!
+//! An added repository has one name on all machines, and no other repository or offer of another
+//! history has that name. Offers on different machines may share a name, whatever their history.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::{
+    Holder, Repository, Target, active_tasks, all, check_branch, check_commit, check_holder,
+    existing, repository, save, tasks_of,
+};
+use crate::command::board::Offer;
+use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored};
+use crate::context::{CommandError, Context};
+use crate::entry::NodeId;
+use crate::limits::CWD_BYTES_MAX;
+use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Read, Store};
+use crate::{cluster, events, people, tables, tasks, texts};
+
+pub(super) fn add(
+    context: &mut Context<'_, impl Store>,
+    add: &AddRepo,
+) -> Result<Reply, CommandError> {
+    let by = people::check_person(context)?;
+    let name = tasks::project_name("name", &add.name)?;
+    texts::check_line("folder", &add.folder, CWD_BYTES_MAX)?;
+    check_branch(&add.branch)?;
+    if matches!(add.branch.split('/').next(), Some("task" | "rescued")) {
+        let rule = "must not be task or rescued, or below them; nexus uses these branches";
+        return Err(Rejection::invalid("branch", rule).into());
+    }
+    add.settings.as_ref().map_or(Ok(()), check_settings)?;
+    let mut repo = load_or_create(context.state, &add.repo, &name)?;
+    check_name_is_free(context.state, &add.repo, &name)?;
+    check_no_other_offer(context.state, &add.repo, &name)?;
+    set_target(&mut repo, &name, add, context.node)?;
+    repo.name.clone_from(&name);
+    update_holder(&mut repo, context.node, |holder| {
+        holder.folder.clone_from(&add.folder);
+        holder.is_added = true;
+    });
+    save(context, &repo)?;
+    let detail = format!("on {}, at most {} at a time", add.branch, add.max_agents);
+    events::record(context, "repo.add", Some(name.clone()), Some(detail))?;
+    let offer = Offer {
+        project: name,
+        folder: add.folder.clone(),
+        agent: add.agent.clone(),
+        max_agents: add.max_agents,
+        skips_approvals: add.skips_approvals,
+        repo: Some(repo.id),
+        other_agents: Some(add.other_agents.clone()),
+    };
+    tasks::replace_offer(context, by, offer)
+}
+
+fn check_settings(settings: &RepoSettings) -> Result<(), Rejection> {
+    for (field, command) in [("setup", &settings.setup), ("check", &settings.check)] {
+        let Some(command) = command else { continue };
+        texts::check_length(field, command, COMMAND_CHARS_MAX)?;
+        if command.contains('\0') {
+            return Err(Rejection::invalid(field, "must not contain a zero byte"));
+        }
+    }
+    if settings.check_timeout_seconds.is_some_and(|it| !(1..=CHECK_SECONDS_MAX).contains(&it)) {
+        return Err(Rejection::invalid("check_timeout", "must be between 1 second and 1 day"));
+    }
+    Ok(())
+}
+
+/// Gives a repository its target, or checks that the request agrees with the existing one.
+fn set_target(
+    repo: &mut Repository,
+    name: &str,
+    add: &AddRepo,
+    node: NodeId,
+) -> Result<(), Rejection> {
+    let known = &repo.name;
+    let Some(target) = &mut repo.target else {
+        check_commit("head", &add.head)?;
+        repo.target = Some(Target {
+            branch: add.branch.clone(),
+            head: Stored { commit: add.head.clone(), copies: Vec::from([node]) },
+            settings: add.settings.clone().unwrap_or_default(),
+            ..Target::default()
+        });
+        return Ok(());
+    };
+    if known != name {
+        return Err(Rejection::conflict(format!(
+            "name: this repository is already added as {known}; use that name"
+        )));
+    }
+    if target.branch != add.branch {
+        return Err(Rejection::conflict(format!(
+            "branch: the target branch of {known} is {}; use that, or first remove the repository \
+             on every machine",
+            target.branch
+        )));
+    }
+    let Some(settings) = &add.settings else { return Ok(()) };
+    if settings.land == LandMode::Branch && !target.queue.is_empty() {
+        return Err(Rejection::conflict(
+            "land: cannot become branch while tasks are in the merge queue; wait until they have \
+             landed, or cancel them",
+        ));
+    }
+    target.settings = settings.clone();
+    Ok(())
+}
+
+pub(super) fn remove(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+) -> Result<Reply, CommandError> {
+    let by = people::check_person(context)?;
+    let mut repo = existing(context.state, id)?;
+    let node = context.node;
+    let is_last = !repo.holders.iter().any(|holder| holder.is_added && holder.node != node);
+    if !is_last {
+        check_holder(&repo, node)?;
+    } else if let Some(task) = active_tasks(context.state, id).next().transpose()? {
+        return Err(Rejection::conflict(format!(
+            "repo: task {task} is unfinished, and no other machine has {}; finish or cancel its \
+             tasks first",
+            repo.name
+        ))
+        .into());
+    }
+    repo.holders.retain(|holder| holder.node != node);
+    if is_last {
+        repo.target = None;
+    }
+    save(context, &repo)?;
+    events::record(context, "repo.remove", Some(repo.name), None)?;
+    tasks::withdraw_offer_in(context, by, id)
+}
+
+pub(super) fn attach(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    name: &str,
+    folder: &str,
+) -> Result<Reply, CommandError> {
+    let name = tasks::project_name("name", name)?;
+    texts::check_line("folder", folder, CWD_BYTES_MAX)?;
+    let mut repo = load_or_create(context.state, id, &name)?;
+    check_name_is_free(context.state, id, &name)?;
+    // An offer that was withdrawn meanwhile may still have a task to submit.
+    let config = tables::WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default();
+    let is_offered = config.offer_for(&name).is_some_and(|offer| offer.repo.is_none());
+    let is_attached = repo.holder(context.node).is_some_and(|it| it.offers.contains(&name));
+    if !is_attached {
+        // The folder may have had another history before.
+        detach_offer(context, &name)?;
+    }
+    update_holder(&mut repo, context.node, |holder| {
+        if !holder.is_added {
+            holder.folder = folder.into();
+        }
+        holder.offers.extend((is_offered && !is_attached).then_some(name));
+    });
+    save(context, &repo)?;
+    Ok(Reply::Done)
+}
+
+fn load_or_create(state: &impl Read, id: &str, name: &str) -> Result<Repository, CommandError> {
+    check_commit("repo", id)?;
+    if let Some(repo) = repository(state, id)? {
+        return Ok(repo);
+    }
+    if tables::REPOS.count(state, tables::REPOS.all(), REPOS_MAX)? >= REPOS_MAX {
+        let what = "repositories: the cluster has 200, which is the limit; remove one first";
+        return Err(Rejection::full(what).into());
+    }
+    Ok(Repository { id: id.into(), name: name.into(), ..Repository::default() })
+}
+
+/// Checks that no added repository with another history has a name.
+fn check_name_is_free(state: &impl Read, id: &str, name: &str) -> Result<(), CommandError> {
+    if super::by_name(state, name)?.is_none_or(|repo| repo.id == id) {
+        return Ok(());
+    }
+    let what = format!("name: another repository is already added as {name}; choose another name");
+    Err(Rejection::conflict(what).into())
+}
+
+/// Checks that no machine offers another history under a name.
+fn check_no_other_offer(state: &impl Read, id: &str, name: &str) -> Result<(), CommandError> {
+    let others = all(state)?.into_iter().filter(|repo| repo.id != id);
+    let mut holders = others.flat_map(|repo| repo.holders);
+    let Some(holder) = holders.find(|holder| holder.offers.iter().any(|it| it == name)) else {
+        return Ok(());
+    };
+    Err(Rejection::conflict(format!(
+        "name: {} offers another repository as {name}; choose another name, or withdraw that offer",
+        cluster::display_name(state, holder.node)?
+    ))
+    .into())
+}
+
+/// Changes a machine's entry among the holders, which is added if it is missing.
+fn update_holder(repo: &mut Repository, node: NodeId, update: impl FnOnce(&mut Holder)) {
+    let mut holder = repo.holder(node).cloned().unwrap_or_default();
+    holder.node = node;
+    update(&mut holder);
+    repo.holders.retain(|other| other.node != node);
+    repo.holders.push(holder);
+    repo.holders.sort_by_key(|holder| holder.node);
+}
+
+/// Forgets the history of this machine's offer of a project.
+pub(crate) fn detach_offer(
+    context: &mut Context<'_, impl Store>,
+    project: &str,
+) -> Result<(), Fault> {
+    let node = context.node;
+    let is_attached = |holder: &Holder| holder.offers.iter().any(|it| it == project);
+    for mut repo in all(context.state)? {
+        if repo.holder(node).is_some_and(is_attached) {
+            update_holder(&mut repo, node, |holder| holder.offers.retain(|it| it != project));
+            save(context, &repo)?;
+            release_unused(context, &repo.id)?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes the holders whose offers were withdrawn, once no kept task needs their commits.
+pub(crate) fn release_unused(context: &mut Context<'_, impl Store>, id: &str) -> Result<(), Fault> {
+    let has_tasks = tasks_of(context.state, id).next().transpose()?.is_some();
+    let Some(mut repo) = repository(context.state, id)?.filter(|_| !has_tasks) else {
+        return Ok(());
+    };
+    repo.holders.retain(|holder| holder.is_added || !holder.offers.is_empty());
+    save(context, &repo)
+}
+
+/// Removes a former member from the holders. Heads and queues stay, even without any holder,
+/// because the commits may come back from a clone or a backup.
+pub(crate) fn forget_member(
+    context: &mut Context<'_, impl Store>,
+    node: NodeId,
+) -> Result<(), Fault> {
+    for mut repo in all(context.state)? {
+        repo.holders.retain(|holder| holder.node != node);
+        save(context, &repo)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! Truncation of the texts and lists that come from git, checks and agents.
+//!
+//! Their length and content are out of the proposer's control, and a refused report would leave its
+//! task stuck. So they are cut instead of refused.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::RepoCommand;
+use crate::command::repos::{Check, Pause, Report, Submission};
+use crate::limits::repos::{AGENTS_MAX, COMMAND_CHARS_MAX, NOTES_MAX, SUBMISSION_BYTES_MAX};
+use crate::limits::team::{
+    DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
+};
+use crate::{codec, texts};
+
+impl RepoCommand {
+    /// Returns the command with its texts and lists cut to their limits, so that it fits an entry.
+    /// A submission that is still too large loses its diff, which its commit also provides.
+    ///
+    /// The state machine does the same, so a change needs a new state version.
+    #[must_use]
+    pub fn truncated(mut self) -> Self {
+        match &mut self {
+            Self::Add(add) => add.other_agents.truncate(AGENTS_MAX),
+            Self::SetAgents { other_agents, .. } => other_agents.truncate(AGENTS_MAX),
+            Self::Report { report, .. } => cut_report(report),
+            Self::SetOrigin { problem: Some(why), .. } | Self::Pause(Pause { why, .. }) => {
+                cut(why, NOTE_CHARS_MAX);
+            }
+            Self::Remove { .. }
+            | Self::Attach { .. }
+            | Self::MoveHead { .. }
+            | Self::PushResult { .. }
+            | Self::SetOrigin { problem: None, .. }
+            | Self::Rescued { .. }
+            | Self::Unpause { .. } => {}
+        }
+        self
+    }
+}
+
+fn cut_report(report: &mut Report) {
+    match report {
+        Report::Prepared { notes, .. } => {
+            notes.truncate(NOTES_MAX);
+            for note in notes {
+                cut(note, NOTE_CHARS_MAX);
+            }
+        }
+        Report::Checkpoint(checkpoint) => cut_files(&mut checkpoint.changed),
+        Report::Submitted(submission) => cut_submission(submission),
+        Report::NotCommitted { why } => cut(why, OUTPUT_CHARS_MAX),
+        Report::Blocked { why: Some(why) }
+        | Report::Interrupted { why }
+        | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
+        Report::Landed { check: Some(check), .. } | Report::MergeCheckFailed { check, .. } => {
+            cut_check(check);
+        }
+        Report::Conflict { files, .. } => cut_files(files),
+        Report::Blocked { why: None } | Report::Landed { check: None, .. } => {}
+    }
+}
+
+fn cut_submission(submission: &mut Submission) {
+    cut(&mut submission.text, NOTE_CHARS_MAX);
+    cut(&mut submission.evidence.output, OUTPUT_CHARS_MAX);
+    cut_files(&mut submission.evidence.files);
+    if let Some(check) = &mut submission.check {
+        cut_check(check);
+    }
+    if submission.evidence.diff.len() > DIFF_BYTES_MAX
+        || codec::encode_value(&*submission).len() > SUBMISSION_BYTES_MAX
+    {
+        submission.evidence.diff.clear();
+    }
+}
+
+fn cut_check(check: &mut Check) {
+    cut(&mut check.command, COMMAND_CHARS_MAX);
+    cut(&mut check.output, OUTPUT_CHARS_MAX);
+}
+
+/// Keeps the first files, each as a single line with at most as many bytes as a line may have
+/// characters.
+fn cut_files(files: &mut Vec<String>) {
+    files.retain(|file| !file.is_empty());
+    files.truncate(FILES_MAX);
+    for file in files {
+        *file = file.replace(char::is_control, "?");
+        if file.len() > LINE_CHARS_MAX {
+            file.truncate(file.floor_char_boundary(LINE_CHARS_MAX.saturating_sub('…'.len_utf8())));
+            file.push('…');
+        }
+    }
+}
+
+/// Cuts a text to a number of characters, including the ellipsis.
+fn cut(text: &mut String, chars_max: usize) {
+    if !texts::has_at_most(text, chars_max) {
+        *text = texts::truncate(text, chars_max.saturating_sub(1));
+    }
+}

@@ -1,0 +1,289 @@
+//! The commits of a task: its link to a repository, and the refs that others can fetch.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::card::Card;
+use super::{Action, StepKind, Task, Work, leases, steps};
+use crate::command::repos::{Check, Checkpoint, Stored};
+use crate::context::{CommandError, Context};
+use crate::entry::NodeId;
+use crate::limits::repos::RESCUED_MAX;
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Read, Store};
+use crate::wording::RepoText;
+use crate::{cluster, repos, tables, tasks};
+
+/// The repository and commits of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Code {
+    /// The repository's id.
+    #[n(0)]
+    pub repo: String,
+    /// True if the task runs under `task offer`, and so neither fails over nor lands.
+    #[n(1)]
+    pub is_offered: bool,
+    /// The commit from which the work started, or which was last merged into it.
+    #[n(2)]
+    pub base: Option<Stored>,
+    /// The latest checkpoint.
+    #[n(3)]
+    pub checkpoint: Option<Checkpoint>,
+    /// The time of that checkpoint, in milliseconds since 1970.
+    #[n(4)]
+    pub checkpoint_at: Option<u64>,
+    /// The latest result. A review is of the changes from the base to this commit.
+    #[n(5)]
+    pub result: Option<Stored>,
+    /// The head that landing the task produced.
+    #[n(6)]
+    pub landed: Option<String>,
+    /// The address of the task's pull request.
+    #[n(7)]
+    pub pull_request: Option<String>,
+    /// The machine that merges the task, if it is first in the queue. Each gets a new epoch.
+    #[n(8)]
+    pub merger: Option<NodeId>,
+    /// True if the worker has to merge the head into the workspace before the agent starts.
+    #[n(9)]
+    pub must_merge_head: bool,
+    /// The reason why an assignment was last cut off, until the next submission.
+    #[n(10)]
+    pub interruption: Option<String>,
+    /// The error after which the worker or merger is retrying.
+    #[n(11)]
+    pub blocked: Option<String>,
+    /// The branches with work that no checkpoint has.
+    #[n(12)]
+    pub rescued: Vec<(String, Stored)>,
+    /// True while the task waits because its own machine gave it up. Another one is then preferred.
+    #[n(13)]
+    pub is_handed_over: bool,
+    /// In the merge queue: the approval, which becomes the task's reason once it has landed.
+    #[n(14)]
+    pub approval: Option<String>,
+    /// The number of returns from the merge queue since a person was last asked.
+    #[n(15)]
+    pub queue_returns: u32,
+    /// The number of mergers whose lease has ended since the task entered the queue.
+    #[n(16)]
+    pub merge_timeouts: u32,
+}
+
+impl Code {
+    /// Returns whether the result differs from the base.
+    #[must_use]
+    pub fn has_changes(&self) -> bool {
+        let base = self.base.as_ref().map(|base| &base.commit);
+        self.result.as_ref().is_some_and(|result| Some(&result.commit) != base)
+    }
+
+    /// Records a result and its base, which is an ancestor and so has the same copies.
+    pub(super) fn set_result(&mut self, base: &str, result: &Stored) {
+        self.base = Some(Stored { commit: base.into(), copies: result.copies.clone() });
+        self.result = Some(result.clone());
+        (self.must_merge_head, self.interruption) = (false, None);
+    }
+}
+
+impl Work {
+    /// Returns the id of the added repository in which the task was assigned. Only such a task gets
+    /// a workspace, fails over and lands.
+    #[must_use]
+    pub fn repo(&self) -> Option<&str> {
+        self.code.as_ref().filter(|code| !code.is_offered).map(|code| code.repo.as_str())
+    }
+
+    /// Returns the commit of the task's branch: its result, or else its checkpoint.
+    #[must_use]
+    pub fn branch_tip(&self) -> Option<&Stored> {
+        let code = self.code.as_ref()?;
+        code.result.as_ref().or(code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files))
+    }
+
+    /// Makes the task one of an added repository, unless it already is.
+    pub(super) fn bind(&mut self, repo: &str, name: &str) {
+        if self.repo().is_none() {
+            self.code = Some(Code { repo: repo.into(), ..Code::default() });
+            (self.project, self.base) = (name.into(), None);
+        }
+    }
+}
+
+/// Returns a task's latest check.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
+    steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
+}
+
+/// Returns the other unfinished tasks of a repository whose checkpoints change the same files as
+/// this task's, each with those files.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn overlaps(state: &impl Read, task: &Task) -> Result<Vec<(u64, Vec<String>)>, Fault> {
+    let mut found = Vec::new();
+    let own = changed_files(task);
+    let repo = task.work.as_ref().and_then(Work::repo);
+    let Some(repo) = repo.filter(|_| !own.is_empty() && !task.status.is_finished()) else {
+        return Ok(found);
+    };
+    for id in repos::active_tasks(state, repo).take(team::SCAN_MAX) {
+        let other = tables::TASKS.require(state, id?)?;
+        let shared: Vec<String> =
+            changed_files(&other).iter().filter(|file| own.contains(file)).cloned().collect();
+        if other.id != task.id && !shared.is_empty() {
+            found.push((other.id, shared));
+        }
+    }
+    Ok(found)
+}
+
+fn changed_files(task: &Task) -> &[String] {
+    let checkpoint = task.work.as_ref().and_then(|work| work.code.as_ref()?.checkpoint.as_ref());
+    checkpoint.map(|checkpoint| checkpoint.changed.as_slice()).unwrap_or_default()
+}
+
+/// Links a task that a person or open agent takes to the added repository of its project. The
+/// commits of an offer's agent are dropped, because they are not the new owner's work.
+pub(super) fn bind_by_project(state: &impl Read, work: &mut Work) -> Result<(), Fault> {
+    if work.repo().is_some() {
+        return Ok(());
+    }
+    work.code = None;
+    if !work.project.is_empty()
+        && let Some(repo) = repos::by_name(state, &work.project)?
+    {
+        work.bind(&repo.id, &repo.name);
+    }
+    Ok(())
+}
+
+/// Returns the project for a task without one: that of its first dependency in a repository, from
+/// whose work it has to start.
+pub(super) fn inherited_project(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+    if !work.project.is_empty() || work.started.is_some() {
+        return Ok(None);
+    }
+    for needed in &work.needs {
+        let needed = tasks::task(state, *needed)?.and_then(|task| task.work);
+        if let Some(needed) = needed.filter(|needed| needed.repo().is_some()) {
+            return Ok(Some(needed.project));
+        }
+    }
+    Ok(None)
+}
+
+/// Prepares a finished task for more work. A result that has landed never lands again.
+pub(super) fn reopen(state: &impl Read, work: &mut Work) -> Result<(), Fault> {
+    let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
+    if repos::repository(state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
+        (work.code, work.base) = (None, None);
+        return Ok(());
+    }
+    if code.landed.take().is_some() {
+        code.result = None;
+    }
+    (code.must_merge_head, code.queue_returns) = (true, 0);
+    Ok(())
+}
+
+/// Drops the checkpoint's session if the task has lost the owner whose session it is.
+pub(super) fn forget_old_session(card: &mut Card) {
+    let before = card.task.work.as_ref().and_then(|work| work.owner.as_ref());
+    if before.is_some()
+        && before != card.work.owner.as_ref()
+        && let Some(Code { checkpoint: Some(checkpoint), .. }) = &mut card.work.code
+    {
+        checkpoint.session = None;
+    }
+}
+
+/// Returns a task's commits, or the refusal if it has no repository.
+pub(super) fn of(card: &mut Card) -> Result<&mut Code, Rejection> {
+    let id = card.task.id;
+    card.work.code.as_mut().ok_or_else(|| {
+        Rejection::conflict(format!("task {id}: belongs to no repository, so it has no commits"))
+    })
+}
+
+/// Checks that one of a task's refs may move to a commit.
+pub(super) fn check_stored(
+    state: &impl Read,
+    code: &Code,
+    stored: &Stored,
+) -> Result<(), CommandError> {
+    let files = code.checkpoint.iter().map(|checkpoint| &checkpoint.files);
+    let refs = code.base.iter().chain(&code.result).chain(files);
+    let known: Vec<&str> = refs.map(|known| known.commit.as_str()).collect();
+    repos::check_stored(state, &repos::existing(state, &code.repo)?, stored, &known)
+}
+
+/// Sets the result of a task that a person or open agent has in progress.
+pub(crate) fn push_result(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    from: Option<&str>,
+    base: &str,
+    result: &Stored,
+) -> Result<Reply, CommandError> {
+    repos::check_commit("base", base)?;
+    let mut card = Card::load(context, task)?;
+    card.check_stage(Action::Submit, "only the branch of a task in progress can be pushed")?;
+    if card.work.started.is_some() {
+        let why = "a started agent works on it, so reassign it before you push";
+        return Err(card.conflict(why).into());
+    }
+    // The repository may have been added after the task was assigned.
+    bind_by_project(context.state, &mut card.work)?;
+    // A branch that only shows a checkpoint has no result to lose.
+    let is_first = from.is_none() && of(&mut card)?.result.is_none();
+    if !is_first && from != card.work.branch_tip().map(|tip| tip.commit.as_str()) {
+        return Err(card.conflict("its branch has moved, so fetch it and push again").into());
+    }
+    let code = of(&mut card)?;
+    repos::check_holder(&repos::existing(context.state, &code.repo)?, context.node)?;
+    check_stored(context.state, code, result)?;
+    code.set_result(base, result);
+    leases::renew(&mut card, context.now.tick);
+    card.save(context)
+}
+
+/// Keeps work that no checkpoint has under a branch. Repeating this changes nothing.
+pub(crate) fn keep_rescued(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    branch: String,
+    commit: Stored,
+) -> Result<Reply, CommandError> {
+    repos::check_branch(&branch)?;
+    // Git cannot store one branch below another, so all are in one folder.
+    if branch.strip_prefix("rescued/").is_none_or(|name| name.contains('/')) {
+        return Err(Rejection::invalid("branch", "must have the form rescued/NAME").into());
+    }
+    let mut card = Card::load(context, task)?;
+    let code = of(&mut card)?;
+    if let Some((_, known)) = code.rescued.iter().find(|(known, _)| *known == branch) {
+        if known.commit == commit.commit {
+            return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+        }
+        return Err(Rejection::conflict("branch: already holds other work; choose another").into());
+    }
+    if code.rescued.len() >= RESCUED_MAX {
+        let what = format!("task {task}: has 32 rescued branches, which is the limit");
+        return Err(Rejection::full(what).into());
+    }
+    check_stored(context.state, code, &commit)?;
+    let machine = cluster::display_name(context.state, context.node)?;
+    let text = context.render(&RepoText::Rescued { machine: &machine, branch: &branch });
+    code.rescued.push((branch, commit));
+    card.add_step(context, StepKind::Rescued, &text, None)?;
+    card.save(context)
+}

@@ -1,0 +1,138 @@
+//! Failover: the tasks and merges of a repository leave a machine that is away, and continue on
+//! another worker. No failure is counted.
+//!
+//! Any change of a machine's state or offers sets one timer. Its entry compares the state with the
+//! rules, so a machine that is back by then keeps its work.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::machines::Machines;
+use super::{Stage, Started, StepKind, Work, moved_to, queue};
+use crate::command::DueKind;
+use crate::command::presence::NodeState;
+use crate::context::{CommandError, Context};
+use crate::conversations::node_state;
+use crate::due::Due;
+use crate::entry::NodeId;
+use crate::limits::team;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
+use crate::wording::{Absence, RepoText};
+use crate::{agents, cluster, repos, tally};
+
+/// Schedules a search for stranded tasks, if any repository is added.
+pub(crate) fn schedule_failover(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    if repos::all(context.state)?.iter().all(|repo| repo.target.is_none()) {
+        return Ok(());
+    }
+    context.arm(&Due { due: 0, kind: DueKind::Failover, id: "repos".into(), generation: 1 })
+}
+
+/// Moves a batch of stranded tasks, and sets the timer again if there are more.
+pub(crate) fn fail_over(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+    let mut stranded = stranded(context.state)?;
+    if stranded.len() > team::ASSIGNED_MAX {
+        stranded.truncate(team::ASSIGNED_MAX);
+        schedule_failover(context)?;
+    }
+    for id in &stranded {
+        let mut card = Card::load(context, *id)?;
+        if let Some((node, absence)) = absence(context.state, &card.work)? {
+            let machine = cluster::display_name(context.state, node)?;
+            let why = context.render(&RepoText::Absent { machine: &machine, absence });
+            interrupt(context, &mut card, why)?;
+        }
+        // Saving the first task of a queue corrects its merger.
+        card.save(context)?;
+    }
+    Ok(Reply::fired(stranded.len()))
+}
+
+/// Returns the tasks whose worker is absent, and those whose merger has to change.
+pub(crate) fn stranded(state: &impl Read) -> Result<Vec<u64>, Fault> {
+    let mut stranded = queue::needing_merger(state)?;
+    for key in IN_PROGRESS.keys(state, IN_PROGRESS.text_prefix_range("node/"), Direction::Forward) {
+        let task = TASKS.require(state, key?.1)?;
+        if let Some(work) = &task.work
+            && absence(state, work)?.is_some()
+        {
+            stranded.push(task.id);
+        }
+    }
+    Ok(stranded)
+}
+
+/// Returns the machine of a repository's task in progress, if it cannot continue the task.
+fn absence(state: &impl Read, work: &Work) -> Result<Option<(NodeId, Absence)>, Fault> {
+    let (Stage::InProgress, Some(repo), Some(started)) = (work.stage, work.repo(), &work.started)
+    else {
+        return Ok(None);
+    };
+    let config = WORKER_CONFIGS.get(state, started.node)?.unwrap_or_default();
+    let absence = match node_state(state, started.node)? {
+        NodeState::Asleep => Some(Absence::Asleep),
+        NodeState::Down => Some(Absence::Offline),
+        NodeState::Up => config.offer_in(repo).is_none().then_some(Absence::NoWorker),
+    };
+    Ok(absence.map(|absence| (started.node, absence)))
+}
+
+/// Makes a task ready again. It keeps its session, its checkpoint and its previous machine.
+pub(super) fn interrupt(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: String,
+) -> Result<(), Fault> {
+    tally::count(context.state, "tasks_interrupted")?;
+    card.add_step(context, StepKind::Interrupted, &why, None)?;
+    card.enter(Stage::Ready, context.now.tick);
+    if let Some(code) = &mut card.work.code {
+        code.interruption = Some(why);
+    }
+    Ok(())
+}
+
+/// Continues the started agent of a repository's task on the best worker. Returns `false` if none
+/// can take the task now.
+pub(super) fn resume(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    machines: &Machines,
+) -> Result<bool, Fault> {
+    let last = card.work.started.as_ref().map(|started| started.node);
+    let previous = moved_to(context.state, &card.work)?.or(last);
+    let Some((node, offer)) = machines.choose(&card.work, previous) else { return Ok(false) };
+    card.work.started = Some(Started { node, project: offer.project.clone() });
+    if let Some(session) = card.work.owner.as_ref().and_then(|owner| owner.split_once(':')) {
+        agents::follow_task(context, session, node)?;
+    }
+    if let Some(last) = last.filter(|last| *last != node) {
+        let machine = cluster::display_name(context.state, node)?;
+        let text = context.render(&RepoText::Resumed { machine: &machine });
+        card.add_step(context, StepKind::Assigned, &text, None)?;
+        let from = cluster::display_name(context.state, last)?;
+        let why = context.render(&RepoText::Moved { from: &from, to: &machine });
+        if let Some(code) = &mut card.work.code {
+            code.interruption.get_or_insert(why);
+        }
+    }
+    card.begin(context)?;
+    Ok(true)
+}
+
+/// Puts a repository's task on the machine to which a person has moved its session, and returns
+/// whether that machine can take it now.
+pub(super) fn follow(machines: &Machines, work: &mut Work, to: NodeId) -> bool {
+    if let Some(started) = &mut work.started {
+        started.node = to;
+    }
+    // The move overrides the machine that the task names.
+    if let Some(placement) = &mut work.placement {
+        placement.machine = None;
+    }
+    work.placement.take_if(|placement| placement.is_empty());
+    machines.get(to).is_some_and(|machine| machine.check(work, work.repo()).is_ok())
+}

@@ -1,0 +1,150 @@
+//! The choice of the machine that starts an agent for a task. The scheduler and the explanation of
+//! why a task waits share these rules.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::rows::machine;
+use super::{Work, WorkerConfig, load, worker_configs};
+use crate::command::board::Offer;
+use crate::command::presence::NodeState;
+use crate::conversations::node_state;
+use crate::entry::NodeId;
+use crate::store::{Fault, Read};
+use crate::{cluster, repos};
+
+/// The reason why a machine cannot take a task, from the most lasting to the briefest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Obstacle {
+    /// The machine is no worker for the task's project.
+    OtherProject,
+    /// The task names another machine.
+    OtherMachine,
+    /// The machine does not have the agent that the task names.
+    NoSuchAgent,
+    Offline,
+    Paused,
+    OverBudget,
+    Busy,
+}
+
+/// A worker machine.
+pub(super) struct Machine {
+    pub(super) node: NodeId,
+    pub(super) name: String,
+    pub(super) config: WorkerConfig,
+    is_up: bool,
+    /// The number of its tasks in progress.
+    load: usize,
+}
+
+impl Machine {
+    /// Returns the offer for a repository, or else for the task's project.
+    pub(super) fn offer(&self, work: &Work, repo: Option<&str>) -> Option<&Offer> {
+        match repo {
+            Some(repo) => self.config.offer_in(repo),
+            None => self.config.offer_for(&work.project),
+        }
+    }
+
+    /// Returns the offer under which the machine can take a task now.
+    pub(super) fn check(&self, work: &Work, repo: Option<&str>) -> Result<&Offer, Obstacle> {
+        let offer = self.offer(work, repo).ok_or(Obstacle::OtherProject)?;
+        if work.placed_on().is_some_and(|name| !name.eq_ignore_ascii_case(&self.name)) {
+            return Err(Obstacle::OtherMachine);
+        }
+        let agent = work.agent_under(offer);
+        if !offer.agents().any(|known| known.eq_ignore_ascii_case(agent)) {
+            return Err(Obstacle::NoSuchAgent);
+        }
+        if !self.is_up {
+            return Err(Obstacle::Offline);
+        }
+        self.check_capacity(work, offer).map(|()| offer)
+    }
+
+    /// Checks that the machine may start one more agent for a task under an offer.
+    pub(super) fn check_capacity(&self, work: &Work, offer: &Offer) -> Result<(), Obstacle> {
+        if self.config.pause_of(work.agent_under(offer)).is_some() {
+            Err(Obstacle::Paused)
+        } else if self.config.is_over_budget {
+            Err(Obstacle::OverBudget)
+        } else if self.has_room(offer) {
+            Ok(())
+        } else {
+            Err(Obstacle::Busy)
+        }
+    }
+
+    fn has_room(&self, offer: &Offer) -> bool {
+        u32::try_from(self.load).is_ok_and(|load| load < offer.max_agents)
+    }
+}
+
+/// The worker machines, and the repositories by which tasks are routed to them.
+pub(super) struct Machines {
+    pub(super) all: Vec<Machine>,
+    /// The id of each added repository, by its name.
+    pub(super) repos: BTreeMap<String, String>,
+}
+
+impl Machines {
+    pub(super) fn load(state: &impl Read) -> Result<Self, Fault> {
+        let mut all = Vec::new();
+        for (node, config) in worker_configs(state)? {
+            all.push(Machine {
+                node,
+                name: cluster::display_name(state, node)?,
+                config,
+                is_up: node_state(state, node)? == NodeState::Up,
+                load: load(state, &machine(node))?,
+            });
+        }
+        let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
+        Ok(Self { all, repos: added.map(|repo| (repo.name, repo.id)).collect() })
+    }
+
+    pub(super) fn get(&self, node: NodeId) -> Option<&Machine> {
+        self.all.iter().find(|machine| machine.node == node)
+    }
+
+    /// Returns whether any machine may have room for a task.
+    pub(super) fn is_any_free(&self) -> bool {
+        let mut open = self.all.iter().filter(|it| it.is_up && !it.config.is_over_budget);
+        open.any(|machine| machine.config.offers.iter().any(|offer| machine.has_room(offer)))
+    }
+
+    /// Returns the added repository in which a task was assigned, or which its project names.
+    pub(super) fn repo_of<'a>(&'a self, work: &'a Work) -> Option<&'a str> {
+        work.repo().or_else(|| self.repos.get(&work.project).map(String::as_str))
+    }
+
+    /// Returns whether only a started agent fits a task, unless it is claimed or has an owner.
+    pub(super) fn needs_worker(&self, work: &Work) -> bool {
+        work.placement.is_some() || self.repo_of(work).is_some()
+    }
+
+    /// Chooses the machine for a task. In this order, it prefers one that has not failed at the
+    /// task, the `previous` one, one with the same agent, one with the checkpoint, and a low load.
+    pub(super) fn choose(&self, work: &Work, previous: Option<NodeId>) -> Option<(NodeId, &Offer)> {
+        let repo = self.repo_of(work);
+        let code = work.code.as_ref();
+        let is_handed_over = code.is_some_and(|code| code.is_handed_over);
+        let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
+        let session_agent = work.owner.as_deref().and_then(|owner| Some(owner.split_once(':')?.0));
+        let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
+        let best = fitting.min_by_key(|(it, offer)| {
+            let is_previous = previous == Some(it.node);
+            (
+                work.former.contains(&machine(it.node)),
+                if is_handed_over { is_previous } else { !is_previous },
+                session_agent.is_some_and(|agent| agent != work.agent_under(offer)),
+                checkpoint.is_some_and(|checkpoint| !checkpoint.files.copies.contains(&it.node)),
+                it.load,
+                it.node,
+            )
+        });
+        best.map(|(it, offer)| (it.node, offer))
+    }
+}

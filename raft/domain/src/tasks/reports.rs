@@ -1,0 +1,155 @@
+//! Reports from the machine that runs a task's agent in a repository: its workspace, its
+//! checkpoints, and its checked result.
+
+use super::card::Card;
+use super::{Action, Code, Stage, StepKind, code, failover, leases, queue, review};
+use crate::command::repos::{Checkpoint, Report, Stored, Submission};
+use crate::context::{CommandError, Context};
+use crate::limits::repos::CHECK_FAILURES_MAX;
+use crate::reply::Reply;
+use crate::store::Store;
+use crate::wording::RepoText;
+use crate::{repos, tally};
+
+/// Applies a report from a task's worker or merger.
+pub(crate) fn report(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: u64,
+    tokens: Option<u64>,
+    report: &Report,
+) -> Result<Reply, CommandError> {
+    let mut card = Card::load(context, task)?;
+    leases::check_epoch(&card, epoch)?;
+    if card.work.stage == Stage::Merging {
+        queue::report(context, &mut card, report)?;
+        return card.save(context);
+    }
+    card.check_stage(Action::Renew, "nobody is working on it")?;
+    if card.work.started.as_ref().is_none_or(|started| started.node != context.node) {
+        return Err(card.conflict("its agent is not on this machine").into());
+    }
+    card.work.latest_tokens = card.work.latest_tokens.max(tokens);
+    from_worker(context, &mut card, report)?;
+    card.save(context)
+}
+
+fn from_worker(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    report: &Report,
+) -> Result<(), CommandError> {
+    match report {
+        Report::Prepared { repo, base, notes } => {
+            if prepare(context, card, repo, base)? || !notes.is_empty() {
+                let text = context.render(&RepoText::Prepared { base: &base.commit, notes });
+                card.add_step(context, StepKind::Prepared, &text, None)?;
+            }
+            leases::renew(card, context.now.tick);
+        }
+        Report::Checkpoint(checkpoint) => save_checkpoint(context, card, checkpoint)?,
+        Report::Submitted(submission) => submit(context, card, submission)?,
+        Report::NotCommitted { why } => {
+            card.add_step(context, StepKind::Refused, why, None)?;
+            try_again(context, card)?;
+        }
+        Report::Blocked { why } => {
+            if let Some(code) = &mut card.work.code {
+                code.blocked.clone_from(why);
+            }
+            leases::renew(card, context.now.tick);
+        }
+        Report::Interrupted { why } => {
+            failover::interrupt(context, card, why.clone())?;
+            if let Some(code) = &mut card.work.code {
+                code.is_handed_over = true;
+            }
+        }
+        Report::NeedsPerson { why } => card.escalate(context, why)?,
+        Report::Landed { .. } | Report::Conflict { .. } | Report::MergeCheckFailed { .. } => {
+            return Err(card.conflict("it is not in the merge queue").into());
+        }
+    }
+    Ok(())
+}
+
+/// Records the base of a task's workspace, and returns whether that has changed.
+fn prepare(
+    context: &Context<'_, impl Store>,
+    card: &mut Card,
+    repo: &str,
+    base: &Stored,
+) -> Result<bool, CommandError> {
+    if card.work.repo().is_some_and(|own| own != repo) {
+        return Err(card.conflict("it belongs to another repository").into());
+    }
+    // The history of an offer's folder is not known until now.
+    card.work.code.take_if(|code| code.repo != repo);
+    let offered = || Code { repo: repo.into(), is_offered: true, ..Code::default() };
+    let code = card.work.code.get_or_insert_with(offered);
+    code::check_stored(context.state, code, base)?;
+    let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);
+    if is_new {
+        // A result means nothing against another base.
+        (code.base, code.result) = (Some(base.clone()), None);
+    }
+    code.blocked = None;
+    card.work.base = Some(base.commit.clone());
+    Ok(is_new)
+}
+
+fn save_checkpoint(
+    context: &Context<'_, impl Store>,
+    card: &mut Card,
+    checkpoint: &Checkpoint,
+) -> Result<(), CommandError> {
+    checkpoint.session.as_deref().map_or(Ok(()), |it| repos::check_commit("session", it))?;
+    let code = code::of(card)?;
+    code::check_stored(context.state, code, &checkpoint.files)?;
+    (code.checkpoint, code.checkpoint_at) = (Some(checkpoint.clone()), Some(context.now.at));
+    leases::renew(card, context.now.tick);
+    Ok(())
+}
+
+/// Records a result. It goes to review if its check has passed, and otherwise back to the agent.
+fn submit(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    submission: &Submission,
+) -> Result<(), CommandError> {
+    let Submission { base, result, check, text, evidence } = submission;
+    repos::check_commit("base", base)?;
+    check.as_ref().map_or(Ok(()), |check| repos::check_commit("check", &check.commit))?;
+    let code = code::of(card)?;
+    code::check_stored(context.state, code, result)?;
+    code.set_result(base, result);
+    card.work.base = Some(base.clone());
+    if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
+        tally::count(context.state, "checks_failed")?;
+        let why = context.render(&RepoText::CheckFailed { check });
+        card.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
+        return try_again(context, card);
+    }
+    card.work.check_failures = None;
+    if let Some(owner) = &card.work.owner {
+        card.by.clone_from(owner);
+    }
+    review::submit(context, card, text, evidence, check.as_ref())
+}
+
+/// Gives the agent another turn after a failed check or commit, or else asks a person.
+fn try_again(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
+    let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
+    card.work.check_failures = Some(failures);
+    if failures > CHECK_FAILURES_MAX {
+        card.work.check_failures = None;
+        card.record_outcome(context.state, false)?;
+        let why = context.render(&RepoText::CheckFailedTooOften);
+        return Ok(card.escalate(context, &why)?);
+    }
+    match leases::over_limit(&card.work) {
+        Some(why) => card.escalate(context, &why)?,
+        None => card.begin(context)?,
+    }
+    Ok(())
+}
