@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod projects;
+mod repos;
 mod team;
 mod work;
 
@@ -179,7 +180,7 @@ impl Sequence {
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
         }
-        if let Some(proposal) = self.team_proposal() {
+        if let Some(proposal) = self.repo_proposal().or_else(|| self.team_proposal()) {
             return proposal;
         }
         let follow_up = match self.random.below(100) {

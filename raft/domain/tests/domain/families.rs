@@ -8,5 +8,6 @@ mod cluster;
 mod mail;
 mod meetings;
 mod projects;
+mod repos;
 mod rooms;
 mod work;

@@ -11,7 +11,7 @@ use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
     Direction, Fault, KeyRange, MemoryStore, Overlay, Read, Store, agents, apply, bodies, chat,
     cluster, conversations, digest, documents, due, events, invariants, mail, notices, projects,
-    tasks,
+    repos, tasks,
 };
 
 /// A store that works for a number of operations and then fails.
@@ -128,7 +128,15 @@ fn run_queries(state: &impl Read) -> Result<(), Fault> {
         meetings::news(state, &format!("claude:{number}"), &[])?;
     }
     conversations::peers(state, Some(0), 1_000)?;
-    tasks::list(state, None, None, 500)?;
+    for task in tasks::list(state, None, None, 500)?.tasks {
+        tasks::waiting_for(state, &task)?;
+        tasks::overlaps(state, &task)?;
+        tasks::last_check(state, task.id)?;
+    }
+    for repo in repos::all(state)? {
+        repos::workers(state, &repo.id)?;
+        repos::tasks_of(state, &repo.id).try_for_each(|task| task.map(drop))?;
+    }
     tasks::list(state, Some(TaskStatus::Running), None, 500)?;
     for id in ["claude:1", "codex:1"] {
         mail::waiting(state, id, 0, 5)?;

@@ -81,6 +81,9 @@ fn number(command: &Command) -> usize {
         Command::Reminder(command) => COMMANDS + logs::v5::reminder(command),
         Command::Principle(command) => COMMANDS + logs::v5::principle(command),
         Command::Bus(command) => COMMANDS + logs::v5::COMMANDS + logs::bus::number(command),
+        Command::Repo(command) => {
+            COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::number(command)
+        }
     }
 }
 
@@ -137,9 +140,19 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS,
+        COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
+}
+
+/// A refused command would pin its bytes, but not the rows and texts that it stands for.
+#[test]
+fn every_command_of_the_repository_log_succeeds() {
+    let mut store = MemoryStore::default();
+    for entry in logs::repos::log() {
+        let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
+        assert!(outcomes[0].is_ok(), "{entry:?}: {outcomes:?}");
+    }
 }
 
 #[test]
@@ -158,7 +171,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x56..0x5d)
         .chain(0x60..0x65)
         .chain(0x68..0x6f)
-        .chain(0x70..0x7b)
+        .chain(0x70..0x7d)
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }
@@ -277,6 +290,7 @@ fn every_answer_keeps_its_bytes() {
     answers_keep_their_bytes("v1/values.hex", &replies(), &refusals());
     answers_keep_their_bytes("v2/values.hex", &second_replies(), &second_refusals());
     answers_keep_their_bytes("v5/values.hex", &logs::v5::replies(), &logs::v5::refusals());
+    answers_keep_their_bytes("v9/values.hex", &logs::repos::replies(), &logs::repos::refusals());
 }
 
 fn answers_keep_their_bytes(file: &str, replies: &[Reply], refusals: &[Rejection]) {

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..19;
 
 /// The commands that must be done in them.
-const DONE: [&str; 89] = [
+const DONE: [&str; 100] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -99,6 +99,17 @@ const DONE: [&str; 89] = [
     "board_rest",
     "board_edit",
     "board_comment",
+    "repo_add",
+    "repo_remove",
+    "repo_attach",
+    "repo_set_agents",
+    "repo_move_head",
+    "repo_push_result",
+    "repo_set_origin",
+    "repo_report",
+    "repo_rescued",
+    "repo_pause",
+    "repo_unpause",
     "decision_open",
     "decision_vote",
     "decision_settle",
@@ -124,7 +135,7 @@ const REFUSED: [&str; 9] = [
 ];
 
 /// The timers that must find something to do in them.
-const FIRED: [DueKind; 21] = [
+const FIRED: [DueKind; 22] = [
     DueKind::Invite,
     DueKind::Requests,
     DueKind::Removal,
@@ -146,6 +157,7 @@ const FIRED: [DueKind; 21] = [
     DueKind::AssignTasks,
     DueKind::Decision,
     DueKind::Alarm,
+    DueKind::Failover,
 ];
 
 /// A failure prints its seeds, which repeat it; a file of seeds would go stale.

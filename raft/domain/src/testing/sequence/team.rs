@@ -66,6 +66,15 @@ impl Sequence {
             let position = self.some_member();
             return Some(self.wrap(position, Actor::Node, command));
         }
+        self.as_teammate(by, command)
+    }
+
+    /// Wraps a caller's command, or registers the caller if its home is no member.
+    pub(super) fn as_teammate(
+        &mut self,
+        by: String,
+        command: Command,
+    ) -> Option<(NodeId, Proposal)> {
         let home = conversations::caller_row(&self.state, &by).ok()?.map_or(0, |row| row.home);
         if !tables::MEMBERS.has(&self.state, home).ok()? {
             let register = self.register(if by.starts_with("claude:") {
@@ -180,7 +189,7 @@ impl Sequence {
                 folder: "/shop".into(),
                 agent: "codex".into(),
                 max_agents: u32::try_from(number.saturating_sub(2)).unwrap_or_default(),
-                skips_approvals: false,
+                ..Offer::default()
             }),
         }
     }
@@ -266,6 +275,7 @@ impl Sequence {
             (_, Stage::InProgress) => Move::Submit(self.evidence()),
             (9..=13, Stage::Review) => Move::Return,
             (_, Stage::Review) => Move::Accept,
+            (_, Stage::Merging) => Move::Cancel,
             (9..=11, _) => Move::Reopen,
             (number, Stage::Done | Stage::Cancelled | Stage::Failed) => {
                 return Command::Principle(match number {

@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod projects;
+mod repos;
 pub(crate) mod team;
 mod work;
 
@@ -61,6 +62,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::AssignTasks),
         Just(DueKind::Decision),
         Just(DueKind::Alarm),
+        Just(DueKind::Failover),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {

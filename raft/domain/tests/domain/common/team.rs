@@ -1,7 +1,8 @@
-//! Generators of commands about rooms, the board, decisions, reminders and principles.
+//! Generators of commands about rooms, the board, decisions, reminders and principles. They
+//! include those about repositories, which act on the same tasks.
 
 use nexus_domain::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, TimeSpec,
 };
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
@@ -40,6 +41,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         2 => decision().prop_map(Command::Decision),
         1 => reminders.prop_map(Command::Reminder),
         1 => principles.prop_map(Command::Principle),
+        2 => super::repos::command().prop_map(Command::Repo),
     ]
     .boxed()
 }
@@ -82,8 +84,10 @@ fn plan() -> BoxedStrategy<Plan> {
     let words = (text(), maybe(text()), vec(text(), 0..4), text());
     let names = (maybe(text()), maybe(text()), maybe(text()));
     let numbers = (vec(number(), 0..2), any::<bool>(), maybe(number()), maybe(number()));
-    (words, names, numbers)
-        .prop_map(|(words, (owner, approver, room), numbers)| {
+    let placement = (maybe(text()), maybe(text()), maybe(text()))
+        .prop_map(|(agent, model, machine)| Placement { agent, model, machine });
+    (words, names, numbers, maybe(placement.boxed()))
+        .prop_map(|(words, (owner, approver, room), numbers, placement)| {
             let (title, text, criteria, project) = words;
             let (needs, is_risky, lease_ticks, tokens_max) = numbers;
             Plan {
@@ -99,6 +103,7 @@ fn plan() -> BoxedStrategy<Plan> {
                 lease_ticks,
                 tokens_max,
                 metadata: None,
+                placement,
             }
         })
         .boxed()
@@ -159,13 +164,16 @@ fn board() -> BoxedStrategy<BoardCommand> {
     let observe = (number(), 0..3u64, maybe(number()), observation).prop_map(
         |(task, epoch, tokens, what)| BoardCommand::Observe { task, epoch, tokens, what },
     );
-    let offer = (text(), text(), text(), small(), any::<bool>()).prop_map(
-        |(project, folder, agent, max_agents, skips_approvals)| Offer {
+    let newer = (maybe(text()), maybe(vec(text(), 0..3).boxed()));
+    let offer = (text(), text(), text(), small(), any::<bool>(), newer).prop_map(
+        |(project, folder, agent, max_agents, skips_approvals, (repo, other_agents))| Offer {
             project,
             folder,
             agent,
             max_agents,
             skips_approvals,
+            repo,
+            other_agents,
         },
     );
     prop_oneof![

@@ -7,6 +7,7 @@ mod base;
 pub(crate) mod bus;
 pub(crate) mod meetings;
 mod projects;
+pub(crate) mod repos;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -34,7 +35,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 13] {
+pub(crate) fn all() -> [Log; 14] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -50,5 +51,6 @@ pub(crate) fn all() -> [Log; 13] {
         Log { prefix: "v7/", entries: v7::log(), shared: 0 },
         Log { prefix: "v8/", entries: v8::log(), shared: 0 },
         Log { prefix: "v9/", entries: v9::log(), shared: 0 },
+        Log { prefix: "v9/repos-", entries: repos::log(), shared: 0 },
     ]
 }

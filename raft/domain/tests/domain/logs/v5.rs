@@ -224,7 +224,8 @@ fn by_hand() -> Vec<Call> {
 
 fn by_machine() -> Vec<Call> {
     let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
-    let offer = Offer { project, folder, agent, max_agents: 2, skips_approvals: true };
+    let offer =
+        Offer { project, folder, agent, max_agents: 2, skips_approvals: true, ..Offer::default() };
     let fire = SystemCommand::Fire {
         due: 0,
         kind: DueKind::AssignTasks,

@@ -6,6 +6,7 @@ mod meetings;
 mod project_queries;
 mod projects;
 mod queries;
+mod repos;
 mod team;
 mod team_queries;
 mod work;
@@ -38,7 +39,7 @@ const HINTS_MAX: usize = 3;
 /// A script that begins with `team` has state version 5 (or `version=`), the person pia, and the
 /// conversations ada, bob and cy in `/shop`. There `as=` takes names too, each answer follows its
 /// command's word, and in the place of hints (unless `hints` asks for them) come the first lines of
-/// the cluster's notifications.
+/// the cluster's notifications. `two-workers` adds a second machine and a repository to that.
 #[derive(Debug)]
 pub(crate) struct Runner {
     store: MemoryStore,
@@ -75,7 +76,7 @@ impl goldenscript::Runner for Runner {
         _context: &goldenscript::Context,
     ) -> Result<String> {
         let mut args = command.consume_args();
-        for query in [team_queries::run, queries::run] {
+        for query in [repos::query, team_queries::run, queries::run] {
             if let Some(output) = query(&self.store, &command.name, &mut args)? {
                 args.reject_next()?;
                 return Ok(output);
@@ -103,6 +104,8 @@ impl goldenscript::Runner for Runner {
             "cluster-8" => self.upgraded(8)?,
             "cluster-9" => self.upgraded(9)?,
             "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
+            "two-workers" => self.two_workers()?,
+            "deliver" => self.deliver(&mut args)?,
             "hints" => {
                 self.shows_hints = true;
                 String::new()

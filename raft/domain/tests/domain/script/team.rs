@@ -4,7 +4,7 @@
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, TimeSpec,
 };
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
@@ -129,6 +129,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             lease_ticks: key(args, "lease")?,
             tokens_max: key(args, "tokens")?,
             metadata: None,
+            placement: placement(args),
         })),
         "saw" => BoardCommand::Observe {
             task: position(args, "task")?,
@@ -149,6 +150,8 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             agent: given(args, "agent", "codex"),
             max_agents: key(args, "most")?.unwrap_or(1),
             skips_approvals: false,
+            repo: args.take_key("repo").map(text),
+            other_agents: args.take_key("agents").map(|agent| vec![text(agent)]),
         }),
         "edit" | "comment" => edit_or_comment(name, args)?,
         "day-limit" => BoardCommand::SetTokenLimit(key(args, "tokens")?),
@@ -202,15 +205,15 @@ fn step(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Move>> {
     }))
 }
 
-fn words(args: &mut ArgumentConsumer<'_>) -> String {
+pub(super) fn words(args: &mut ArgumentConsumer<'_>) -> String {
     text(args.next_pos().unwrap_or_default())
 }
 
-fn given(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> String {
+pub(super) fn given(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> String {
     text(args.take_key(name).unwrap_or(default))
 }
 
-fn list(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> Vec<String> {
+pub(super) fn list(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> Vec<String> {
     given(args, name, default).split_terminator('|').map(String::from).collect()
 }
 
@@ -218,7 +221,13 @@ fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<u64>> {
     list(args, "needs", "").iter().map(|task| Ok(task.parse()?)).collect()
 }
 
-fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {
+fn placement(args: &mut ArgumentConsumer<'_>) -> Option<Placement> {
+    let [agent, model, machine] =
+        ["agent", "model", "on"].map(|name| args.take_key(name).map(text));
+    Some(Placement { agent, model, machine }).filter(|placement| !placement.is_empty())
+}
+
+pub(super) fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {
     let (diff, output) = (given(args, "diff", ""), given(args, "output", ""));
     Evidence { files: list(args, "files", ""), diff, output }
 }

@@ -1,0 +1,153 @@
+//! Generators of commands about repositories.
+
+use nexus_domain::command::RepoCommand;
+use nexus_domain::command::board::Evidence;
+use nexus_domain::command::repos::{
+    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+};
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::*;
+
+/// Generates any command about repositories.
+pub(super) fn command() -> BoxedStrategy<RepoCommand> {
+    let of_machine = prop_oneof![
+        add().prop_map(|add| RepoCommand::Add(Box::new(add))),
+        commit().prop_map(|repo| RepoCommand::Remove { repo }),
+        (commit(), text(), text()).prop_map(|(repo, name, folder)| RepoCommand::Attach {
+            repo,
+            name,
+            folder
+        }),
+        (commit(), texts())
+            .prop_map(|(repo, other_agents)| RepoCommand::SetAgents { repo, other_agents }),
+        (text(), super::number(), text())
+            .prop_map(|(agent, until, why)| RepoCommand::Pause(Pause { agent, until, why })),
+        text().prop_map(|agent| RepoCommand::Unpause { agent }),
+    ];
+    let of_refs = prop_oneof![
+        (commit(), commit(), stored()).prop_map(|(repo, from, to)| RepoCommand::MoveHead {
+            repo,
+            from,
+            to
+        }),
+        (commit(), option::of(commit()), option::of(text()))
+            .prop_map(|(repo, tip, problem)| RepoCommand::SetOrigin { repo, tip, problem }),
+        (task(), option::of(commit()), commit(), stored()).prop_map(
+            |(task, from, base, result)| RepoCommand::PushResult { task, from, base, result }
+        ),
+        (task(), text(), stored()).prop_map(|(task, branch, commit)| RepoCommand::Rescued {
+            task,
+            branch,
+            commit
+        }),
+        (task(), 0..3u64, option::of(super::number()), report()).prop_map(
+            |(task, epoch, tokens, report)| RepoCommand::Report { task, epoch, tokens, report }
+        ),
+    ];
+    prop_oneof![of_machine.boxed(), of_refs.boxed()].boxed()
+}
+
+/// Generates a text, mostly one that generated logs use.
+fn text() -> BoxedStrategy<String> {
+    prop_oneof![3 => "bank|shop|main|codex|rescued/1", 1 => super::text()].boxed()
+}
+
+fn texts() -> BoxedStrategy<Vec<String>> {
+    vec(text(), 0..3).boxed()
+}
+
+fn commit() -> BoxedStrategy<String> {
+    prop_oneof![5 => "0{39}[0-3]", 1 => super::text()].boxed()
+}
+
+fn task() -> BoxedStrategy<u64> {
+    prop_oneof![3 => 1..8u64, 1 => super::number()].boxed()
+}
+
+fn stored() -> BoxedStrategy<Stored> {
+    (commit(), vec(super::number(), 0..4))
+        .prop_map(|(commit, copies)| Stored { commit, copies })
+        .boxed()
+}
+
+fn check() -> BoxedStrategy<Check> {
+    (text(), commit(), option::of(-1..2i32), any::<bool>(), text(), super::number())
+        .prop_map(|(command, commit, exit_code, timed_out, output, millis)| Check {
+            command,
+            commit,
+            exit_code,
+            timed_out,
+            output,
+            millis,
+        })
+        .boxed()
+}
+
+fn add() -> BoxedStrategy<AddRepo> {
+    let land = prop_oneof![
+        Just(LandMode::Merge),
+        Just(LandMode::Push),
+        Just(LandMode::PullRequest),
+        Just(LandMode::Branch),
+    ];
+    let settings = (option::of(text()), option::of(text()), option::of(0..3u32), land).prop_map(
+        |(setup, check, check_timeout_seconds, land)| RepoSettings {
+            setup,
+            check,
+            check_timeout_seconds,
+            land,
+        },
+    );
+    let place = (commit(), text(), text(), text(), commit());
+    (place, option::of(settings), text(), texts(), 0..6u32)
+        .prop_map(|(place, settings, agent, other_agents, max_agents)| {
+            let (repo, name, folder, branch, head) = place;
+            AddRepo {
+                repo,
+                name,
+                folder,
+                branch,
+                head,
+                settings,
+                agent,
+                other_agents,
+                max_agents,
+                skips_approvals: false,
+            }
+        })
+        .boxed()
+}
+
+fn report() -> BoxedStrategy<Report> {
+    let submission = (commit(), stored(), option::of(check()), text(), texts()).prop_map(
+        |(base, result, check, text, files)| {
+            let evidence = Evidence { files, ..Evidence::default() };
+            Box::new(Submission { base, result, check, text, evidence })
+        },
+    );
+    let landing = prop_oneof![
+        (commit(), stored()).prop_map(|(from, to)| Landing::Head { from, to }),
+        text().prop_map(|url| Landing::PullRequest { url }),
+    ];
+    prop_oneof![
+        (commit(), stored(), texts()).prop_map(|(repo, base, notes)| Report::Prepared {
+            repo,
+            base,
+            notes
+        }),
+        (stored(), option::of(commit()), texts()).prop_map(|(files, session, changed)| {
+            Report::Checkpoint(Checkpoint { files, session, changed })
+        }),
+        submission.prop_map(Report::Submitted),
+        text().prop_map(|why| Report::NotCommitted { why }),
+        option::of(text()).prop_map(|why| Report::Blocked { why }),
+        text().prop_map(|why| Report::Interrupted { why }),
+        text().prop_map(|why| Report::NeedsPerson { why }),
+        (landing, option::of(check()))
+            .prop_map(|(landing, check)| Report::Landed { landing, check }),
+        (commit(), texts()).prop_map(|(head, files)| Report::Conflict { head, files }),
+        (commit(), check()).prop_map(|(head, check)| Report::MergeCheckFailed { head, check }),
+    ]
+    .boxed()
+}

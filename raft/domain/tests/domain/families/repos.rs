@@ -1,0 +1,181 @@
+//! Repositories beyond single scenarios: the largest reports, the order of landings, costs, and a
+//! restore.
+
+use nexus_domain::cluster::{self, NewCluster};
+use nexus_domain::command::board::{Evidence, Move, Plan};
+use nexus_domain::command::repos::{AddRepo, Check, Landing, Report, Stored, Submission};
+use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand, SystemCommand};
+use nexus_domain::repos::{self, Target};
+use nexus_domain::tasks::{self, Stage, Waiting, Work};
+use nexus_domain::{Overlay, limits};
+
+use super::cluster::{Cluster, Cost};
+
+const PIA: &str = "person:pia";
+
+fn commit(number: u64) -> String {
+    format!("{number:040x}")
+}
+
+fn stored(number: u64) -> Stored {
+    Stored { commit: commit(number), copies: vec![1] }
+}
+
+/// Creates a cluster with the repository 0, whose head is also 0.
+fn with_repository() -> Cluster {
+    let mut cluster = Cluster::of_team();
+    let started = SystemCommand::Started { boot: 0, nonce: 0, supports: 9, software: "".into() };
+    cluster.run("", Command::System(started));
+    for to in 6..=9 {
+        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
+    }
+    let add = AddRepo {
+        repo: commit(0),
+        name: "shop".into(),
+        folder: "/shop".into(),
+        branch: "main".into(),
+        head: commit(0),
+        agent: "codex".into(),
+        max_agents: 1,
+        ..AddRepo::default()
+    };
+    cluster.run(PIA, Command::Repo(RepoCommand::Add(Box::new(add))));
+    cluster
+}
+
+fn work(cluster: &Cluster, task: u64) -> Work {
+    tasks::task(&cluster.store, task).unwrap().unwrap().work.unwrap()
+}
+
+fn target(cluster: &Cluster) -> Target {
+    repos::by_name(&cluster.store, "shop").unwrap().unwrap().target.unwrap()
+}
+
+fn report(cluster: &Cluster, task: u64, report: Report) -> Command {
+    let epoch = work(cluster, task).epoch;
+    Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report }.truncated())
+}
+
+fn step(task: u64, what: Move) -> Command {
+    Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
+}
+
+/// Creates the next task, and starts its agent.
+fn start(cluster: &mut Cluster) {
+    let (title, criteria) = ("Build it".into(), vec!["it works".into()]);
+    let plan = Plan { title, criteria, project: "shop".into(), ..Plan::default() };
+    cluster.run(PIA, Command::Board(BoardCommand::Create(Box::new(plan))));
+    let assign = cluster.first_due_of(DueKind::AssignTasks);
+    cluster.run("", assign);
+}
+
+/// Takes the next task as far as the merge queue. Its result has its number.
+fn enqueue(cluster: &mut Cluster, task: u64) -> Cost {
+    start(cluster);
+    let submission = Submission { base: commit(0), result: stored(task), ..Submission::default() };
+    let submitted = report(cluster, task, Report::Submitted(Box::new(submission)));
+    cluster.run("", submitted);
+    cluster.cost(PIA, step(task, Move::Accept))
+}
+
+fn landed(cluster: &Cluster, task: u64) -> Command {
+    let landing = Landing::Head { from: target(cluster).head.commit, to: stored(task) };
+    report(cluster, task, Report::Landed { landing, check: None })
+}
+
+#[test]
+fn tasks_land_once_in_order_and_cancelled_ones_never() {
+    let mut cluster = with_repository();
+    for task in 1..=3 {
+        enqueue(&mut cluster, task);
+    }
+    let early = landed(&cluster, 3);
+    assert!(cluster.refused("", early).contains("does not merge it"));
+    let first = landed(&cluster, 1);
+    cluster.run("", first);
+    let again = landed(&cluster, 1);
+    assert!(cluster.refused("", again).contains("is done"));
+    let cancelled = landed(&cluster, 2);
+    cluster.run(PIA, step(2, Move::Cancel));
+    assert!(cluster.refused("", cancelled).contains("is cancelled"));
+    assert_eq!((target(&cluster).head, target(&cluster).queue), (stored(1), vec![3]));
+    let last = landed(&cluster, 3);
+    cluster.run("", last);
+    assert_eq!((target(&cluster).head, work(&cluster, 3).stage), (stored(3), Stage::Done));
+}
+
+#[test]
+fn landing_cost_is_independent_of_the_number_of_tasks() {
+    let costs = |count: u64| {
+        let mut cluster = with_repository();
+        for task in 1..count {
+            enqueue(&mut cluster, task);
+        }
+        let accept = enqueue(&mut cluster, count);
+        let land = landed(&cluster, 1);
+        [accept, cluster.cost("", land)]
+    };
+    assert_eq!(costs(20), costs(200));
+}
+
+#[test]
+fn a_full_queue_refuses_the_next_task() {
+    let mut cluster = with_repository();
+    let full = u64::try_from(limits::repos::QUEUE_MAX).unwrap();
+    for task in 1..=full {
+        enqueue(&mut cluster, task);
+    }
+    start(&mut cluster);
+    let submission = Submission { base: commit(0), result: stored(1), ..Submission::default() };
+    let submitted = report(&cluster, full + 1, Report::Submitted(Box::new(submission)));
+    cluster.run("", submitted);
+    assert!(cluster.refused(PIA, step(full + 1, Move::Accept)).contains("1,000 tasks"));
+}
+
+/// `Cluster` checks the size of every entry.
+#[test]
+fn the_largest_submission_fits_an_entry_without_its_diff() {
+    let mut cluster = with_repository();
+    start(&mut cluster);
+    let long = || "😀".repeat(40_000);
+    let (command, output, exit_code) = (long(), long(), Some(0));
+    let check = Check { command, commit: commit(1), exit_code, output, ..Check::default() };
+    let files = vec![format!("new\nline {}", "😀".repeat(400)); 500];
+    let copies = (0..128).map(|node| u64::MAX - node).collect();
+    let diff = "+".repeat(limits::team::DIFF_BYTES_MAX);
+    let submission = Submission {
+        base: commit(0),
+        result: Stored { commit: commit(1), copies },
+        check: Some(check),
+        text: long(),
+        evidence: Evidence { files, diff, output: long() },
+    };
+    let submitted = report(&cluster, 1, Report::Submitted(Box::new(submission)));
+    cluster.run("", submitted);
+    let evidence = tasks::last_submission(&cluster.store, 1).unwrap().unwrap().evidence.unwrap();
+    assert_eq!((evidence.files.len(), evidence.diff.len()), (limits::team::FILES_MAX, 0));
+    assert!(evidence.files[0].starts_with("new?line"), "{}", evidence.files[0]);
+}
+
+#[test]
+fn a_restore_keeps_the_head_and_the_queue_without_holders() {
+    let mut cluster = with_repository();
+    enqueue(&mut cluster, 1);
+    enqueue(&mut cluster, 2);
+    let before = target(&cluster);
+    let new = NewCluster {
+        cluster: "new",
+        authority: b"authority",
+        public_key: b"key",
+        name: "desk",
+        host: "desk",
+        at: 0,
+        action: "cluster.restore",
+    };
+    let mut state = Overlay::new(&cluster.store);
+    cluster::rebuild(&mut state, 1_000, &new).unwrap().unwrap();
+    let repo = repos::by_name(&state, "shop").unwrap().unwrap();
+    assert_eq!((repo.target, repo.holders), (Some(before), Vec::new()));
+    let second = tasks::task(&state, 2).unwrap().unwrap();
+    assert_eq!(tasks::waiting_for(&state, &second).unwrap(), Some(Waiting::Queue { ahead: 1 }));
+}

@@ -1,0 +1,217 @@
+//! A log of state version 9: a repository, and two tasks on their way through its merge queue.
+
+use nexus_domain::command::board::{Evidence, Move, Offer, Placement, Plan};
+use nexus_domain::command::presence::{NodeChange, NodeState};
+use nexus_domain::command::repos::{
+    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+};
+use nexus_domain::command::{
+    BoardCommand, Client, Command, ConversationCommand, DueKind, RepoCommand, SystemCommand,
+};
+use nexus_domain::rejection::EntityKind;
+use nexus_domain::tasks::Stage;
+use nexus_domain::{Entry, Rejection, Reply};
+
+use super::{Call, base, v9};
+
+/// The number of repository commands, counting each `Report` and `Landing`.
+pub(crate) const COMMANDS: usize = 21;
+
+const ANNA: &str = "person:anna";
+
+/// Returns a number for each command.
+pub(crate) fn number(command: &RepoCommand) -> usize {
+    match command {
+        RepoCommand::Add(_) => 0,
+        RepoCommand::Remove { .. } => 1,
+        RepoCommand::Attach { .. } => 2,
+        RepoCommand::SetAgents { .. } => 3,
+        RepoCommand::MoveHead { .. } => 4,
+        RepoCommand::PushResult { .. } => 5,
+        RepoCommand::SetOrigin { .. } => 6,
+        RepoCommand::Rescued { .. } => 7,
+        RepoCommand::Pause(_) => 8,
+        RepoCommand::Unpause { .. } => 9,
+        RepoCommand::Report { report, .. } => match report {
+            Report::Prepared { .. } => 10,
+            Report::Checkpoint(_) => 11,
+            Report::Submitted(_) => 12,
+            Report::NotCommitted { .. } => 13,
+            Report::Blocked { .. } => 14,
+            Report::Interrupted { .. } => 15,
+            Report::NeedsPerson { .. } => 16,
+            Report::Landed { landing: Landing::Head { .. }, .. } => 17,
+            Report::Landed { landing: Landing::PullRequest { .. }, .. } => 18,
+            Report::Conflict { .. } => 19,
+            Report::MergeCheckFailed { .. } => 20,
+        },
+    }
+}
+
+/// Returns the replies that came with repositories.
+pub(crate) fn replies() -> [Reply; 1] {
+    [Reply::Moved { stage: Stage::Merging, epoch: 300 }]
+}
+
+/// Returns the refusals that came with repositories.
+pub(crate) fn refusals() -> [Rejection; 1] {
+    [Rejection::NotFound { id: "x".into(), thing: Some(EntityKind::Repository) }]
+}
+
+/// Returns the log. All of its commands succeed.
+pub(crate) fn log() -> Vec<Entry> {
+    let calls = [v9::begin(), holders(), by_machine(), by_hand()];
+    base::entries((2u64..).zip(calls.concat()), u64::MAX)
+}
+
+fn commit(digit: &str) -> String {
+    digit.repeat(40)
+}
+
+fn stored(digit: &str) -> Stored {
+    Stored { commit: commit(digit), copies: vec![1] }
+}
+
+fn check(digit: &str, exit_code: i32) -> Check {
+    let (command, output) = ("make test".into(), "2 tests".into());
+    let exit_code = Some(exit_code);
+    Check { command, commit: commit(digit), exit_code, timed_out: false, output, millis: 70_000 }
+}
+
+fn add(land: LandMode) -> Call {
+    let (setup, check) = (Some("make".into()), Some("make test".into()));
+    let add = AddRepo {
+        repo: commit("a"),
+        name: "shop".into(),
+        folder: "/shop".into(),
+        branch: "main".into(),
+        head: commit("1"),
+        settings: Some(RepoSettings { setup, check, check_timeout_seconds: Some(300), land }),
+        agent: "codex".into(),
+        other_agents: vec!["opencode".into()],
+        max_agents: 2,
+        skips_approvals: true,
+    };
+    (ANNA, Command::Repo(RepoCommand::Add(Box::new(add))))
+}
+
+fn node(command: RepoCommand) -> Call {
+    ("", Command::Repo(command))
+}
+
+fn report(task: u64, epoch: u64, report: Report) -> Call {
+    node(RepoCommand::Report { task, epoch, tokens: Some(70), report })
+}
+
+fn step(by: &'static str, task: u64, what: Move) -> Call {
+    (by, Command::Board(BoardCommand::Move { task, epoch: None, text: "checked".into(), what }))
+}
+
+fn plan(plan: Plan) -> Call {
+    let plan = Plan { title: "Cart".into(), criteria: vec!["it sums".into()], ..plan };
+    (ANNA, Command::Board(BoardCommand::Create(Box::new(plan))))
+}
+
+fn fire(kind: DueKind, id: &str, generation: u64) -> Call {
+    ("", Command::System(SystemCommand::Fire { due: 0, kind, id: id.into(), generation }))
+}
+
+fn node_state(state: NodeState) -> Call {
+    let changes = vec![NodeChange { node: 1, state }];
+    ("", Command::Conversation(ConversationCommand::Nodes { changes }))
+}
+
+fn holders() -> Vec<Call> {
+    let (repo, other) = (|| commit("a"), || commit("b"));
+    let offer = Offer {
+        project: "bank".into(),
+        folder: "/bank".into(),
+        agent: "codex".into(),
+        max_agents: 1,
+        other_agents: Some(vec!["claude".into()]),
+        ..Offer::default()
+    };
+    let attach =
+        || node(RepoCommand::Attach { repo: other(), name: "bank".into(), folder: "/bank".into() });
+    let pause = |agent: &str| {
+        node(RepoCommand::Pause(Pause { agent: agent.into(), until: 70_000, why: "limit".into() }))
+    };
+    let problem = Some("origin was rewritten".into());
+    vec![
+        add(LandMode::Branch),
+        add(LandMode::Push),
+        add(LandMode::Merge),
+        (ANNA, Command::Board(BoardCommand::Offer(offer))),
+        attach(),
+        (ANNA, Command::Repo(RepoCommand::Remove { repo: other() })),
+        attach(),
+        node(RepoCommand::SetAgents { repo: repo(), other_agents: vec!["claude".into()] }),
+        node(RepoCommand::MoveHead { repo: repo(), from: commit("1"), to: stored("2") }),
+        node(RepoCommand::SetOrigin { repo: repo(), tip: Some(commit("2")), problem }),
+        pause("codex"),
+        pause("claude"),
+        node(RepoCommand::Unpause { agent: "claude".into() }),
+    ]
+}
+
+fn by_machine() -> Vec<Call> {
+    let (agent, model, machine) = ("claude".into(), "small".into(), "alpha".into());
+    let placement = Placement { agent: Some(agent), model: Some(model), machine: Some(machine) };
+    let submitted = |epoch, digit, exit_code| {
+        let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
+        let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));
+        let submission = Submission { base, result, check, text: "Here.".into(), evidence };
+        report(1, epoch, Report::Submitted(Box::new(submission)))
+    };
+    let notes = vec!["a submodule is missing".into()];
+    let changed = vec!["cart.rs".into()];
+    let checkpoint = Checkpoint { files: stored("3"), session: Some(commit("e")), changed };
+    let branch = "rescued/1-alpha-4444444".into();
+    let landing = Landing::Head { from: commit("2"), to: stored("9") };
+    vec![
+        plan(Plan { project: "shop".into(), placement: Some(placement), ..Plan::default() }),
+        fire(DueKind::AssignTasks, "board", 1),
+        report(1, 1, Report::Prepared { repo: commit("a"), base: stored("2"), notes }),
+        report(1, 1, Report::Checkpoint(checkpoint)),
+        report(1, 1, Report::Blocked { why: Some("index.lock is held".into()) }),
+        node_state(NodeState::Asleep),
+        fire(DueKind::Failover, "repos", 1),
+        node_state(NodeState::Up),
+        fire(DueKind::AssignTasks, "board", 0),
+        node(RepoCommand::Rescued { task: 1, branch, commit: stored("4") }),
+        report(1, 2, Report::NotCommitted { why: "a merge is unfinished".into() }),
+        submitted(3, "5", 1),
+        submitted(4, "6", 0),
+        step(ANNA, 1, Move::Accept),
+        report(1, 5, Report::Conflict { head: commit("2"), files: vec!["cart.rs".into()] }),
+        submitted(6, "7", 0),
+        step(ANNA, 1, Move::Accept),
+        report(1, 7, Report::MergeCheckFailed { head: commit("2"), check: check("f", 2) }),
+        submitted(8, "8", 0),
+        step(ANNA, 1, Move::Accept),
+        report(1, 9, Report::Interrupted { why: "the disk is full".into() }),
+        report(1, 10, Report::Landed { landing, check: Some(check("9", 0)) }),
+    ]
+}
+
+fn by_hand() -> Vec<Call> {
+    let ben = "person:ben";
+    let (client, cwd) = (Client::Other, String::new());
+    let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
+    let accepted = |task| {
+        let push =
+            RepoCommand::PushResult { task, from: None, base: commit("9"), result: stored("c") };
+        [
+            plan(Plan { needs: vec![1], owner: Some(ben.into()), ..Plan::default() }),
+            node(push),
+            step(ben, task, Move::Submit(Evidence::default())),
+            step(ANNA, task, Move::Accept),
+        ]
+    };
+    let landing = Landing::PullRequest { url: "https://example.org/pull/1".into() };
+    let mut calls = vec![(ben, Command::Conversation(register)), add(LandMode::PullRequest)];
+    calls.extend((2..=4).flat_map(accepted));
+    calls.push(report(2, 2, Report::Landed { landing, check: None }));
+    calls.push(report(3, 2, Report::NeedsPerson { why: "gh is not signed in".into() }));
+    calls
+}
