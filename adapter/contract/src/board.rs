@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, no_description};
+use crate::schema::{KnownId, brief, listed_as, no_description};
 use crate::tasks::Task;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -213,75 +213,80 @@ pub enum Action {
 /// Arguments of `board`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BoardInput {
-    /// The action.
+    /// The action. All but list need `taskId`.
     #[schemars(transform = no_description)]
     pub action: Action,
-    /// The task.
+    /// The task's id.
     #[serde(rename = "taskId")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub task_id: Option<String>,
-    /// From your assignment.
+    /// The epoch that you saw. The call fails if the task was assigned again since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = brief)]
+    #[schemars(transform = brief, transform = listed_as("From your assignment."))]
     pub epoch: Option<u64>,
     /// Summary, reason or comment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::REMARK_CHARS_MAX), transform = brief)]
     pub text: Option<String>,
-    /// The files that were made or changed.
+    /// For `hand_in`: the changed files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::FILES_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub files: Vec<String>,
-    /// The changes.
+    /// For `hand_in`: the diff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::DIFF_BYTES_MAX), transform = brief, transform = no_description)]
     pub diff: Option<String>,
-    /// Test output or result.
+    /// For `hand_in`: test output, or the result itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::OUTPUT_CHARS_MAX), transform = brief)]
+    #[schemars(transform = listed_as("Test output or result."))]
     pub output: Option<String>,
-    /// For assign or promise.
+    /// For assign: the new owner. For promise: the agent or person to ask.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>")]
+    #[schemars(with = "Option<KnownId>", transform = listed_as("For assign or promise."))]
     pub owner: Option<String>,
-    /// The tasks that must be done first.
+    /// For depend: all tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
     #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
-    /// Due date, or 2h.
+    /// For promise: the due date, such as 2h or "tomorrow 9:00".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    #[schemars(transform = listed_as("Due date, or 2h."))]
     pub at: Option<String>,
-    /// The new token budget.
+    /// For assign or edit: the token budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub max_tokens: Option<u64>,
-    /// The new title.
+    /// For edit: the title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::TASK_TITLE_CHARS_MAX))]
     #[schemars(transform = brief, transform = no_description)]
     pub title: Option<String>,
-    /// New description.
+    /// For edit: the description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
+    #[schemars(transform = listed_as("For edit."))]
     pub details: Option<String>,
-    /// The new acceptance criteria, which replace all others.
+    /// For edit: all acceptance criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub criteria: Option<Vec<String>>,
-    /// Idle timeout.
+    /// For edit: the idle timeout, such as 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    #[schemars(transform = listed_as("Idle timeout."))]
     pub lease: Option<String>,
-    /// For comment.
+    /// For comment: the file that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
+    #[schemars(transform = listed_as("For comment."))]
     pub file: Option<String>,
-    /// The line in the file that a comment is about.
+    /// For comment: the line in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub line: Option<u64>,

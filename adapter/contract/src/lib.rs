@@ -17,8 +17,8 @@
 //! 1. **Types.** In the module of its family (`chat.rs`, `events.rs`, …; a new family is a new
 //!    module) write `FooInput` and `FooOutput`, with `serde` and `schemars` derives and
 //!    `rename_all = "camelCase"`. The doc comments of an input's fields become descriptions in the
-//!    schema, so keep them short; `transform = no_description` leaves out those that only repeat
-//!    the field's name. Limits are defined in [`limits`] and applied by
+//!    schema, so keep them short; `transform = no_description` or `listed_as("..")` shows one only
+//!    in `nexus call TOOL --help`. Limits are defined in [`limits`] and applied by
 //!    `#[schemars(length(..), range(..))]`, defaults by `#[serde(default = "..")]`. Ids are
 //!    `#[schemars(with = "KnownId")]` or `"ProjectId"`. With `transform = brief`, clients see only
 //!    the type and description of a field, while everything is checked.

@@ -41,9 +41,20 @@ pub(crate) fn base64(schema: &mut Schema) {
     schema.insert(BASE64.into(), true.into());
 }
 
-/// Removes the description of a field whose name says enough.
+/// The key of the text that replaces a field's description in the list of tools; empty for none.
+/// `nexus call TOOL --help` shows the full description.
+const LISTED_AS: &str = "x-listed";
+
+/// Leaves the description of a field whose name says enough out of the list of tools.
 pub(crate) fn no_description(schema: &mut Schema) {
-    schema.remove("description");
+    schema.insert(LISTED_AS.into(), "".into());
+}
+
+/// Returns a transform that gives a field a shorter description in the list of tools.
+pub(crate) fn listed_as(text: &'static str) -> impl FnMut(&mut Schema) {
+    move |schema: &mut Schema| {
+        schema.insert(LISTED_AS.into(), text.into());
+    }
 }
 
 /// The schema of an id that the caller has seen before. Clients are not shown its rules, since
@@ -149,7 +160,13 @@ pub(crate) fn output<T: JsonSchema>() -> Map<String, Value> {
 pub(crate) fn add_offset(schema: &mut Map<String, Value>) {
     let properties = schema.entry("properties").or_insert_with(|| json!({}));
     if let Some(properties) = properties.as_object_mut() {
-        properties.insert(crate::tool::OFFSET.into(), json!({"type": "integer", "minimum": 0}));
+        let offset = json!({
+            "type": "integer",
+            "minimum": 0,
+            "description": "The position at which to continue a long result.",
+            LISTED_AS: "",
+        });
+        properties.insert(crate::tool::OFFSET.into(), offset);
     }
 }
 
@@ -180,6 +197,13 @@ pub(crate) fn listed_output(schema: &Map<String, Value>) -> Map<String, Value> {
 
 /// Removes what clients need not see.
 fn shorten(fields: &mut Map<String, Value>) {
+    if let Some(listed) = fields.remove(LISTED_AS) {
+        if listed == "" {
+            fields.remove("description");
+        } else {
+            fields.insert("description".into(), listed);
+        }
+    }
     if fields.remove(BRIEF).is_some() {
         fields.retain(|key, _| matches!(key.as_str(), "type" | "description" | "default"));
         return;
@@ -250,6 +274,7 @@ fn simplify(schema: &mut Value, side: Side) {
         }
         fields.remove("maxItems");
         fields.remove(BRIEF);
+        fields.remove(LISTED_AS);
     }
     collapse_enum(fields);
     let required: Vec<Value> =

@@ -136,6 +136,11 @@ impl ToolSpec {
         schema::listed_input(&self.input_schema)
     }
 
+    /// Returns the full description of an argument, which the list of tools may shorten or omit.
+    pub fn argument_description(&self, name: &str) -> Option<&str> {
+        self.input_schema.get("properties")?.get(name)?.get("description")?.as_str()
+    }
+
     /// Returns the schema of the result as clients see it: its top-level fields and their types. A
     /// mere acknowledgement has none.
     pub fn listed_output(&self) -> Option<Map<String, Value>> {

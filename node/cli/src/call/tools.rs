@@ -33,7 +33,7 @@ pub(super) fn describe(name: &str, out: &mut Out) -> Result<(), ApiError> {
         out.line("It takes no arguments.");
     } else {
         let row = |argument: &Argument<'_>| {
-            vec![argument.name.to_owned(), kind(argument.schema), argument.meaning()]
+            vec![argument.name.to_owned(), kind(argument.schema), argument.meaning(tool)]
         };
         out.wrapped_table(
             &["ARGUMENT", "VALUE", "DESCRIPTION"],
@@ -53,8 +53,8 @@ struct Argument<'a> {
 }
 
 impl Argument<'_> {
-    fn meaning(&self) -> String {
-        let described = self.schema.get("description").and_then(Value::as_str);
+    fn meaning(&self, tool: &ToolSpec) -> String {
+        let described = tool.argument_description(self.name);
         let required = self.is_required.then_some("Required.");
         required.into_iter().chain(described).collect::<Vec<_>>().join(" ")
     }
@@ -123,6 +123,18 @@ fn example(name: &str, arguments: &[Argument<'_>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn board_arguments_are_described_although_the_tool_list_omits_some() {
+        let board = catalog::find("board").unwrap();
+        let listed = board.listed_input();
+        for argument in arguments(&listed) {
+            assert!(board.argument_description(argument.name).is_some(), "{}", argument.name);
+        }
+        assert_eq!(listed["properties"]["line"], json!({"type": "integer"}));
+        assert_eq!(listed["properties"]["at"]["description"], "Due date, or 2h.");
+        assert!(board.argument_description("at").unwrap().contains("tomorrow 9:00"));
+    }
 
     /// A copied example must pass validation, or get an error that lists the valid values.
     #[test]
