@@ -1,5 +1,8 @@
 //! The `board` tool, which lists tasks by stage and moves them through their life cycle.
 
+mod code;
+
+pub use code::{Check, Code, Overlap, PATH_TASKS, Placement};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +31,8 @@ pub enum Stage {
     InProgress,
     /// The task was submitted.
     Review,
+    /// The task was accepted, and is in its repository's merge queue.
+    Merging,
     /// A person has to assign or cancel it.
     Escalated,
     /// The task was accepted, or was submitted and needs no review.
@@ -48,6 +53,7 @@ impl Stage {
             Self::Ready => "ready",
             Self::InProgress => "in progress",
             Self::Review => "in review",
+            Self::Merging => "merging",
             Self::Escalated => "needs a person",
             Self::Done => "done",
             Self::Cancelled => "cancelled",
@@ -100,9 +106,18 @@ pub struct Work {
     /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub confirmed: bool,
-    /// The name of the project's folder.
+    /// The name of the repository, or of the project's folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
+    /// The agent, model and machine that the task requires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<Placement>,
+    /// The task's commits, once work in a repository has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<Code>,
+    /// The reason why the task waits, and what to do about it, in full sentences.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
     /// The number of assignments so far.
     pub epoch: u64,
     /// The end of the lease, or of the wait for the approver or the next owner.
@@ -163,10 +178,14 @@ pub struct Evidence {
     /// The files that were made or changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// The output of tests or commands, or the result itself.
+    /// The owner's own report: a summary, test output or the result itself. Nothing verifies it.
     pub output: String,
     /// The changes.
     pub diff: String,
+    /// True if `diff` does not have all changes of the task. `nexus task show ID --diff` prints
+    /// them.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub diff_incomplete: bool,
 }
 
 /// An action of the `board` tool.

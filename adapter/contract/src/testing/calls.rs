@@ -146,7 +146,7 @@ fn team() -> Vec<(&'static str, Value)> {
     let task = json!({
         "title": "Mend the lid", "criteria": ["it shuts"], "owner": "codex@app",
         "approver": "anna", "depends_on": ["6"], "risk": "high", "project": "app",
-        "lease": "10m", "max_tokens": 5_000,
+        "lease": "10m", "max_tokens": 5_000, "agent": "codex", "model": "o4", "machine": "desk",
     });
     let board = json!({
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],

@@ -21,12 +21,23 @@ fn both<T: DeserializeOwned + Default>(full: Value) -> Vec<T> {
 }
 
 pub(super) fn work() -> Work {
+    let check = json!({
+        "command": "make test", "commit": "b2", "passed": false, "exit_code": 2, "timed_out": true,
+        "output": "1 failed", "duration_ms": 1_500,
+    });
+    let code = json!({
+        "repository": "app", "target": "main", "branch": "task/7", "base": "a1", "commit": "b2",
+        "checkpoint_at": TIME, "check": check, "queue_position": 1, "landed": "c3",
+        "pull_request": "https://forge.example/app/pull/1", "rescued": ["rescued/7-desk-d4"],
+        "overlaps": [{"task": "8", "files": ["lid.rs"]}],
+    });
     let work = json!({
         "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
         "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
-        "seconds": 60,
+        "seconds": 60, "placement": {"agent": "codex", "model": "o4", "machine": "desk"},
+        "code": code, "waiting": "desk is offline.",
     });
     serde_json::from_value(work).unwrap()
 }
@@ -34,8 +45,10 @@ pub(super) fn work() -> Work {
 pub(super) fn board(coverage: &mut Coverage, task: &Task) {
     coverage.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
-        "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"}, "more": true,
-        "more_in": ["ready"],
+        "evidence": {
+            "files": ["lid.rs"], "output": "3 passed", "diff": "+b", "diff_incomplete": true,
+        },
+        "more": true, "more_in": ["ready"],
         "steps": [
             {"at": TIME, "by": anna(), "did": "accepted", "text": ""},
             {"at": TIME, "by": anna(), "did": "commented", "text": "x", "file": "a.rs", "line": 3},

@@ -1,0 +1,101 @@
+//! The commits of a task, their check, and the choice of the agent that works on them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::marks::is_false;
+
+/// `GET /api/tasks/{id}/diff` streams the whole diff of a task.
+pub const PATH_TASKS: &str = "/api/tasks";
+
+/// The agent, model and machine that a task requires.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Placement {
+    /// The coding agent, such as `codex`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<String>,
+    /// The agent's model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
+    /// The machine's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+}
+
+/// A task's work in a git repository. Commits are full hexadecimal ids.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Code {
+    /// The repository's name.
+    pub repository: String,
+    /// The repository's target branch. A task of `nexus task offer` has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// The task's branch on the remote `nexus`, such as `task/12`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
+    /// The commit against which the result is reviewed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<String>,
+    /// The result: the commit that is reviewed and lands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// The time of the last checkpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint_at: Option<String>,
+    /// The latest check that a node ran. Lists of tasks leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Check>,
+    /// The task's position in the merge queue, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue_position: Option<u64>,
+    /// The head of the target branch just after the task landed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub landed: Option<String>,
+    /// The URL of the task's pull request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull_request: Option<String>,
+    /// The branches with work that a machine had not checkpointed when it lost the task.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rescued: Vec<String>,
+    /// The other unfinished tasks that changed the same files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overlaps: Vec<Overlap>,
+}
+
+impl Code {
+    /// Returns whether the task has a result that differs from its base.
+    #[must_use]
+    pub fn has_changes(&self) -> bool {
+        self.commit.is_some() && self.commit != self.base
+    }
+}
+
+/// One run of a repository's check command. A node ran it, so an agent cannot misreport it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Check {
+    /// The shell command.
+    pub command: String,
+    /// The checked commit: a result, or its merge with the target branch.
+    pub commit: String,
+    /// True if the command exited with 0 within its timeout.
+    pub passed: bool,
+    /// The exit code; absent if the command was killed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// True if the command exceeded its timeout.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub timed_out: bool,
+    /// The start and the end of the output.
+    pub output: String,
+    /// The duration in milliseconds.
+    pub duration_ms: u64,
+}
+
+/// Another unfinished task that changed some of the same files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Overlap {
+    /// The other task's id.
+    pub task: String,
+    /// The files that both tasks changed.
+    pub files: Vec<String>,
+}
