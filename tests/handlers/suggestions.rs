@@ -3,7 +3,7 @@
 use nexus_tests::api::documents::document;
 use nexus_tests::api::mail::register;
 use nexus_tests::api::projects::{create_project, manifest};
-use nexus_tests::api::{call, codex, refused};
+use nexus_tests::api::{call, codex, refused, wait_for_status};
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -69,4 +69,18 @@ async fn unknown_meeting_document_or_project_suggests_the_closest_id() {
         let error = not_found(&node, tool, args).await;
         assert!(error.contains(&format!("does not exist (did you mean {meant}?)")), "{error}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offline_agent_is_reported_with_its_id() {
+    let node = Node::bootstrap("desk").await;
+    for event in ["SessionStart", "SessionEnd"] {
+        let input = json!({"hook_event_name": event, "session_id": "gone", "cwd": "/src/shop"});
+        node.http().hook("claude", &input).await.unwrap();
+        let status = if event == "SessionStart" { "idle" } else { "offline" };
+        wait_for_status(&node, "claude:gone", status).await;
+    }
+    let task = json!({"title": "Add a cart", "criteria": ["it sums"], "owner": "claude@shop"});
+    let error = not_found(&node, "create_task", task).await;
+    assert!(error.contains("claude@shop is offline; name it by its id: claude:gone"), "{error}");
 }

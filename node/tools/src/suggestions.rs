@@ -1,13 +1,16 @@
 //! "Did you mean" for calls that name an agent, person, room, meeting, document or project that
-//! does not exist. Suggestions come from the local state, and never change an error's code or hint.
+//! does not exist. Suggestions come from the local state, and never change an error's code.
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode, mail};
+use nexus_contract::{ApiError, ErrorCode, Hint, mail};
 use nexus_domain::command::Status;
 use nexus_domain::{Fault, Read, conversations, documents, meetings, projects, rooms};
 use nexus_node_core::{Call, Context};
 use serde_json::Value;
+
+/// The maximum number of offline conversations to suggest for a name.
+const OFFLINE_MAX: usize = 5;
 
 /// The arguments that name something: the argument, the field of the error if the name is unknown,
 /// and the kind of name.
@@ -50,20 +53,38 @@ impl GivenNames {
         Self(given.collect())
     }
 
-    /// Adds the closest existing names to a `not_found` error about one of these names.
+    /// Adds the closest existing names to a `not_found` error about one of these names, or says
+    /// that the agent of that name is offline.
     pub(crate) fn suggest(&self, context: &Context, call: &Call<'_>, error: ApiError) -> ApiError {
         // An error with a reason is about a machine, session or run.
         if error.code != ErrorCode::NotFound || error.reason().is_some() {
             return error;
         }
         let found = self.0.iter().find(|(field, _, _)| error.field() == Some(*field));
-        let Some((_, kind, given)) = found else { return error };
+        let Some((field, kind, given)) = found else { return error };
+        // `send` reports an offline recipient itself.
+        if matches!(kind, Kind::Participant)
+            && call.tool != mail::Send::NAME
+            && let Ok(ids) = context.cluster.read_local(|view| offline_with_name(view, given))
+            && !ids.is_empty()
+        {
+            let hint = Hint::text(format!("name it by its id: {}", ids.join(" or ")));
+            return error.wrap(format!("{given} is offline")).with_field(field).with_hint(hint);
+        }
         let sender = call.known_caller().filter(|_| call.tool == mail::Send::NAME);
         let sender = sender.map(|caller| caller.id.as_str());
         // The call's own error matters more than a failure to read the names.
         let known = context.cluster.read_local(|view| names(view, *kind, sender));
         error.with_suggestions(given, known.unwrap_or_default().iter().map(String::as_str))
     }
+}
+
+/// Returns the ids of conversations that had this name until they went offline, the most recent
+/// first.
+pub(crate) fn offline_with_name(state: &impl Read, name: &str) -> Result<Vec<String>, Fault> {
+    let known = conversations::peers(state, Some(0), usize::MAX)?;
+    let named = known.into_iter().filter(|row| row.name == name);
+    Ok(named.map(|row| row.id).take(OFFLINE_MAX).collect())
 }
 
 /// Returns the names of a kind, without that of the caller `except`. Of meetings and documents it

@@ -29,6 +29,7 @@ use super::posting::{self, Posted, when_sent};
 use super::receipts::{self, from_state};
 use super::unread;
 use crate::pagination;
+use crate::suggestions::offline_with_name;
 
 /// The prefix of message ids, which distinguishes them from the numbers of chat messages.
 const ID_PREFIX: &str = "dm-";
@@ -36,8 +37,6 @@ const ID_PREFIX: &str = "dm-";
 const ID_DIGITS: usize = 12;
 /// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The maximum number of offline conversations to suggest for an unknown name.
-const SUGGESTIONS_MAX: usize = 5;
 
 /// `send`.
 pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
@@ -416,14 +415,6 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     };
     let text = format!("no agent or person named {to} is online");
     Ok(ApiError::new(ErrorCode::NotFound, text).with_field("to").with_hint(hint))
-}
-
-/// Returns the ids of conversations that had this name until they went offline, the most recent
-/// first.
-fn offline_with_name(view: &View<'_>, name: &str) -> Result<Vec<String>, Fault> {
-    let known = conversations::peers(view, Some(0), usize::MAX)?;
-    let named = known.into_iter().filter(|row| row.name == name);
-    Ok(named.map(|row| row.id).take(SUGGESTIONS_MAX).collect())
 }
 
 /// Formats the id of a message.
