@@ -1,15 +1,93 @@
-//! The history of a task as text, shared by the web UI and the command line.
+//! The owner, check and history of a task as text, shared by the web UI and the command line.
 
-use nexus_contract::board::Step;
+use nexus_contract::board::{Check, Overlap, Participant, Placement, Stage, Step, Work};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::tasks::Task;
+use nexus_domain::chat::CLUSTER;
 
+use crate::names::shown_name;
 use crate::time::local_text;
+
+/// The length of an abbreviated commit id.
+pub const SHORT_COMMIT_CHARS: usize = 7;
+/// The maximum number of files that an overlap names.
+const OVERLAP_FILES_MAX: usize = 5;
+
+/// Abbreviates a commit id.
+pub fn short_commit(commit: &str) -> &str {
+    commit.get(..SHORT_COMMIT_CHARS).unwrap_or(commit)
+}
+
+/// Returns the name of an agent that a worker started; its kind, such as `codex`, if it has none.
+pub fn started_agent_name(agent: &Participant) -> &str {
+    match agent.id.split_once(':') {
+        Some((kind, _session)) if agent.name == agent.id => kind,
+        Some(_) | None => shown_name(&agent.id, &agent.name),
+    }
+}
+
+/// Returns the owner of a task, with the machine if a worker started it.
+pub fn owner_text(task: &Task) -> Option<String> {
+    let Some(Work { started_on: Some(machine), owner, .. }) = &task.board else {
+        return task.owner_name().map(str::to_owned);
+    };
+    Some(format!("{} on {machine}", owner.as_ref().map_or("a new agent", started_agent_name)))
+}
+
+/// Returns the heading of the submitted output, which says whose word it is.
+pub fn summary_heading(work: &Work) -> &'static str {
+    let is_person = work.owner.as_ref().is_some_and(|owner| owner.id.starts_with(PERSON));
+    if is_person { "The owner's summary" } else { "The agent's summary" }
+}
+
+/// Describes the outcome of a check, such as `passed on commit 1a2b3c4 in 2.5 s`.
+pub fn check_text(check: &Check) -> String {
+    let outcome = match check.exit_code {
+        _ if check.passed => "passed".to_owned(),
+        _ if check.timed_out => "timed out".to_owned(),
+        Some(code) => format!("failed with exit code {code}"),
+        None => "was killed".to_owned(),
+    };
+    let (seconds, tenths) = (check.duration_ms / 1_000, check.duration_ms % 1_000 / 100);
+    format!("{outcome} on commit {} in {seconds}.{tenths} s", short_commit(&check.commit))
+}
+
+/// Returns a warning for the reviewer if no node has checked the submitted commit.
+pub fn unchecked_warning(work: &Work) -> Option<String> {
+    let code = work.code.as_ref().filter(|code| code.has_changes())?;
+    let commit = code.commit.as_ref().filter(|_| work.stage == Stage::Review)?;
+    let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
+    (!is_checked).then(|| format!("nexus ran no check on commit {}.", short_commit(commit)))
+}
+
+/// Lists the files of an overlap, or the first few of them.
+pub fn overlap_files(overlap: &Overlap) -> String {
+    let named: Vec<_> = overlap.files.iter().take(OVERLAP_FILES_MAX).map(String::as_str).collect();
+    match overlap.files.len().saturating_sub(OVERLAP_FILES_MAX) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+/// Describes the agent, model and machine that a task requires.
+pub fn placement_text(Placement { agent, model, machine }: &Placement) -> String {
+    let parts = [("agent", agent), ("model", model), ("machine", machine)];
+    let given = parts.iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?)));
+    given.collect::<Vec<_>>().join(", ")
+}
 
 /// Describes a step of the history with the names of the subcommands.
 pub fn step_text(step: &Step) -> String {
     let did = match step.did.as_str() {
         "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
         "promise" => return due_date_text(&step.text),
+        "prepared" | "rescued" => return format!("{} {}", step.did, step.text),
+        "queued" | "landed" => return format!("{} it {}", step.did, step.text),
+        "was refused" if step.by.id == CLUSTER => "refused the work",
         "was refused" => return "submitted it without evidence".to_owned(),
+        "check failed" => "found that the check fails",
+        "conflicted" => "could not merge it",
+        "interrupted" => "interrupted it",
         "escalated" => "asked a person",
         "handed in" => "submitted",
         "returned" => "requested changes",
@@ -31,5 +109,49 @@ fn due_date_text(text: &str) -> String {
         Some(at) => format!("committed to the due date {}", local_text(at)),
         None if text == "declined" => "declined the due date".to_owned(),
         None => "recorded a missed due date".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::board::Code;
+
+    use super::*;
+
+    fn check(commit: &str, exit_code: Option<i32>) -> Check {
+        let (commit, passed) = (commit.to_owned(), exit_code == Some(0));
+        Check { commit, passed, exit_code, duration_ms: 2_550, ..Check::default() }
+    }
+
+    #[test]
+    fn check_text_names_the_outcome_and_the_commit() {
+        let text = |exit_code| check_text(&check("1a2b3c4d5e", exit_code));
+        assert_eq!(text(Some(0)), "passed on commit 1a2b3c4 in 2.5 s");
+        assert!(text(Some(101)).starts_with("failed with exit code 101 on"));
+        assert!(text(None).starts_with("was killed on"));
+        assert!(
+            check_text(&Check { timed_out: true, ..check("1a", None) }).starts_with("timed out")
+        );
+    }
+
+    #[test]
+    fn check_of_an_earlier_commit_does_not_vouch_for_the_submitted_one() {
+        let warning = |check| {
+            let code = Code { commit: Some("bb".to_owned()), check, ..Code::default() };
+            unchecked_warning(&Work { stage: Stage::Review, code: Some(code), ..Work::default() })
+        };
+        assert_eq!(warning(Some(check("bb", Some(0)))), None);
+        assert_eq!(
+            warning(Some(check("aa", Some(0)))).unwrap(),
+            "nexus ran no check on commit bb."
+        );
+        assert!(warning(None).is_some());
+    }
+
+    #[test]
+    fn started_agent_without_a_name_is_shown_by_its_kind() {
+        let agent = |name: &str| Participant { id: "codex:01a2".to_owned(), name: name.to_owned() };
+        assert_eq!(started_agent_name(&agent("codex@shop#2")), "codex@shop#2");
+        assert_eq!(started_agent_name(&agent("codex:01a2")), "codex");
     }
 }

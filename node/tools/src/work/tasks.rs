@@ -6,8 +6,11 @@
 
 mod actions;
 pub(crate) mod board;
+mod code;
+pub mod diffs;
 mod edits;
 pub mod view;
+mod waiting;
 
 use nexus_contract::tasks::{
     CancelTaskInput, CreateTaskInput, CreateTaskOutput, GetTaskInput, ListTasksInput,
@@ -84,8 +87,8 @@ pub(crate) async fn create_task(
     message.extend(changed.same_target.map(duplicate_note));
     if lacks_criteria {
         message.push_str(
-            " It has no acceptance criteria, so owner, approver, depends_on, risk, project, lease \
-             and max_tokens were ignored.",
+            " It has no acceptance criteria, so owner, approver, depends_on, risk, project, agent, \
+             model, machine, lease and max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {
@@ -103,10 +106,14 @@ pub(crate) fn duplicate_note(other: u64) -> String {
     )
 }
 
-/// Returns a task with its text.
+/// Returns a task with its text and its latest check.
 pub(crate) fn task_with_text(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
-    Ok(Some(Task { text: tasks::text(state, id)?, ..to_task(state, &row)? }))
+    let mut task = Task { text: tasks::text(state, id)?, ..to_task(state, &row)? };
+    if let Some(commits) = task.board.as_mut().and_then(|work| work.code.as_mut()) {
+        commits.check = code::last_check(state, id)?;
+    }
+    Ok(Some(task))
 }
 
 /// `get_task`: a read.
@@ -313,7 +320,7 @@ pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
-        board: row.work.as_ref().map(|work| view::work(state, work)).transpose()?,
+        board: row.work.as_ref().map(|work| view::work(state, row, work)).transpose()?,
     })
 }
 

@@ -58,8 +58,13 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
 async fn add_says_when_nobody_gets_the_task() {
     let node = desk().await;
     let added = anna(&node, &["task", "add", "Cart", "-c", "ok", "--project", "shpo"]).await;
-    assert_has(&added, "No agent or worker is in a folder called shpo.");
-    assert_has(&anna(&node, &["task", "show", "1"]).await, "Project:\n  shpo");
+    assert_has(&added, "No machine has shpo.");
+    let shown = anna(&node, &["task", "show", "1"]).await;
+    assert_has(&shown, "No machine has shpo.");
+    assert_has(&shown, "Project:\n  shpo");
+    let no_diff = node.nexus(&["task", "show", "1", "--diff"]).await;
+    assert_eq!((no_diff.status.code(), no_diff.stdout.as_str()), (Some(1), ""), "{no_diff}");
+    assert_has(&no_diff.stderr, "task 1 has no diff");
     let to_do = node.nexus(&["task", "add", "Domain", "--owner", "ben"]).await.success();
     assert_has(&to_do.stderr, "ben is not notified");
 }

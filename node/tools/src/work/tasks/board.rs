@@ -4,7 +4,7 @@ use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::command::BoardCommand;
-use nexus_domain::command::board::{Evidence, Move, Plan};
+use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Command, Fault, Read, Reply};
@@ -13,7 +13,8 @@ use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::actions::{self, Request};
 use super::{
-    LISTING, checked_metadata, duplicate_note, edits, parse_task_id, task_with_text, to_task, view,
+    LISTING, checked_metadata, diffs, duplicate_note, edits, parse_task_id, task_with_text,
+    to_task, view, waiting,
 };
 use crate::messaging::rooms;
 use crate::work::deadlines::{parse_at, parse_duration};
@@ -23,10 +24,11 @@ const STAGE_MAX: usize = 50;
 /// The maximum number of listed tasks that are done.
 const DONE_MAX: usize = 10;
 /// The listed stages. Those that need action come first.
-const LISTED: [Stage; 7] = [
+const LISTED: [Stage; 8] = [
     Stage::Escalated,
     Stage::Unconfirmed,
     Stage::Review,
+    Stage::Merging,
     Stage::InProgress,
     Stage::Ready,
     Stage::Waiting,
@@ -40,6 +42,7 @@ pub(crate) async fn create(
     input: CreateTaskInput,
 ) -> ToolResult {
     let room = input.source_meeting_id.as_deref().map(rooms::normalize_name);
+    let placement = Placement { agent: input.agent, model: input.model, machine: input.machine };
     let plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
@@ -53,6 +56,7 @@ pub(crate) async fn create(
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         metadata: checked_metadata(call, input.metadata)?,
+        placement: Some(placement).filter(|placement| !placement.is_empty()),
     };
     let command = Command::Board(BoardCommand::Create(Box::new(plan)));
     context
@@ -64,8 +68,14 @@ pub(crate) async fn create(
                 return Ok(Err(errors::missing(EntityKind::Task, id)));
             };
             let task = to_task(view, &row)?;
-            let mut message = view::describe(&task) + &view::token_limit_note(view, [&task])?;
-            message.extend(view::unknown_project_note(view, &task)?);
+            let mut message = view::describe(&task);
+            if let Some(work) = &row.work {
+                let is_waiting = task.board.as_ref().is_some_and(|it| it.waiting.is_some());
+                if work.stage == Stage::Ready && !is_waiting {
+                    message += &waiting::next_step(view, work)?;
+                }
+                message += &waiting::finished_dependencies(view, work)?;
+            }
             message.extend(same_target.map(duplicate_note));
             Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
         })
@@ -121,13 +131,15 @@ async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
     let fresh = context.read(|view| details(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
-    marks.stamp(&fresh.value.ok_or_else(missing)?)
+    let mut output = fresh.value.ok_or_else(missing)?;
+    diffs::mark_incomplete(&mut output, call.bytes_max);
+    marks.stamp(&output)
 }
 
 /// Returns a task with its text, its history and its latest submission.
 fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
-    let message = view::describe(&task) + &view::token_limit_note(state, [&task])?;
+    let message = view::describe(&task);
     let (steps, evidence) = view::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
 }
@@ -139,7 +151,9 @@ fn outcome(
     request: &Request,
 ) -> Result<Option<BoardOutput>, Fault> {
     let Some(mut output) = details(state, request.task)? else { return Ok(None) };
-    if request.what != Move::Claim {
+    if request.what == Move::Claim {
+        diffs::mark_incomplete(&mut output, call.bytes_max);
+    } else {
         (output.steps, output.evidence) = (Vec::new(), None);
         output.task = output.task.map(|task| Task { text: None, ..task });
     }

@@ -1,22 +1,27 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
-use nexus_contract::board::{Action, Evidence, Promise, Risk, Stage, Step, Work};
-use nexus_contract::spelling;
+use nexus_contract::board::{Action, Code, Evidence, Placement, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, chat, clock, cluster, conversations, meetings, rooms};
+use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
+use nexus_node_format::tasks::short_commit;
 use nexus_node_format::{time, to_u64};
 
+use super::{code, waiting};
 use crate::messaging::gates::{QUOTED_MAX, quote};
 
 /// The maximum length of each message in a digest.
 const DIGEST_CHARS_MAX: usize = 200;
 
 /// Converts the criteria, assignment and review of a task.
-pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> {
+pub(crate) fn work(
+    state: &impl Read,
+    task: &tasks::Task,
+    row: &tasks::Work,
+) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
@@ -37,6 +42,13 @@ pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> 
         risk: if row.is_risky { Risk::High } else { Risk::Low },
         confirmed: row.is_confirmed && row.stage != tasks::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
+        placement: row.placement.clone().map(|given| Placement {
+            agent: given.agent,
+            model: given.model,
+            machine: given.machine,
+        }),
+        code: code::code(state, task, row)?,
+        waiting: waiting::reason(state, task, row)?,
         epoch: row.epoch,
         until: row.until_tick.map(moment).transpose()?,
         trouble: row.attention_reason.clone(),
@@ -56,11 +68,10 @@ pub fn describe(task: &Task) -> String {
     let owner = task.owner_name();
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
     let predicate = match stage {
-        Stage::PendingApproval => "waits for a person to confirm it".to_owned(),
-        Stage::Waiting => format!("waits for task {}", work.depends_on.join(", ")),
+        Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
         Stage::Ready => match owner {
             Some(owner) => format!("is ready for {owner}"),
-            None if task.board.is_some() => "is ready, and waits for a free agent".to_owned(),
+            None if task.board.is_some() => "is ready".to_owned(),
             None => "is ready to be claimed".to_owned(),
         },
         Stage::InProgress => {
@@ -69,13 +80,38 @@ pub fn describe(task: &Task) -> String {
             format!("is in progress with {owner}{}", epoch.unwrap_or_default())
         }
         Stage::Review => format!("waits for {approver} to approve it"),
+        Stage::Merging => {
+            let position = work.code.as_ref().and_then(|code| code.queue_position);
+            format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))
+        }
         Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let landing = work.code.as_ref().map(|code| describe_landing(stage, code)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
-    format!("Task {id} {predicate}{trouble}.{due_date}")
+    let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
+    format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}")
+}
+
+/// Says where the commit of an approved task is, or will be.
+fn describe_landing(stage: Stage, code: &Code) -> String {
+    let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
+    if stage == Stage::Merging {
+        let commit = short_commit(code.commit.as_deref().unwrap_or_default());
+        format!(" Commit {commit} lands if it merges with {target} and passes the check.")
+    } else if stage != Stage::Done {
+        String::new()
+    } else if let Some(head) = &code.landed {
+        format!(" It landed on {target} as {}.", short_commit(head))
+    } else if let Some(url) = &code.pull_request {
+        format!(" Its pull request is {url}")
+    } else if code.has_changes() {
+        format!(" Its commit stays on the branch {branch}.")
+    } else {
+        " It has no commit with changes, so nothing was merged.".to_owned()
+    }
 }
 
 fn describe_due_date(Promise { by, at, state }: &Promise) -> String {
@@ -90,12 +126,9 @@ fn describe_due_date(Promise { by, at, state }: &Promise) -> String {
 }
 
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.
-pub(super) fn token_limit_note<'a>(
-    state: &impl Read,
-    tasks: impl IntoIterator<Item = &'a Task>,
-) -> Result<String, Fault> {
+pub(super) fn token_limit_note(state: &impl Read, tasks: &[Task]) -> Result<String, Fault> {
     let mut names = Vec::new();
-    if tasks.into_iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
+    if tasks.iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
         for (node, _) in
             tasks::worker_configs(state)?.into_iter().filter(|(_, it)| it.is_over_budget)
         {
@@ -113,30 +146,6 @@ pub(super) fn token_limit_note<'a>(
     })
 }
 
-/// Returns a note if a task has no owner, and no online agent or worker is in its project.
-pub(super) fn unknown_project_note(
-    state: &impl Read,
-    task: &Task,
-) -> Result<Option<String>, Fault> {
-    let unowned = task.board.as_ref().filter(|work| work.owner.is_none());
-    let Some(project) = unowned.and_then(|work| work.project.as_deref()) else { return Ok(None) };
-    let agents = conversations::peers(state, None, usize::MAX)?;
-    let workers = tasks::worker_configs(state)?;
-    if agents.iter().any(|agent| tasks::is_in_project(&agent.cwd, project))
-        || workers.values().any(|worker| worker.offer_for(project).is_some())
-    {
-        return Ok(None);
-    }
-    let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
-    let offers = workers.values().flat_map(|worker| &worker.offers);
-    let known = folders.chain(offers.map(|offer| offer.project.as_str()));
-    let suggestion = spelling::nearest(project, known).map(|name| format!(" Did you mean {name}?"));
-    Ok(Some(format!(
-        " No agent or worker is in a folder called {project}.{}",
-        suggestion.unwrap_or_default()
-    )))
-}
-
 /// Returns a task's history, oldest first, and its latest submission.
 ///
 /// # Errors
@@ -144,7 +153,7 @@ pub(super) fn unknown_project_note(
 pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
-        let tasks::Step { at, by, kind, text, evidence, file, line } = step?;
+        let tasks::Step { at, by, kind, text, evidence, file, line, .. } = step?;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
@@ -158,7 +167,12 @@ pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Eviden
     steps.reverse();
     Ok((
         steps,
-        last.map(|last| Evidence { files: last.files, output: last.output, diff: last.diff }),
+        last.map(|last| Evidence {
+            files: last.files,
+            output: last.output,
+            diff: last.diff,
+            diff_incomplete: false,
+        }),
     ))
 }
 
@@ -206,6 +220,7 @@ pub(super) fn stage(stage: tasks::Stage) -> Stage {
         tasks::Stage::Ready => Stage::Ready,
         tasks::Stage::InProgress => Stage::InProgress,
         tasks::Stage::Review => Stage::Review,
+        tasks::Stage::Merging => Stage::Merging,
         tasks::Stage::Escalated => Stage::Escalated,
         tasks::Stage::Done => Stage::Done,
         tasks::Stage::Cancelled => Stage::Cancelled,
@@ -247,5 +262,12 @@ fn step_label(kind: StepKind) -> &'static str {
         StepKind::Promised => "promise",
         StepKind::Edited => "edited",
         StepKind::Commented => "commented",
+        StepKind::Prepared => "prepared",
+        StepKind::CheckFailed => "check failed",
+        StepKind::Interrupted => "interrupted",
+        StepKind::Queued => "queued",
+        StepKind::Conflicted => "conflicted",
+        StepKind::Landed => "landed",
+        StepKind::Rescued => "rescued",
     }
 }

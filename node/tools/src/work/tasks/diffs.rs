@@ -1,0 +1,105 @@
+//! The whole diff of a task: from git if the task has a commit, and otherwise from its evidence.
+
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
+use nexus_contract::board::{BoardOutput, Code, Evidence, Stage, Work};
+use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_domain::tasks;
+use nexus_node_coding::Agents;
+use nexus_node_core::Context;
+
+use super::{parse_task_id, task_not_found};
+
+/// The room that a shortened result leaves for its note, and for marks such as `stale`.
+const NOTE_BYTES_MAX: usize = 500;
+
+/// A diff that is being read.
+pub struct Diff {
+    /// The commit before the changes, if the diff comes from git.
+    pub base: Option<String>,
+    /// The commit after the changes, if the diff comes from git.
+    pub commit: Option<String>,
+    /// The bytes. They end with an error if the diff is incomplete.
+    pub parts: BoxStream<'static, io::Result<Bytes>>,
+}
+
+impl fmt::Debug for Diff {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Diff").field("commit", &self.commit).finish_non_exhaustive()
+    }
+}
+
+/// Starts reading the diff of a task's latest result, on any machine.
+///
+/// # Errors
+/// If the task does not exist or has no diff, or no machine with its commit is reachable.
+pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Diff, ApiError> {
+    let id = parse_task_id("id", given)?;
+    let fresh = context
+        .read(|view| Ok((tasks::task(view, id)?, tasks::last_submission(view, id)?)))
+        .await?;
+    let (task, submission) = fresh.value;
+    let code = task.ok_or_else(|| task_not_found("id", given))?.work.and_then(|work| work.code);
+    let no_diff = |why: &str| {
+        ApiError::new(ErrorCode::NotFound, format!("task {id} has no diff: {why}"))
+            .with_hint(Hint::text(format!("`nexus task show {id}` shows its state and history")))
+    };
+    if let Some(tasks::Code { repo, base: Some(base), result: Some(result), .. }) = code {
+        if base.commit == result.commit {
+            return Err(no_diff("it changed no files"));
+        }
+        let parts = agents.repos.replicas.diff(&repo, &base.commit, &result).await?;
+        return Ok(Diff { base: Some(base.commit), commit: Some(result.commit), parts });
+    }
+    let evidence = submission.and_then(|step| step.evidence);
+    let diff = evidence.ok_or_else(|| no_diff("nothing was submitted for review"))?.diff;
+    if diff.is_empty() {
+        return Err(no_diff("none was submitted, or it was too large to store"));
+    }
+    Ok(Diff { base: None, commit: None, parts: stream::iter([Ok(Bytes::from(diff))]).boxed() })
+}
+
+/// Shortens the diff in a task's details so that they fit `bytes_max`. If the reader then lacks a
+/// part of the changes, for any reason, the message says so and how to get them.
+pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize>) {
+    let Some((task, work)) = details.task.as_ref().and_then(|it| Some((it, it.board.as_ref()?)))
+    else {
+        return;
+    };
+    let mut is_incomplete = misses_changes(work, details.evidence.as_ref());
+    let branch =
+        work.code.as_ref().filter(|code| code.has_changes()).and_then(|it| it.branch.as_ref());
+    let fetch = branch.map(|branch| format!(", or `git fetch nexus {branch}` in a clone"));
+    let note = format!(
+        " The diff here is incomplete: to review all changes, run `nexus task show {} --diff`{}.",
+        task.id,
+        fetch.unwrap_or_default()
+    );
+    let bytes = serde_json::to_vec(&*details).map_or(0, |json| json.len());
+    let excess =
+        bytes.saturating_add(NOTE_BYTES_MAX).saturating_sub(bytes_max.unwrap_or(usize::MAX));
+    if let Some(Evidence { diff, .. }) = &mut details.evidence
+        && excess > 0
+        && !diff.is_empty()
+    {
+        // A text is at least as long in JSON, so removing this much is enough.
+        diff.truncate(diff.floor_char_boundary(diff.len().saturating_sub(excess)));
+        is_incomplete = true;
+    }
+    if is_incomplete {
+        details.evidence.get_or_insert_default().diff_incomplete = true;
+        details.message.push_str(&note);
+    }
+}
+
+/// Returns whether a task's commit has changes that its evidence may not show. Only a worker takes
+/// the evidence from the commit, and a task that is back at work may have a newer commit.
+fn misses_changes(work: &Work, evidence: Option<&Evidence>) -> bool {
+    let is_submitted = matches!(work.stage, Stage::Review | Stage::Merging | Stage::Done);
+    let has_diff = evidence.is_some_and(|evidence| !evidence.diff.is_empty());
+    let is_complete = work.started_on.is_some() && is_submitted && has_diff;
+    !is_complete && work.code.as_ref().is_some_and(Code::has_changes)
+}

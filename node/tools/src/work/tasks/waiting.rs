@@ -1,0 +1,143 @@
+//! Sentences that say why a task waits and what to do about it, or what happens next.
+
+use nexus_contract::spelling;
+use nexus_domain::command::repos::Pause;
+use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
+use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
+use nexus_node_format::{join_names, time};
+
+/// The fix for a task whose project or placement is wrong. Neither can be edited.
+const ADD_AGAIN: &str = "Cancel the task and add it again";
+
+/// Returns why a task waits, and what to do about it.
+pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
+    let Some(waiting) = tasks::waiting_for(state, task)? else { return Ok(None) };
+    let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
+    Ok(Some(match waiting {
+        Waiting::Confirmation => {
+            format!("It waits for a person to confirm it with `nexus task confirm {id}`.")
+        }
+        Waiting::Dependencies(open) => {
+            let open: Vec<_> = open.iter().map(u64::to_string).collect();
+            format!("It waits for task {}, and then starts by itself.", open.join(", "))
+        }
+        Waiting::UnknownProject { known } => unknown_project(state, &work.project, known)?,
+        Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
+        Waiting::UnknownMachine { known } => {
+            let name = placement.machine.unwrap_or_default();
+            format!("No machine is called {name}{} {ADD_AGAIN}.", alternatives(&name, &known))
+        }
+        Waiting::NoSuchAgent { known } => {
+            let name = placement.agent.unwrap_or_default();
+            format!(
+                "No worker for it has the agent {name}{} {ADD_AGAIN}, or install that agent on a \
+                 worker.",
+                alternatives(&name, &known)
+            )
+        }
+        Waiting::Offline(nodes) => {
+            format!("Its workers are offline: wake or start {}.", names(state, &nodes, "or")?)
+        }
+        Waiting::Busy(nodes) => format!(
+            "It starts when an agent finishes on {}. A higher `--max-agents` runs more at once.",
+            names(state, &nodes, "or")?
+        ),
+        Waiting::Paused(node, Pause { agent, until, why }) => format!(
+            "It starts at {}, when the pause of {agent} on {} ends ({why}).",
+            time::text(until),
+            names(state, &[node], "or")?
+        ),
+        Waiting::OverBudget(nodes) => format!(
+            "The daily token limit is reached on {}: wait until tomorrow, or raise it there with \
+             `nexus task limit`.",
+            names(state, &nodes, "and")?
+        ),
+        Waiting::Owner => format!(
+            "It starts once its owner's machine is below its daily token limit. `nexus task \
+             reassign {id}` gives it to another agent."
+        ),
+        Waiting::FreeAgent => {
+            "It goes to the next free agent. To start agents for tasks, run `nexus repo add` in a \
+             git repository."
+                .to_owned()
+        }
+        Waiting::Queue { ahead: 1 } => "It is merged after the task before it.".to_owned(),
+        Waiting::Queue { ahead } => format!("It is merged after the {ahead} tasks before it."),
+        Waiting::NoMerger => {
+            "No machine that can merge it is online: wake one from `nexus repo list`.".to_owned()
+        }
+        Waiting::Blocked(why) => {
+            format!("nexus is retrying after an error: {}.", why.trim_end_matches('.'))
+        }
+    }))
+}
+
+fn unknown_project(state: &impl Read, name: &str, mut known: Vec<String>) -> Result<String, Fault> {
+    let agents = conversations::peers(state, None, usize::MAX)?;
+    let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
+    known.extend(folders.map(str::to_owned));
+    let suggestion = suggestion(name, &known).unwrap_or_else(|| ".".to_owned());
+    Ok(format!(
+        "No machine has {name}{suggestion} {ADD_AGAIN}, or run `nexus repo add` in that repository."
+    ))
+}
+
+fn no_worker(project: &str, machine: Option<&str>) -> String {
+    let project = if project.is_empty() { "tasks without a project" } else { project };
+    let fix = "run `nexus repo add --max-agents 1` in a clone";
+    match machine {
+        Some(name) => format!("Machine {name} starts no agents for {project}: {fix} there."),
+        None => format!("No machine starts agents for {project}: {fix}."),
+    }
+}
+
+/// Returns the end of a sentence about an unknown name: the closest known name, if one is close.
+fn suggestion(name: &str, known: &[String]) -> Option<String> {
+    let nearest = spelling::nearest(name, known.iter().map(String::as_str))?;
+    Some(format!("; did you mean {nearest}?"))
+}
+
+/// Like [`suggestion`], but lists all known names if none is close.
+fn alternatives(name: &str, known: &[String]) -> String {
+    suggestion(name, known).unwrap_or_else(|| format!(" (known: {}).", known.join(", ")))
+}
+
+fn names(state: &impl Read, nodes: &[NodeId], last: &str) -> Result<String, Fault> {
+    let mut names = Vec::new();
+    for node in nodes {
+        names.extend(cluster::member(state, *node)?.map(|member| member.name));
+    }
+    Ok(join_names(&names.iter().map(String::as_str).collect::<Vec<_>>(), last))
+}
+
+/// Returns the sentence about who gets a new task that is ready and waits for nothing.
+pub(super) fn next_step(state: &impl Read, work: &Work) -> Result<String, Fault> {
+    let mut workers = tasks::worker_configs(state)?;
+    workers.retain(|_, config| config.offer_for(&work.project).is_some());
+    let nodes: Vec<NodeId> = workers.into_keys().collect();
+    let worker = match work.placement.as_ref().and_then(|placement| placement.machine.as_ref()) {
+        Some(machine) => format!("Worker {machine}"),
+        None if nodes.len() == 1 => format!("Worker {}", names(state, &nodes, "or")?),
+        None => "A worker".to_owned(),
+    };
+    Ok(if repos::by_name(state, &work.project)?.is_some() {
+        format!(" {worker} will start an agent in the repository {}.", work.project)
+    } else if work.placement.is_some() {
+        format!(" {worker} will start an agent.")
+    } else {
+        format!(" {worker} will start an agent, unless an open one is free.")
+    })
+}
+
+/// Returns a sentence for each dependency of a new task that is already done, which suggests a
+/// wrong id.
+pub(super) fn finished_dependencies(state: &impl Read, work: &Work) -> Result<String, Fault> {
+    let mut sentences = String::new();
+    for needed in &work.needs {
+        if tasks::task(state, *needed)?.is_some_and(|task| task.stage() == Stage::Done) {
+            sentences +=
+                &format!(" Task {needed} is already done, so this one does not wait for it.");
+        }
+    }
+    Ok(sentences)
+}
