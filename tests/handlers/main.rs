@@ -21,5 +21,6 @@ mod node;
 mod projects;
 mod rate_limits;
 mod suggestions;
+mod task_code;
 mod task_edits;
 mod tasks;

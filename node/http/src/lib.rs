@@ -25,6 +25,7 @@ mod receipts;
 pub mod respond;
 pub mod socket;
 mod spool;
+pub mod tasks;
 pub mod tls;
 mod tokenless;
 mod tools;
@@ -43,6 +44,7 @@ pub use guard::Guard;
 pub use limit::Limiter;
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
+use nexus_contract::board::PATH_TASKS;
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
@@ -140,6 +142,8 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         // GET: Get the quota for project files (internal)
         // PUT: Set the quota (internal)
         .route(PATH_QUOTA, get(quota::view).put(quota::set))
+        // GET: Download the whole diff of a task
+        .route(&format!("{PATH_TASKS}/{{id}}/diff"), get(tasks::diff))
         // GET: List the workers
         // POST: Change this machine's worker settings
         .route(PATH_WORKERS, get(workers::list).post(workers::set))

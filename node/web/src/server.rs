@@ -14,6 +14,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get};
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
+use nexus_contract::board::PATH_TASKS;
 use nexus_contract::browsers::PATH_BROWSERS;
 use nexus_contract::coding::{PATH_CODING, PATH_SOCKET};
 use nexus_contract::documents::PATH_DOCUMENTS;
@@ -166,6 +167,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_BROWSERS,
         PATH_CODING,
         PATH_SOCKET,
+        PATH_TASKS,
         PATH_WORKERS,
     ]
     .into_iter()
