@@ -7,7 +7,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use crate::out::Out;
 
 /// Fields whose flag has another name. A flag is shown only if the failed command has it.
-const FLAGS: [(&str, &str); 14] = [
+const FLAGS: [(&str, &str); 15] = [
     ("criteria", "criterion"),
     ("depends_on", "after"),
     ("details", "text"),
@@ -15,6 +15,7 @@ const FLAGS: [(&str, &str); 14] = [
     ("files", "file"),
     ("folders", "folder"),
     ("lease", "idle-timeout"),
+    ("machine", "on"),
     ("meetingId", "room"),
     ("messageId", "answer"),
     ("most", "max-agents"),

@@ -68,6 +68,17 @@ impl Out {
         std::io::stdout().write_all(text.as_bytes()).ok();
     }
 
+    /// Like [`Self::contents`], for one part of a stream. The caller stops at the first error.
+    pub(crate) fn contents_part(&mut self, bytes: &[u8]) -> std::io::Result<()> {
+        let mut stdout = std::io::stdout().lock();
+        if std::io::IsTerminal::is_terminal(&stdout) {
+            write!(stdout, "{}", escaped(&String::from_utf8_lossy(bytes)))?;
+        } else {
+            stdout.write_all(bytes)?;
+        }
+        stdout.flush()
+    }
+
     /// Writes a QR code, black on white regardless of the terminal's colours.
     pub(crate) fn qr_code(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);

@@ -1,6 +1,9 @@
 //! `nexus task`: creates, shows and changes tasks.
 
+mod approve;
+mod diff;
 mod offer;
+mod project;
 mod show;
 
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
@@ -12,18 +15,19 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-A task with acceptance criteria goes to a free agent, and is reviewed.
+A task with acceptance criteria goes to an agent, and is reviewed. In a
+repository from `nexus repo add`, nexus also checks and merges the result.
 A task without criteria is a plain to-do.
 
 Examples:
   nexus task                       list the tasks
   nexus task add \"Buy a domain\"    add a to-do
   nexus task done 1
-  nexus task offer --agent codex   start agents for tasks in this repository
-  nexus task add \"Add a cart\" --criterion \"cargo test passes\" --project shop
-  nexus task show 2                show its criteria, result and history
+  nexus repo add --agent codex     start agents for tasks in this repository
+  nexus task add \"Add a cart\" --criterion \"cargo test passes\"
+  nexus task show 2                show its check, result and history
   nexus task request-changes 2 \"an empty cart panics\"
-  nexus task approve 2";
+  nexus task approve 2 --wait";
 
 /// Arguments of `nexus task`.
 #[derive(Debug, clap::Args)]
@@ -51,7 +55,7 @@ enum Verb {
     Show {
         /// The task's id
         id: String,
-        /// Print only the diff, for `git apply`
+        /// Print only the diff, at any size, for `git apply`
         #[arg(long)]
         diff: bool,
     },
@@ -93,9 +97,9 @@ enum Verb {
         #[arg(long, value_name = "TEXT")]
         diff: Option<String>,
     },
-    /// Approve a submitted task
+    /// Approve a submitted task, and merge it if it belongs to a repository
     #[command(alias = "accept")]
-    Approve(TaskRef),
+    Approve(approve::ApproveArgs),
     /// Request changes to a submitted task
     #[command(alias = "return")]
     RequestChanges(TaskRef),
@@ -134,7 +138,7 @@ enum Verb {
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
-    /// Make this machine a worker, which starts agents for tasks
+    /// Start agents for tasks on this machine, without merging their results
     Offer(offer::OfferArgs),
     /// Set this machine's daily token budget for tasks
     Limit {
@@ -173,9 +177,18 @@ struct AddArgs {
     /// Wait until these tasks are done
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "criterion")]
     after: Vec<String>,
-    /// Assign it only to agents that work in a folder of this name
+    /// Work in this repository, or in a folder of this name [default: the repository of this clone]
     #[arg(long, value_name = "NAME", requires = "criterion")]
     project: Option<String>,
+    /// Start this agent for it, such as codex [default: the worker's agent]
+    #[arg(long, requires = "criterion")]
+    agent: Option<String>,
+    /// Have the agent use this model
+    #[arg(long, requires = "criterion")]
+    model: Option<String>,
+    /// Run it only on this machine
+    #[arg(long, value_name = "MACHINE", requires = "criterion")]
+    on: Option<String>,
     /// Assign it only to members of this room. If none is free, a worker may start an agent
     #[arg(long, requires = "criterion")]
     room: Option<String>,
@@ -231,10 +244,13 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             let input = ListTasksInput { limit: limits::TASKS_MAX, ..ListTasksInput::default() };
             return caller.call::<ListTasks>(&input, out, show::all).await;
         }
-        Verb::Show { id, diff } => {
-            let shown = if diff { show::diff } else { show::task };
-            return caller.call::<Board>(&of(Action::Show, id), out, shown).await;
+        Verb::Show { id, diff: true } if !out.is_json() => {
+            return diff::print(&caller.local, &id, out).await;
         }
+        Verb::Show { id, .. } => {
+            return caller.call::<Board>(&of(Action::Show, id), out, show::task).await;
+        }
+        Verb::Approve(approval) => return approve::run(caller, approval, out).await,
         Verb::Add(new) => return add(caller, *new, out).await,
         Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
         Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
@@ -246,7 +262,6 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Confirm(task) => with_comment(Action::Confirm, task),
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
-        Verb::Approve(task) => with_comment(Action::Accept, task),
         Verb::RequestChanges(task) => with_comment(Action::Return, task),
         Verb::Decline(task) => with_comment(Action::Decline, task),
         Verb::Cancel(task) => with_comment(Action::Cancel, task),
@@ -285,13 +300,19 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
 }
 
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    // A task of a repository would not go to the members of a room.
+    let takes_default = !new.criterion.is_empty() && new.project.is_none() && new.room.is_none();
+    let default = if takes_default { project::of_current_clone(&caller.local).await } else { None };
     let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
         text: text_or_stdin(new.text)?,
         criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
-        project: new.project,
+        project: new.project.or(default),
+        agent: new.agent,
+        model: new.model,
+        machine: new.on,
         source_meeting_id: new.room,
         risk: new.high_risk.then_some(Risk::High),
         lease: new.idle_timeout,

@@ -56,7 +56,7 @@ pub(super) async fn change(
     }
     if list.machines.is_empty() {
         out.line("No machine starts agents for tasks.");
-        out.hint("run `nexus task offer` in a git repository to make this machine a worker");
+        out.hint("run `nexus repo add` in a git repository to make this machine a worker");
     }
     for worker in list.machines {
         let machine = worker.machine;

@@ -1,12 +1,18 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Stage};
+use nexus_contract::board::{Action, BoardOutput, Code, Stage, Work};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::tasks::step_text;
+use nexus_node_format::tasks::{
+    check_text, overlap_files, owner_text, placement_text, step_text, summary_heading,
+    unchecked_warning,
+};
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
+
+/// The number of lines that are shown of a passed check's output.
+const PASSED_LINES_MAX: usize = 10;
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
     table(&found.tasks, out);
@@ -51,17 +57,28 @@ fn table(tasks: &[Task], out: &mut Out) {
 }
 
 fn row(task: &Task) -> Vec<String> {
-    let (stage, work) = (task.stage(), task.board.clone().unwrap_or_default());
-    let after = (stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
-    let reviewer = work.approver.filter(|_| stage == Stage::Review);
-    let note = work.trouble.or(after).or(reviewer.map(|who| format!("reviewer: {}", who.name)));
-    let started = work.started_on.map(|machine| format!("an agent on {machine}"));
-    let owner = started.or(task.owner_name().map(str::to_owned));
-    let tokens = work.tokens.map(|tokens| tokens.to_string());
-    [task.id.clone(), stage.label().to_owned(), task.display_title()]
+    let tokens = task.board.as_ref().and_then(|work| work.tokens).map(|tokens| tokens.to_string());
+    [task.id.clone(), task.stage().label().to_owned(), task.display_title()]
         .into_iter()
-        .chain([owner, tokens, note].map(Option::unwrap_or_default))
+        .chain(
+            [owner_text(task), tokens, task.board.as_ref().map(note)]
+                .map(Option::unwrap_or_default),
+        )
         .collect()
+}
+
+/// Returns a task's overlaps, and what it waits for.
+fn note(work: &Work) -> String {
+    let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
+    let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
+    let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
+    let after =
+        (work.stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
+    let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
+    let reviewer = reviewer.map(|who| format!("reviewer: {}", who.name));
+    let waiting = work.waiting.as_deref().map(local_times);
+    let reason = work.trouble.clone().or(after).or(reviewer).or(waiting);
+    overlaps.into_iter().chain(reason).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the subcommand for an action, if there is one.
@@ -95,16 +112,24 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
         let by = shown_name(&step.by.id, &step.by.name);
         format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
     });
+    let overlaps =
+        work.code.iter().flat_map(|code| &code.overlaps).map(|overlap| {
+            format!("Task {} also changed {}\n", overlap.task, overlap_files(overlap))
+        });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
     let actions: Vec<_> = task.actions.iter().copied().filter_map(subcommand).collect();
     let parts = [
         ("Description", task.text.clone().unwrap_or_default()),
         ("Project", work.project.clone().unwrap_or_default()),
+        ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
         ("Acceptance criteria", work.criteria.join("\n")),
+        ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
+        ("Overlaps", overlaps.collect()),
+        ("Check (run by nexus)", check_lines(&work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
-        ("Output", evidence.output),
+        (summary_heading(&work), evidence.output),
         ("Files", evidence.files.join("\n")),
-        ("Diff", evidence.diff),
+        ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
         ("History", steps.collect()),
         ("Cost", cost.unwrap_or_default()),
         ("Reason", task.reason().unwrap_or_default().to_owned()),
@@ -116,13 +141,31 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     }
 }
 
-pub(super) fn diff(found: BoardOutput, out: &mut Out) {
-    match found.evidence.filter(|evidence| !evidence.diff.is_empty()) {
-        Some(evidence) => out.contents(&evidence.diff),
-        None => {
-            out.warning(
-                "the task has no diff, or it was too large to store: omit --diff for details",
-            );
-        }
+/// Returns a line for each of a task's branches and commits.
+fn code_lines(code: &Code) -> String {
+    let rescued = Some(code.rescued.join(", ")).filter(|branches| !branches.is_empty());
+    let lines = [
+        ("branch", code.branch.clone()),
+        ("base", code.base.clone()),
+        ("commit", code.commit.clone()),
+        ("checkpoint", code.checkpoint_at.as_deref().map(local_text)),
+        ("landed as", code.landed.clone()),
+        ("pull request", code.pull_request.clone()),
+        ("rescued", rescued),
+    ];
+    let line = |(label, value): (&str, Option<String>)| Some(format!("{label:<12}  {}\n", value?));
+    lines.into_iter().filter_map(line).collect()
+}
+
+/// Returns the outcome of the latest check, with its output: only the end if it passed.
+fn check_lines(work: &Work) -> String {
+    let mut lines: Vec<String> = unchecked_warning(work).into_iter().collect();
+    if let Some(check) = work.code.as_ref().and_then(|code| code.check.as_ref()) {
+        lines.push(format!("`{}` {}", check.command, check_text(check)));
+        let count = check.output.lines().count();
+        let skipped = if check.passed { count.saturating_sub(PASSED_LINES_MAX) } else { 0 };
+        lines.extend((skipped > 0).then(|| "  … (--json has the earlier lines)".to_owned()));
+        lines.extend(check.output.lines().skip(skipped).map(|line| format!("  {line}")));
     }
+    lines.join("\n")
 }
