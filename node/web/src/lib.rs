@@ -57,7 +57,8 @@ use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
 use nexus_rt::Jobs;
 use phone_server::PhoneServer;
-use sessions::SessionStore;
+use sessions::{Browser, SessionStore};
+use tasks::diff::PreviewCache;
 use visit::Visit;
 
 /// The sections in navigation order: first path segment, and title.
@@ -90,6 +91,8 @@ pub struct WebUi {
     browsers: SessionStore,
     /// The TLS listener for phones.
     phones: PhoneServer,
+    /// The beginnings of the large diffs that were shown last.
+    diff_previews: PreviewCache,
 }
 
 impl WebUi {
@@ -99,7 +102,7 @@ impl WebUi {
         let Context { data, clock, jobs, .. } = node.context.clone();
         let browsers = SessionStore::open(&data, token, clock, jobs.clone());
         let phones = PhoneServer::new(&data, port, jobs.clone());
-        Arc::new(Self { api, node, jobs, browsers, phones })
+        Arc::new(Self { api, node, jobs, browsers, phones, diff_previews: PreviewCache::default() })
     }
 
     /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.
@@ -135,6 +138,7 @@ pub(crate) fn routes() -> Router<Arc<WebUi>> {
         .route(&enter_path, get(sign_in))
         .route(&format!("/{FILES}/{{name}}"), get(files::get))
         .route("/agents/{id}/changes", page())
+        .route("/tasks/{id}/diff", get(task_diff))
         .route("/projects/{id}/files/{name}", get(project_file));
     for (section, _) in SECTIONS.iter().filter(|(section, _)| !section.is_empty()) {
         routes = routes
@@ -258,6 +262,29 @@ async fn project_file(
         return no_session(&web, &headers, &uri);
     };
     let response = assets::get(State(Arc::clone(&web.api)), path, headers).await.into_response();
+    while_signed_in(web, browser, response)
+}
+
+/// `GET /tasks/{id}/diff`: downloads the whole diff of a task while the session is valid.
+async fn task_diff(
+    State(web): State<Arc<WebUi>>,
+    headers: HeaderMap,
+    uri: Uri,
+    path: Result<Path<String>, axum::extract::rejection::PathRejection>,
+) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
+    };
+    match nexus_node_http::tasks::diff(State(Arc::clone(&web.api)), path).await {
+        Ok(response) => while_signed_in(web, browser, response),
+        Err(error) => {
+            error_response(&Visit::new(&web, &browser, &Address::of(&uri)), &error.0).await
+        }
+    }
+}
+
+/// Ends a download when the browser's session ends.
+fn while_signed_in(web: Arc<WebUi>, browser: Browser, response: Response) -> Response {
     let is_valid =
         move |_: &Result<Bytes, axum::Error>| std::future::ready(web.browsers.is_valid(&browser));
     response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_valid)))

@@ -1,7 +1,9 @@
 //! The Tasks page: a board with a column for each group of stages, and lists by status.
 
 pub(crate) mod cards;
+mod code;
 pub(crate) mod details;
+pub(crate) mod diff;
 pub(crate) mod forms;
 
 use maud::{Markup, html};
@@ -101,7 +103,7 @@ fn column(stage: Stage) -> &'static str {
     match stage {
         Stage::PendingApproval | Stage::Waiting | Stage::Ready | Stage::Escalated => "pending",
         Stage::InProgress => "running",
-        Stage::Review => "review",
+        Stage::Review | Stage::Merging => "review",
         Stage::Done | Stage::Cancelled | Stage::Failed => "completed",
     }
 }
@@ -144,8 +146,8 @@ fn machines(workers: &WorkerList) -> Markup {
         @if workers.machines.iter().all(|worker| worker.offers.is_empty()) {
             p.quiet {
                 "No machine starts agents for tasks. To make one a worker, run "
-                code { "nexus task offer" }
-                " in a repository on that machine."
+                code { "nexus repo add" }
+                " in a git repository on that machine."
             }
         }
     }

@@ -6,7 +6,8 @@
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
-use nexus_node_format::names::shown_name;
+use nexus_node_format::tasks::started_agent_name;
+use nexus_node_format::time::local_times;
 
 use crate::address::link;
 use crate::ui;
@@ -40,7 +41,7 @@ pub(super) fn summary(task: &Task) -> Markup {
     let class = match stage {
         _ if work.trouble.is_some() => "bad",
         Stage::Failed => "bad",
-        Stage::InProgress | Stage::Done => "good",
+        Stage::InProgress | Stage::Merging | Stage::Done => "good",
         Stage::PendingApproval | Stage::Ready | Stage::Review | Stage::Escalated => "fair",
         Stage::Waiting | Stage::Cancelled => "away",
     };
@@ -51,17 +52,39 @@ pub(super) fn summary(task: &Task) -> Markup {
             " · "
             @if let Some(machine) = &work.started_on {
                 a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
-                    @if owner.name == owner.id { "an agent" }
-                    @else { bdi { (shown_name(&owner.id, &owner.name)) } }
-                    " on " (machine)
+                    bdi { (started_agent_name(owner)) } " on " (machine)
                 }
             } @else { (ui::actor(owner)) }
         } @else if let Some(name) = task.owner_name() {
             " · " bdi { (name) }
         }
         @if let Some(tokens) = work.tokens { " · " (ui::count(tokens, "token")) }
+        @for overlap in work.code.iter().flat_map(|code| &code.overlaps) {
+            " " (ui::badge("fair", &format!("overlaps #{}", overlap.task)))
+        }
         @if let Some(trouble) = &work.trouble { " · " bdi { (trouble) } }
+        @if let Some(waiting) = work.waiting.as_ref().filter(|_| stage != Stage::Waiting) {
+            " · " (with_code_spans(&local_times(waiting)))
+        }
     }
+}
+
+/// Renders a sentence whose commands are in backticks.
+fn with_code_spans(text: &str) -> Markup {
+    html! {
+        bdi {
+            @for (index, part) in text.split('`').enumerate() {
+                @if index % 2 == 1 { code { (part) } } @else { (part) }
+            }
+        }
+    }
+}
+
+/// Returns the label of the button that approves a task, which says if that starts a merge.
+pub(super) fn approve_label(task: &Task) -> &'static str {
+    let code = task.board.as_ref().and_then(|work| work.code.as_ref());
+    let lands = code.is_some_and(|code| code.target.is_some() && code.has_changes());
+    if lands { "Approve and land" } else { "Approve" }
 }
 
 /// Renders the reported progress of a running task.
@@ -112,7 +135,7 @@ fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
         @if can(Action::Release) { (button("release", "pending", "Release")) }
         @else if stage == Stage::InProgress { (form_link("pending", "Reassign")) }
         @if can(Action::Accept) {
-            (form_link("running", "Review")) (button("accept", "completed", "Approve"))
+            (form_link("running", "Review")) (button("accept", "completed", approve_label(task)))
         }
         @if can(Action::Reopen) {
             @if has_criteria { (form_link("running", "Reopen")) }

@@ -4,9 +4,9 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{Action, Board, BoardInput, Evidence, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
-use nexus_node_format::tasks::step_text;
+use nexus_node_format::tasks::{placement_text, step_text, summary_heading};
 
-use super::{cards, forms};
+use super::{cards, code, diff, forms};
 use crate::address::link;
 use crate::layout::View;
 use crate::ui;
@@ -19,6 +19,10 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let found = visit.query::<Board>(&input).await?;
     let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
     let (work, title) = (task.board.clone().unwrap_or_default(), task.display_title());
+    let submitted = match &found.evidence {
+        Some(evidence) => submission(visit, &task, &work, evidence).await,
+        None => html! {},
+    };
     let body = html! {
         h1 { bdi { (title) } }
         p { (cards::summary(&task)) }
@@ -30,8 +34,10 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
             ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
         }
         @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::user_text(result)) }
-        @if let Some(evidence) = &found.evidence { (submission(evidence)) }
-        section #act { (actions(visit, &task, &work)) (edit_and_comment(&task)) }
+        @if let Some(commits) = &work.code { (code::commits(commits)) }
+        (code::check(&work))
+        (submitted)
+        section #act { (actions(visit, &task, &work)) (edit_and_comment(visit, &task)) }
         (facts(&task, &work))
         h2 { "History" }
         ol.steps {
@@ -50,20 +56,18 @@ pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     Ok(View::new(title, body))
 }
 
-fn submission(evidence: &Evidence) -> Markup {
+async fn submission(visit: &Visit<'_>, task: &Task, work: &Work, evidence: &Evidence) -> Markup {
+    let diff = diff::render(visit, task, evidence).await;
     html! {
         section #evidence {
-            h2 { "Submitted" }
-            @if !evidence.output.is_empty() { (ui::user_text(&evidence.output)) }
-            p { @for file in &evidence.files { code { (file) } " " } }
-            @if !evidence.diff.is_empty() {
-                pre.code-block tabindex="0" {
-                    @for line in evidence.diff.split_inclusive('\n') {
-                        @if line.starts_with('+') { ins { (line) } }
-                        @else if line.starts_with('-') { del { (line) } }
-                        @else { (line) }
-                    }
-                }
+            @if !evidence.output.is_empty() {
+                h2 { (summary_heading(work)) }
+                (ui::user_text(&evidence.output))
+            }
+            @if !evidence.files.is_empty() || !diff.0.is_empty() {
+                h2 { "Changes" }
+                p { @for file in &evidence.files { code { (file) } " " } }
+                (diff)
             }
         }
     }
@@ -74,6 +78,9 @@ fn facts(task: &Task, work: &Work) -> Markup {
         dl {
             @if let Some(who) = &work.approver { dt { "Approver" } dd { (ui::actor(who)) } }
             @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
+            @if let Some(placement) = &work.placement {
+                dt { "Requires" } dd { bdi { (placement_text(placement)) } }
+            }
             @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
             @if !work.depends_on.is_empty() {
                 dt { "Depends on" }
@@ -127,12 +134,13 @@ fn action_form(task: &Task, fields: &Markup, buttons: &[(&str, &str)]) -> Markup
     }
 }
 
-fn edit_and_comment(task: &Task) -> Markup {
+fn edit_and_comment(visit: &Visit<'_>, task: &Task) -> Markup {
+    let file = visit.address.get("file");
     html! {
         @if task.board.is_some() {
-            details #commenting {
+            details #commenting open[file.is_some()] {
                 summary { "Add a comment" }
-                (action_form(task, &forms::comment_fields(), &[("comment", "Comment")]))
+                (action_form(task, &forms::comment_fields(file), &[("comment", "Comment")]))
             }
         }
         @if matches!(task.status, TaskStatus::Pending | TaskStatus::Running) {
@@ -174,7 +182,8 @@ fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
         }
         @if can(Action::HandIn) { (form(result, &endings)) }
         @if can(Action::Accept) {
-            (form(comment, &[("accept", "Approve"), ("return", "Request changes")]))
+            @let approve = ("accept", cards::approve_label(task));
+            (form(comment, &[approve, ("return", "Request changes")]))
         }
         @if can(Action::Reopen) { (form(findings, &[("reopen", "Reopen")])) }
         @if can(Action::Cancel) {

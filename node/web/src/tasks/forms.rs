@@ -28,7 +28,10 @@ pub(super) fn new_task(names: &[&str]) -> Markup {
                         span { "Approver (empty: you)" }
                         input name="approver" list="names" dir="auto" autocomplete="off";
                     }
-                    (ui::line_field("project", "Project (the name of its folder)", false))
+                    (ui::line_field("project", "Project (its repository or folder)", false))
+                    (ui::line_field("agent", "Agent (empty: the worker's)", false))
+                    (ui::line_field("model", "Model (empty: the agent's default)", false))
+                    (ui::line_field("machine", "Machine (empty: any)", false))
                     (ui::line_field("room", "Room (only its members get the task)", false))
                     (ui::line_field("depends_on", "Depends on (task numbers, such as 3, 4)", false))
                     (ui::line_field("tokens", "Token limit (then a person is asked)", false))
@@ -65,12 +68,15 @@ pub(super) fn edit_fields(task: &Task) -> Markup {
     }
 }
 
-/// Renders the fields of a comment.
-pub(super) fn comment_fields() -> Markup {
+/// Renders the fields of a comment, which may be about a file.
+pub(super) fn comment_fields(file: Option<&str>) -> Markup {
     html! {
         (ui::lines_field("text", "Comment"))
         div.fields {
-            (ui::line_field("file", "File (optional)", false))
+            label {
+                span { "File (optional)" }
+                input name="file" value=[file] dir="auto" autocomplete="off";
+            }
             (ui::line_field("line", "Line (optional)", false))
         }
     }
@@ -84,6 +90,9 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
         approver: form.optional("approver"),
         project: form.optional("project"),
+        agent: form.optional("agent"),
+        model: form.optional("model"),
+        machine: form.optional("machine"),
         source_meeting_id: form.optional("room"),
         depends_on: numbers(form),
         risk: form.is_checked("risk").then_some(Risk::High),
@@ -91,8 +100,8 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         ..CreateTaskInput::default()
     };
     if input.criteria.is_none() && input.needs_criteria() {
-        let text = "an approver, project, dependency, token limit or high risk needs acceptance \
-                    criteria: add at least one";
+        let text = "an approver, project, agent, model, machine, dependency, token limit or high \
+                    risk needs acceptance criteria: add at least one";
         return Err(ApiError::new(ErrorCode::BadRequest, text));
     }
     if let Some(name) = form.optional("assignee") {
