@@ -29,24 +29,30 @@ codex() { echo codex; }
 "#;
 
 /// The reader's shell. The node that setup has started is stopped on drop.
-struct Shell<'a>(&'a Home);
+struct Shell<'a> {
+    home: &'a Home,
+    /// The variables with which that node finds the clients and their model.
+    variables: Vec<(String, String)>,
+}
 
 impl<'a> Shell<'a> {
     /// Prepares a home in which setup finds Claude Code, and the node stays on loopback.
-    fn new(home: &'a Home) -> Self {
+    fn new(home: &'a Home, variables: Vec<(String, String)>) -> Self {
         let data = home.path().join(".local/share/n2n-nexus");
         std::fs::create_dir_all(&data).unwrap();
         std::fs::create_dir_all(home.path().join(".claude")).unwrap();
         let settings = json!({"http": "127.0.0.1:0", "cluster": "127.0.0.1:0", "mdns": false});
         std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
-        Self(home)
+        let identity = "[user]\nname = Tester\nemail = tester@localhost\n";
+        std::fs::write(home.path().join(".gitconfig"), identity).unwrap();
+        Self { home, variables }
     }
 
     fn command(&self, script: &str) -> Command {
         let mut shell = Command::new("/bin/sh");
-        shell.arg("-c").arg(format!("{PRELUDE}{script}")).current_dir(self.0.path()).env_clear();
-        shell.env("HOME", self.0.path()).env("USER", "tester").env("PATH", "/usr/bin:/bin");
-        shell.env("BINARY", command::binary());
+        shell.arg("-c").arg(format!("{PRELUDE}{script}")).env_clear();
+        shell.current_dir(self.home.path().join("project")).envs(self.variables.iter().cloned());
+        shell.env("USER", "tester").env("BINARY", command::binary());
         shell
     }
 
@@ -70,6 +76,16 @@ impl<'a> Shell<'a> {
         })
         .await;
     }
+
+    /// Waits until the first task is in review.
+    async fn wait_for_review(&self) {
+        wait::until("the task in review", CLIENT_TIMEOUT, async || {
+            let show = self.command("nexus task show 1 --json");
+            let shown = command::run(show).await.success().json();
+            if shown["task"]["stage"] == "review" { Ok(()) } else { Err(shown) }
+        })
+        .await;
+    }
 }
 
 impl Drop for Shell<'_> {
@@ -87,19 +103,23 @@ fn blocks<'a, const N: usize>(page: &'a str, language: &str) -> [&'a str; N] {
     found.try_into().unwrap()
 }
 
-/// Returns the script of Claude Code, which greets Codex and is woken by the reply.
+/// Returns the script of Claude Code, which greets Codex and is woken by the reply. The rest is
+/// for the agent that is started for the task.
 fn claude_script(folder: &Path) -> Value {
     let of = Program::Claude;
+    let greeting = json!({"file_path": "hello.txt", "content": "Hello, world\n"});
     json!([
         of.tool("peers", json!({})),
         step(of.tool("send", json!({"to": CODEX, "text": "ping"})), json!({"expect": CODEX})),
         {"text": "sent", "expect": "messageId", "touch": folder.join("sent")},
         step(of.tool("read", json!({})), json!({"after": "pong"})),
         {"text": "it replied", "expect": "pong", "touch": folder.join("greeted")},
+        {"tool": "Write", "input": greeting, "after": "Task 1: Write a greeting"},
+        {"text": "I wrote the greeting."},
     ])
 }
 
-/// Returns the script of Codex, which replies to Claude Code and to the reader, and does the task.
+/// Returns the script of Codex, which replies to Claude Code and to the reader.
 fn codex_script(folder: &Path) -> Value {
     let of = Program::Codex;
     let read = |after: &str| step(of.tool("read", json!({})), json!({"after": after}));
@@ -107,7 +127,6 @@ fn codex_script(folder: &Path) -> Value {
         let call = of.tool("reply", json!({"text": text, "expectsReply": false}));
         step(call, json!({"expect": to, "take": {"messageId": "dm-[0-9]+"}}))
     };
-    let submit = json!({"action": "hand_in", "taskId": "1", "epoch": 1, "files": ["hello.txt"]});
     json!([
         {"text": "hi"},
         read("ping"),
@@ -116,10 +135,6 @@ fn codex_script(folder: &Path) -> Value {
         read("What are you working on"),
         reply("What are you working on", "nothing yet"),
         {"text": "replied", "expect": "messageId", "touch": folder.join("answered")},
-        read("Task 1"),
-        of.shell("echo good morning > hello.txt"),
-        of.tool("board", submit),
-        {"text": "submitted", "expect": "waits for tester", "touch": folder.join("submitted")},
     ])
 }
 
@@ -128,7 +143,7 @@ async fn the_tutorial_works_in_an_empty_home() {
     let Some(clients) = clients() else { return };
     let page = command::clients().join("../../ops/docs/tutorial.md");
     let page = std::fs::read_to_string(page).unwrap();
-    let [setup, start_codex, start_claude, peers, send, inbox, add, show, approve] =
+    let [setup, start_codex, start_claude, peers, send, inbox, add_repo, add, show, approve] =
         blocks(&page, "sh");
     let [codex_prompt, claude_prompt] = blocks(&page, "text");
 
@@ -140,7 +155,7 @@ async fn the_tutorial_works_in_an_empty_home() {
     // Building the commands writes the clients' settings, which setup then edits.
     let claude = Program::Claude.command(&clients, &home, &claude_model);
     let codex = Program::Codex.command(&clients, &home, &codex_model);
-    let shell = Shell::new(&home);
+    let shell = Shell::new(&home, clients.variables(&home, &claude_model));
     shell.run(setup, &["Connected Claude Code.", "Connected Codex.", claude_prompt]).await;
 
     shell.run(start_codex, &["codex"]).await;
@@ -160,9 +175,10 @@ async fn the_tutorial_works_in_an_empty_home() {
     wait_for_marker(folder, "answered", &[&codex]).await;
     shell.run(inbox, &[CODEX, "nothing yet"]).await;
 
-    shell.wait_for_agent(CODEX, &["listening"]).await;
-    shell.run(add, &[]).await;
-    wait_for_marker(folder, "submitted", &[&codex]).await;
-    shell.run(show, &["Acceptance criteria:", "Files:", "History:"]).await;
-    shell.run(approve, &["good morning", "Task 1 is done."]).await;
+    shell.run(add_repo, &["Added project."]).await;
+    shell.run(add, &["in the repository project"]).await;
+    shell.wait_for_review().await;
+    let summary = "The agent's summary:\n  I wrote the greeting.";
+    shell.run(show, &["Check (run by nexus):", "passed on commit", summary, "+Hello, world"]).await;
+    shell.run(approve, &["Task 1 is done. It landed on main", "Hello, world"]).await;
 }
