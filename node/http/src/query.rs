@@ -22,6 +22,23 @@ pub(super) trait QueryParams: Default + Send {
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>>;
 }
 
+/// The query of a deletion: the person who requests it.
+#[derive(Debug, Default)]
+pub(super) struct ByPerson {
+    pub(super) by: String,
+}
+
+impl QueryParams for ByPerson {
+    const USAGE: &str = "give by=person:NAME";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        (name == "by").then(|| {
+            self.by = value;
+            Ok(())
+        })
+    }
+}
+
 /// A parsed query.
 pub(super) struct Query<T>(pub(super) T);
 
