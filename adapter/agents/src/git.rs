@@ -5,12 +5,15 @@
 //! known harmless settings; see [`config`]. A submodule has a config of its own, so callers avoid
 //! commands that start git inside one: `status`, `diff` without `--ignore-submodules=dirty`, and
 //! `add` other than through [`Git::add_all`].
+//!
+//! [`foreground`] is the exception: it runs git for a command that the user has typed.
 
 mod capture;
 mod causes;
 mod checkout;
 mod config;
 mod diff;
+pub(crate) mod foreground;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};

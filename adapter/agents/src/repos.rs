@@ -3,6 +3,7 @@
 //! A machine keeps a repository's objects in its [`Replica`], a bare repository in the data folder.
 //! Commits are lower-case hexadecimal strings. Functions block unless they are `async`.
 
+pub mod remote;
 mod replica;
 pub mod session;
 

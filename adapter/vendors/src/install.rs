@@ -325,7 +325,7 @@ pub fn program(running: &Path, search_path: &OsStr) -> (PathBuf, bool) {
 }
 
 /// Quotes a word for a shell.
-fn quoted(word: &str) -> String {
+pub fn quoted(word: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+:@%".contains(letter);
     if !word.is_empty() && word.chars().all(plain) {
         return word.to_owned();

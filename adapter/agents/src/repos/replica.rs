@@ -5,11 +5,12 @@
 //!
 //! `refs` reads and writes refs, and `log_refs` makes them follow the log. `packs` sends objects,
 //! `incoming` receives them, `checkouts` does both for repositories on this machine, and
-//! `large_files` handles Git LFS. `maintenance` repacks and collects garbage, and `archive` makes
-//! backups.
+//! `large_files` handles Git LFS. `maintenance` repacks and collects garbage, `archive` makes
+//! backups, and `copies` makes ordinary bare repositories for users.
 
 mod archive;
 mod checkouts;
+mod copies;
 mod incoming;
 mod large_files;
 mod log_refs;
@@ -39,13 +40,19 @@ const ID_LENGTHS: [usize; 2] = [40, 64];
 const SHARED: &str = "shared";
 
 /// Settings in the replica's config file, so that they also apply to a user's fetch or push. Pushed
-/// objects stay packed, because git before 2.36 does not sync loose ones.
+/// objects stay packed, because git before 2.36 does not sync loose ones. Every pushed ref goes to
+/// the `proc-receive` hook, and is refused without it.
 const CONFIG: &str = "\
 [core]
 \tfsync = objects,derived-metadata,reference
 \tfsyncMethod = fsync
 \tfilesRefLockTimeout = 2000
 \tpackedRefsTimeout = 5000
+\thooksPath = hooks
+[receive]
+\tprocReceiveRefs = refs
+\tfsckObjects = true
+\tautogc = false
 [transfer]
 \thideRefs = refs/nexus
 \tunpackLimit = 1
@@ -66,7 +73,7 @@ const SETTINGS: [(&str, &str); 4] = [
 /// Findings of fsck that are accepted. Old tools have put them into the histories of real projects,
 /// and none of them affects a checkout. All other findings reject a pack, such as a `.git` or `..`
 /// in a tree, or a malicious `.gitmodules`. git fails on an id that it does not know.
-pub(crate) const HARMLESS_FINDINGS: [&str; 13] = [
+const HARMLESS_FINDINGS: [&str; 13] = [
     "badDate",
     "badDateOverflow",
     "badEmail",
@@ -275,7 +282,11 @@ fn arrange(new: &Path) -> io::Result<()> {
     for name in ["objects", "lfs"] {
         symlink(Path::new(SHARED).join(name), new.join(name))?;
     }
-    File::options().append(true).open(new.join("config"))?.write_all(CONFIG.as_bytes())?;
+    let harmless = HARMLESS_FINDINGS.map(|id| format!("\t{id} = ignore\n")).concat();
+    let limit = incoming::PACK_GIB_MAX;
+    let config =
+        format!("{CONFIG}[receive]\n\tmaxInputSize = {limit}g\n[receive \"fsck\"]\n{harmless}");
+    File::options().append(true).open(new.join("config"))?.write_all(config.as_bytes())?;
     let written = ["config", "HEAD", "refs", "objects", "lfs", SHARED, "."];
     written.into_iter().try_for_each(|name| sync(&new.join(name)))
 }

@@ -12,7 +12,7 @@ use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, syn
 use crate::git::{GitError, at, quoted};
 
 /// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
-const PACK_GIB_MAX: u64 = 4;
+pub(super) const PACK_GIB_MAX: u64 = 4;
 /// The disk space that transfers leave free, or a sixteenth of a smaller disk. The node stops if
 /// its log cannot be written.
 const RESERVE_BYTES: u64 = 256 << 20;

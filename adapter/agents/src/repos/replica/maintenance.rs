@@ -100,7 +100,7 @@ impl Replica {
     }
 
     /// Returns the creation time of the oldest workspace that borrows this replica's objects.
-    fn oldest_borrower(&self, workspaces: &Path) -> Option<u64> {
+    pub(super) fn oldest_borrower(&self, workspaces: &Path) -> Option<u64> {
         let name = self.folder.file_name()?.to_string_lossy();
         let folders = entries(workspaces).flat_map(|task| entries(&task));
         let lists = folders.map(|folder| folder.join(".git/objects/info/alternates"));

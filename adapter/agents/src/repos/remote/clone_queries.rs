@@ -1,0 +1,54 @@
+//! Reads what `nexus repo add` needs to know about a clone before there is a replica.
+
+use crate::git::{Git, GitError};
+use crate::repos::{OwnerClone, ProjectFile};
+
+/// The maximum size of the project file.
+const PROJECT_FILE_BYTES_MAX: u64 = 64 * 1024;
+
+impl OwnerClone {
+    /// Returns the commit that is checked out; `None` before the first commit.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn current_commit(&self) -> Result<Option<String>, GitError> {
+        Git::unconfined(self.root()).line(&["rev-parse", "--verify", "--quiet", "HEAD^{commit}"])
+    }
+
+    /// Returns the URL of the remote `nexus`, whoever has added it.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn remote_url(&self) -> Result<Option<String>, GitError> {
+        Git::unconfined(self.root()).line(&["config", "--get", "remote.nexus.url"])
+    }
+
+    /// Returns whether a commit has another one in its history. False if the clone lacks either.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn descends_from(&self, commit: &str, ancestor: &str) -> Result<bool, GitError> {
+        let question = ["merge-base", "--is-ancestor", "--end-of-options", ancestor, commit];
+        Ok(Git::unconfined(self.root()).line(&question)?.is_some())
+    }
+
+    /// Returns the content of `.nexus.toml` in a commit, if it has that file.
+    ///
+    /// # Errors
+    /// If git cannot be run, or the file is too large.
+    pub fn project_file_at(&self, commit: &str) -> Result<Option<Vec<u8>>, GitError> {
+        let file = format!("{commit}:{}", ProjectFile::NAME);
+        let result = Git::unconfined(self.root()).try_run(
+            &["cat-file", "blob", &file],
+            &[],
+            PROJECT_FILE_BYTES_MAX,
+        )?;
+        if result.is_truncated {
+            let (name, limit) = (ProjectFile::NAME, PROJECT_FILE_BYTES_MAX);
+            return Err(GitError::Rejected(format!(
+                "{name} is over {limit} bytes: make it smaller"
+            )));
+        }
+        Ok((result.code == Some(0)).then_some(result.output))
+    }
+}
