@@ -75,6 +75,7 @@ pub mod projects;
 pub mod receipts;
 mod remarks;
 pub mod reminders;
+pub mod repos;
 pub mod rights;
 pub mod rooms;
 mod schema;

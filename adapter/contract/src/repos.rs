@@ -1,0 +1,268 @@
+//! Replicated git repositories: adding, listing and removing them, and access with plain git.
+
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::http::Body;
+use crate::marks::{ReadMarks, is_false};
+use crate::schema;
+
+/// `GET` the [`RepoList`]. `POST` an [`AddRequest`]; returns [`Added`].
+///
+/// Below it, a repository's name or id selects one: `DELETE` returns [`Removed`], `POST` to `sync`
+/// updates this machine's copy, to `push` takes a [`PushRequest`], and to `clone` returns a
+/// [`CloneSource`]. Except for the list, these requests may take as long as copying the history.
+pub const PATH_REPOS: &str = "/api/repos";
+/// `GET` the [`Progress`] of a running `nexus repo add` or `nexus repo clone`.
+pub const PATH_REPO_PROGRESS: &str = "/api/repo-progress";
+
+/// The way in which approved work lands.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LandMode {
+    /// It is merged into the cluster's branch.
+    #[default]
+    Merge,
+    /// It is merged into the cluster's branch, which is pushed to origin.
+    Push,
+    /// It becomes a pull request.
+    Pr,
+    /// It stays on the task's branch.
+    Branch,
+}
+
+impl LandMode {
+    /// All modes.
+    pub const ALL: [Self; 4] = [Self::Merge, Self::Push, Self::Pr, Self::Branch];
+
+    /// Returns the mode's name in JSON and on the command line.
+    pub fn id(self) -> &'static str {
+        match self {
+            Self::Merge => "merge",
+            Self::Push => "push",
+            Self::Pr => "pr",
+            Self::Branch => "branch",
+        }
+    }
+}
+
+/// A request to add a clone on this machine, or to change its settings. An absent field keeps its
+/// current value.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AddRequest {
+    /// The requester, as `person:NAME`.
+    pub by: String,
+    /// The absolute path of the clone, or of a folder in it.
+    pub folder: String,
+    /// The name by which tasks refer to the repository. The default is the folder's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The target branch. The default comes from `.nexus.toml`, or else from the clone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
+    /// The agent to start. The default is the first one that is installed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<String>,
+    /// The maximum number of agents that work on this machine at once; 0 only keeps a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_agents: Option<u32>,
+    /// True if the agents run commands without approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full: Option<bool>,
+    /// The shell command that prepares a workspace; empty for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+    /// The shell command that must pass before work is reviewed and lands; empty for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
+    /// The timeout of each of these commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_timeout_seconds: Option<u32>,
+    /// The way in which approved work lands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub land: Option<LandMode>,
+}
+
+impl Body for AddRequest {
+    const EXAMPLE: &'static str =
+        "{\"by\": \"person:anna\", \"folder\": \"/src/shop\", \"check\": \"make test\"}";
+    const IS_STRICT: bool = true;
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<AddRequest>);
+        &SCHEMA
+    }
+}
+
+/// A machine that has a copy of a repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RepoMachine {
+    /// The machine's name.
+    pub name: String,
+    /// The owner's clone.
+    pub folder: String,
+    /// The agent that the machine starts, if it is a worker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<String>,
+    /// The maximum number of agents that work on the machine at once.
+    pub max_agents: u32,
+    /// True if the agents run commands without approval.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub full: bool,
+    /// True for the machine that answered.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_local: bool,
+}
+
+/// Something that keeps a repository from working.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// The description.
+    pub text: String,
+    /// The fix, unless the description has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix: Option<String>,
+}
+
+/// A repository of the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RepoView {
+    /// The name by which tasks refer to it.
+    pub name: String,
+    /// The first commit of its history.
+    pub id: String,
+    /// The target branch.
+    pub branch: String,
+    /// The tip of the target branch.
+    pub head: String,
+    /// The machines that have a copy.
+    pub machines: Vec<RepoMachine>,
+    /// The way in which approved work lands.
+    pub land: LandMode,
+    /// The command that prepares a workspace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+    /// The command that must pass before work is reviewed and lands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
+    /// The timeout of each of these commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_timeout_seconds: Option<u64>,
+    /// True if this machine cannot read `.nexus.toml`, which may set further commands.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub commands_incomplete: bool,
+    /// The ids of the tasks in the merge queue, in order.
+    pub queue: Vec<String>,
+    /// The problems of the repository, and of this machine's clone.
+    pub problems: Vec<Problem>,
+}
+
+/// The repositories of the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepoList {
+    /// The repositories, by name.
+    pub repositories: Vec<RepoView>,
+    /// The freshness of the list.
+    #[serde(flatten)]
+    pub marks: ReadMarks,
+}
+
+/// The result of adding a clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Added {
+    /// The repository.
+    pub repository: RepoView,
+    /// Remarks for the user, such as that the clone has commits which the cluster lacks.
+    pub notes: Vec<String>,
+}
+
+/// The result of removing a repository from this machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Removed {
+    /// The repository's name.
+    pub name: String,
+    /// The machines that still have it.
+    pub machines: Vec<String>,
+    /// The bare repository in which this machine's copy was kept, if it was not deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_in: Option<String>,
+    /// Remarks for the user.
+    pub notes: Vec<String>,
+}
+
+/// This machine's up-to-date copy of a repository, from which git can clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CloneSource {
+    /// The repository.
+    pub repository: RepoView,
+    /// The absolute path of the bare repository.
+    pub replica: String,
+    /// True if the node does not write to it, so that its files can be copied as they are.
+    pub is_idle: bool,
+    /// True if this machine already has a usable clone, which stays the one that nexus uses.
+    pub has_clone: bool,
+}
+
+/// One ref of a `git push`. Its objects are already in this machine's copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PushRequest {
+    /// The ref's full name.
+    pub name: String,
+    /// The commit that git saw before the push; absent for a new ref.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// The pushed commit; absent for a deletion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+}
+
+impl Body for PushRequest {
+    const EXAMPLE: &'static str = "{\"name\": \"refs/heads/main\", \"from\": OLD, \"to\": NEW}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<PushRequest>);
+        &SCHEMA
+    }
+}
+
+/// The state of a long transfer into this machine's copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The name of the repository; absent if nothing is being added or cloned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repository: Option<String>,
+    /// The size of the copy so far.
+    pub bytes: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn land_modes_have_the_same_name_in_json() {
+        for mode in LandMode::ALL {
+            assert_eq!(json!(mode), mode.id());
+        }
+    }
+
+    #[test]
+    fn add_request_keeps_an_empty_command_and_refuses_a_misspelt_field() {
+        let body = json!({"by": "person:anna", "folder": "/shop", "check": "", "land": "pr"});
+        let request = AddRequest::read(body).unwrap();
+        assert_eq!((request.check.as_deref(), request.setup), (Some(""), None));
+        assert_eq!(request.land, Some(LandMode::Pr));
+        let body = json!({"by": "person:anna", "folder": "/shop", "agents": 0});
+        assert!(AddRequest::read(body).unwrap_err().contains("unknown field agents"));
+    }
+}
