@@ -29,13 +29,14 @@ impl Repos {
         let checks = Checks::new(context, &replicas);
         let origins = Origins::new(context, &replicas, &checks);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins);
-        let registry = Registry::new(context, &replicas);
+        let registry = Registry::new(context, &replicas, &checks);
         Arc::new(Self { replicas, checks, origins, queue, registry })
     }
 
     /// Runs the background jobs until the token is cancelled.
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
-        let jobs = futures::future::join3(
+        let jobs = futures::future::join4(
+            Box::pin(self.registry.update_launcher()),
             Box::pin(self.replicas.run()),
             Box::pin(self.origins.run()),
             Box::pin(self.queue.run()),

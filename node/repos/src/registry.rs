@@ -1,0 +1,217 @@
+//! Adds, lists and removes repositories, and serves plain git: fetches, pushes and clones.
+//!
+//! `add`, `list`, `remove` and `push` each have one operation, and `choices` merges a request with
+//! the current settings. Every operation can be repeated after it was interrupted.
+
+mod add;
+mod choices;
+mod list;
+mod push;
+mod remove;
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, Weak};
+
+pub use choices::AgentCheck;
+use nexus_agents::repos::Replica;
+use nexus_agents::repos::remote::Remote;
+use nexus_contract::repos::{CloneSource, Progress};
+use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::repos::{self, Holder, Target};
+use nexus_domain::{Command, Fault, NodeId, Read, people};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context, names};
+
+use crate::checks::Checks;
+use crate::error::{RepoError, blocking};
+use crate::replicas::Replicas;
+
+/// The command's name in errors.
+const COMMAND: &str = "nexus repo";
+
+/// The cluster's repositories, as people and plain git use them on this machine.
+#[derive(Debug)]
+pub struct Registry {
+    context: Context,
+    replicas: Arc<Replicas>,
+    checks: Arc<Checks>,
+    /// This process's binary, found at the start: Linux reports a replaced one as deleted.
+    program: PathBuf,
+    /// Serializes adding, cloning and removing.
+    changes: tokio::sync::Mutex<()>,
+    /// The transfer of the running change, for progress reports.
+    transfer: Mutex<Weak<Transfer>>,
+    /// Serializes writes of the launcher and the hooks.
+    installation: Arc<Mutex<()>>,
+}
+
+/// A replica that is being filled.
+#[derive(Debug)]
+struct Transfer {
+    name: String,
+    replica: Replica,
+}
+
+/// A repository that a person has added, and that therefore has a target branch.
+#[derive(Debug, Clone)]
+struct Entry {
+    id: String,
+    name: String,
+    target: Target,
+    /// The holders on which a person has added it.
+    holders: Vec<Holder>,
+}
+
+impl Entry {
+    /// Returns all added repositories, by name.
+    fn all(state: &impl Read) -> Result<Vec<Self>, Fault> {
+        let entry = |mut repo: repos::Repository| {
+            repo.holders.retain(|holder| holder.is_added);
+            Some(Self { id: repo.id, name: repo.name, target: repo.target?, holders: repo.holders })
+        };
+        let mut all: Vec<Self> = repos::all(state)?.into_iter().filter_map(entry).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(all)
+    }
+
+    fn holder_on(&self, node: NodeId) -> Option<&Holder> {
+        self.holders.iter().find(|holder| holder.node == node)
+    }
+
+    fn is_named(&self, name: &str) -> bool {
+        self.name.eq_ignore_ascii_case(&names::composed(name.trim()))
+    }
+}
+
+impl Registry {
+    pub(crate) fn new(
+        context: &Context,
+        replicas: &Arc<Replicas>,
+        checks: &Arc<Checks>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            replicas: Arc::clone(replicas),
+            checks: Arc::clone(checks),
+            // Without a path, the launcher searches the `PATH`.
+            program: nexus_rt::platform::own_executable().unwrap_or_default(),
+            changes: tokio::sync::Mutex::default(),
+            transfer: Mutex::default(),
+            installation: Arc::default(),
+        })
+    }
+
+    /// Points the remote `nexus` of all clones to the running binary, which may have moved.
+    pub(crate) async fn update_launcher(&self) {
+        let all = self.context.cluster.read_local(|view| Entry::all(view)).unwrap_or_default();
+        let node = self.context.cluster.node();
+        for entry in all.iter().filter(|entry| entry.holder_on(node).is_some()) {
+            if let Err(error) = self.install_remote(&entry.id).await {
+                tracing::warn!(repository = entry.name, %error, "cannot prepare the git remote");
+            }
+        }
+    }
+
+    /// Brings this machine's replica up to date with the cluster.
+    ///
+    /// # Errors
+    /// If the repository is unknown, no quorum answers, or no machine can supply the head.
+    pub async fn sync(&self, name: &str) -> Result<(), ApiError> {
+        let entry = self.current_entry(name).await?;
+        Ok(self.replicas.sync(&entry.id).await?)
+    }
+
+    /// Fetches a repository, so that git can clone the replica. This makes the machine no holder.
+    ///
+    /// # Errors
+    /// As [`Self::sync`].
+    pub async fn prepare_clone(&self, name: &str) -> Result<CloneSource, ApiError> {
+        let _change = self.changes.lock().await;
+        let entry = self.current_entry(name).await?;
+        let _transfer = self.begin_transfer(&entry.id, &entry.name).await?;
+        self.replicas.sync(&entry.id).await?;
+        let remote = self.install_remote(&entry.id).await?;
+        let node = self.context.cluster.node();
+        let is_idle =
+            crate::log::repository(&self.context.cluster, &entry.id)?.holder(node).is_none();
+        let has_clone =
+            entry.holder_on(node).is_some() && self.replicas.owner_clone(&entry.id).await.is_ok();
+        Ok(CloneSource {
+            repository: self.view(entry).await?,
+            replica: remote.folder().display().to_string(),
+            is_idle,
+            has_clone,
+        })
+    }
+
+    /// Returns the progress of the running add or clone.
+    pub async fn progress(&self) -> Progress {
+        let transfer = nexus_rt::lock(&self.transfer).upgrade();
+        let Some(transfer) = transfer else { return Progress::default() };
+        let (repository, replica) = (Some(transfer.name.clone()), transfer.replica.clone());
+        let bytes = blocking(&self.context.jobs, move || Ok(replica.disk_bytes())).await;
+        Progress { repository, bytes: bytes.unwrap_or_default() }
+    }
+
+    /// Opens a replica, and reports its growth as progress until the result is dropped.
+    async fn begin_transfer(&self, repo: &str, name: &str) -> Result<Arc<Transfer>, RepoError> {
+        let replica = self.replicas.open(repo).await?;
+        let transfer = Arc::new(Transfer { name: name.to_owned(), replica });
+        *nexus_rt::lock(&self.transfer) = Arc::downgrade(&transfer);
+        Ok(transfer)
+    }
+
+    /// Makes a replica usable as a git remote.
+    async fn install_remote(&self, repo: &str) -> Result<Remote, RepoError> {
+        let replica = self.replicas.open(repo).await?;
+        let (program, data) = (self.program.clone(), Arc::clone(&self.context.data));
+        let installation = Arc::clone(&self.installation);
+        blocking(&self.context.jobs, move || {
+            let _installation = nexus_rt::lock(&installation);
+            Remote::install(&replica, &program, &data)
+        })
+        .await
+    }
+
+    /// Returns the added repositories, as confirmed by a quorum.
+    async fn current_entries(&self) -> Result<Vec<Entry>, ApiError> {
+        let fresh = self.context.read(|view| Entry::all(view)).await?;
+        if fresh.stale.is_some() {
+            let text = "no majority of the machines is reachable";
+            return Err(ApiError::new(ErrorCode::NoQuorum, text));
+        }
+        Ok(fresh.value)
+    }
+
+    /// Returns the repository with a name or id, as confirmed by a quorum.
+    async fn current_entry(&self, name: &str) -> Result<Entry, ApiError> {
+        let all = self.current_entries().await?;
+        let found = all.iter().find(|entry| entry.id == name);
+        let found = found.or_else(|| all.iter().find(|entry| entry.is_named(name)));
+        found.cloned().ok_or_else(|| {
+            ApiError::new(ErrorCode::NotFound, format!("the cluster has no repository {name:.64}"))
+                .with_suggestions(name, all.iter().map(|entry| entry.name.as_str()))
+                .with_hint(Hint::text("`nexus repo list` shows the repositories"))
+        })
+    }
+
+    async fn propose_as(&self, person: &str, command: RepoCommand) -> Result<(), ApiError> {
+        let call = Call::new(COMMAND, CallerState::Known(person_caller(person)));
+        self.context.propose(&call, Command::Repo(command)).await?;
+        Ok(())
+    }
+}
+
+/// Refuses a requester that is not a person, before any work is done.
+fn check_person(by: &str) -> Result<(), ApiError> {
+    if people::is_person(by) {
+        return Ok(());
+    }
+    Err(ApiError::of_field(ErrorCode::InvalidArguments, "by", "must be a person: use person:NAME"))
+}
+
+/// Returns a command such as `git push nexus main`, with the branch quoted for a shell.
+fn git_command(verb: &str, branch: &str) -> String {
+    format!("`git {verb} nexus {}`", nexus_vendors::install::quoted(branch))
+}

@@ -1,0 +1,255 @@
+//! Adds a clone on this machine, or changes its settings.
+//!
+//! The replica has the head before the log makes this machine a holder: from then on, other
+//! machines wait for its copy before they move a ref.
+
+use std::path::Path;
+
+use nexus_agents::GitError;
+use nexus_agents::repos::remote::Remote;
+use nexus_agents::repos::{OwnerClone, ProjectFile, Replica};
+use nexus_contract::repos::{AddRequest, Added};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::repos::{AddRepo, RepoCommand, RepoSettings};
+use nexus_domain::repos::Target;
+use nexus_domain::{Rejection, VERSION_REPOSITORIES, system, tasks};
+use nexus_node_core::{errors, names};
+use nexus_raft::ProposeError;
+
+use super::choices::{self, AgentCheck};
+use super::{COMMAND, Entry, Registry, check_person, git_command};
+use crate::error::{RepoError, blocking};
+use crate::log::repository;
+
+/// The repository that a clone belongs to.
+#[derive(Debug)]
+struct Identity {
+    id: String,
+    name: String,
+    branch: String,
+    /// The cluster's head, or the clone's tip if the repository is new.
+    head: String,
+    /// The repository, if the cluster has it already.
+    known: Option<Entry>,
+}
+
+impl Registry {
+    /// Adds a clone, or changes the given settings if this machine has its repository already.
+    ///
+    /// # Errors
+    /// If the folder is no complete clone, a setting is invalid or conflicts with the cluster's,
+    /// the head cannot be fetched, or no quorum answers.
+    pub async fn add(
+        &self,
+        request: AddRequest,
+        check_agent: &AgentCheck<'_>,
+    ) -> Result<Added, ApiError> {
+        check_person(&request.by)?;
+        let _change = self.changes.lock().await;
+        let (clone, identity) = self.identify(&request).await?;
+        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let configs =
+            cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
+        let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
+        let holder = identity.known.as_ref().and_then(|known| known.holder_on(node));
+        let agents = choices::agents(&request, offer, holder.is_some(), check_agent)?;
+        let folder = clone.root().display().to_string();
+        let moved = holder
+            .filter(|holder| holder.folder != folder)
+            .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
+
+        let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
+        self.obtain_head(&identity, &clone, &transfer.replica).await?;
+        let remote = self.install_remote(&identity.id).await?;
+        // Another machine may have changed the settings during the transfer.
+        let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
+        let current = target.map_or_else(RepoSettings::default, |target| target.settings);
+        let add = AddRepo {
+            repo: identity.id.clone(),
+            name: identity.name,
+            folder,
+            branch: identity.branch,
+            head: identity.head,
+            settings: choices::settings(&request, &current),
+            agent: agents.agent,
+            other_agents: agents.others,
+            max_agents: agents.count_max,
+            skips_approvals: agents.skips_approvals,
+        };
+        self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
+
+        let entry = self.connect(&identity.id, &clone, remote).await.map_err(|error| {
+            error.wrap(format!(
+                "the repository was added, but its remote `nexus` is not ready: {error}; run \
+                 `nexus repo add` again"
+            ))
+        })?;
+        let (replica, target) = (transfer.replica.clone(), entry.target.clone());
+        let compare = move || compare_branch(&clone, &replica, &target);
+        // The repository is added even if the advice cannot be given.
+        let advice = blocking(&self.context.jobs, compare).await.unwrap_or_default();
+        let notes = moved.into_iter().chain(advice).collect();
+        Ok(Added { repository: self.view(entry).await?, notes })
+    }
+
+    /// Opens the clone and finds its repository. Refuses what would otherwise fail only after the
+    /// transfer.
+    async fn identify(&self, request: &AddRequest) -> Result<(OwnerClone, Identity), ApiError> {
+        if !Path::new(&request.folder).is_absolute() {
+            let text = "must be an absolute path";
+            return Err(ApiError::of_field(ErrorCode::InvalidArguments, "folder", text));
+        }
+        let all = self.current_entries().await?;
+        let has = self.context.cluster.read_local(|view| system::state_version(view));
+        let has = has.map_err(errors::read_failed)?;
+        if has < VERSION_REPOSITORIES {
+            let too_new = Rejection::VersionTooNew { needs: VERSION_REPOSITORIES, has };
+            return Err(errors::write_failed(COMMAND, ProposeError::Rejected(too_new)));
+        }
+        let request = request.clone();
+        let inspect = move || {
+            let clone = OwnerClone::open(Path::new(&request.folder))?;
+            clone.check_complete()?;
+            Ok(identity_of(&clone, &request, &all).map(|identity| (clone, identity)))
+        };
+        Ok(blocking(&self.context.jobs, inspect).await??)
+    }
+
+    /// Puts the head into the replica: from another holder if possible, because that also brings
+    /// Git LFS content which the clone may lack.
+    async fn obtain_head(
+        &self,
+        identity: &Identity,
+        clone: &OwnerClone,
+        replica: &Replica,
+    ) -> Result<(), RepoError> {
+        let mut unavailable = None;
+        if let Some(known) = &identity.known {
+            match self.replicas.fetch_stored(&known.id, &known.target.head).await {
+                Ok(()) => return Ok(()),
+                Err(error) => unavailable = Some(error),
+            }
+        }
+        let (clone, replica, head) = (clone.clone(), replica.clone(), identity.head.clone());
+        let import = move || {
+            if let Some(error) = unavailable
+                && !clone.has_commit(&head)?
+            {
+                return Ok(Err(error));
+            }
+            replica.import(clone.root(), &head).map(Ok)
+        };
+        blocking(&self.context.jobs, import).await?
+    }
+
+    /// Gives the replica its refs and the clone its remote, and returns the repository.
+    async fn connect(
+        &self,
+        id: &str,
+        clone: &OwnerClone,
+        remote: Remote,
+    ) -> Result<Entry, ApiError> {
+        let clone = clone.clone();
+        blocking(&self.context.jobs, move || remote.add_to(&clone)).await?;
+        self.replicas.sync(id).await?;
+        self.current_entry(id).await
+    }
+}
+
+/// Finds the repository by the clone's remote `nexus`, or else by its history.
+fn identity_of(
+    clone: &OwnerClone,
+    request: &AddRequest,
+    all: &[Entry],
+) -> Result<Identity, RepoError> {
+    let by_id = |id: &str| all.iter().find(|entry| entry.id == id);
+    if let Some(url) = clone.remote_url()? {
+        let Some(id) = Remote::repo_of(&url) else {
+            return Err(RepoError::Conflict(format!(
+                "{} already has a remote called nexus: rename it with `git remote rename nexus \
+                 NAME`",
+                clone.root().display()
+            )));
+        };
+        if let Some(known) = by_id(id)
+            && clone.has_commit(id)?
+        {
+            return joining(known, request);
+        }
+    }
+    let branch = request.branch.clone().map_or_else(|| configured_branch(clone), Ok)?;
+    let tip = clone.tip(&branch)?;
+    // A machine that joins needs no branch of that name.
+    let any_tip = clone.current_commit()?;
+    let id = tip.as_ref().or(any_tip.as_ref()).map(|tip| clone.repo_id(tip)).transpose()?;
+    if let Some(known) = id.as_deref().and_then(by_id) {
+        return joining(known, request);
+    }
+    let (Some(id), Some(head)) = (id, tip) else {
+        return Err(RepoError::Invalid(format!(
+            "{} has no commit on a branch {branch:?}: commit something, or name another branch \
+             with --branch",
+            clone.root().display()
+        )));
+    };
+    let folder_name = clone.root().file_name().unwrap_or_default().to_string_lossy();
+    let name = names::composed(request.name.as_deref().unwrap_or(&folder_name).trim());
+    if all.iter().any(|entry| entry.is_named(&name)) {
+        return Err(RepoError::Conflict(format!(
+            "the cluster has another repository called {name}, with a different history: name \
+             this one with --name"
+        )));
+    }
+    Ok(Identity { id, name, branch, head, known: None })
+}
+
+/// Returns the identity of a known repository, whose name and branch a request cannot change.
+fn joining(known: &Entry, request: &AddRequest) -> Result<Identity, RepoError> {
+    let Entry { id, name, target: Target { branch, head, .. }, .. } = known.clone();
+    let conflict = |what: String, flag: &str| {
+        Err(RepoError::Conflict(format!(
+            "this repository is already added {what}: leave out {flag}, or first remove it on \
+             every machine"
+        )))
+    };
+    if request.name.as_ref().is_some_and(|given| !known.is_named(given)) {
+        return conflict(format!("as {name}"), "--name");
+    }
+    if request.branch.as_ref().is_some_and(|given| *given != branch) {
+        return conflict(format!("with the target branch {branch}"), "--branch");
+    }
+    Ok(Identity { id, name, branch, head: head.commit, known: Some(known.clone()) })
+}
+
+/// Returns the branch that `.nexus.toml` names, or else the default branch. The file is read from
+/// the default branch, or from the current commit if that branch has none.
+fn configured_branch(clone: &OwnerClone) -> Result<String, RepoError> {
+    let default = clone.default_branch();
+    let default_tip = default.as_ref().map_or(Ok(None), |branch| clone.tip(branch))?;
+    for commit in default_tip.into_iter().chain(clone.current_commit()?) {
+        let Some(bytes) = clone.project_file_at(&commit)? else { continue };
+        let file = ProjectFile::parse(&bytes).map_err(|why| {
+            RepoError::Invalid(format!("{} is invalid ({why}): commit a fix", ProjectFile::NAME))
+        })?;
+        return Ok(file.branch.map_or(default, Ok)?);
+    }
+    Ok(default?)
+}
+
+/// Returns advice if the clone's target branch is not at the cluster's head.
+fn compare_branch(
+    clone: &OwnerClone,
+    replica: &Replica,
+    Target { branch, head, .. }: &Target,
+) -> Result<Option<String>, GitError> {
+    let head = head.commit.as_str();
+    let Some(tip) = clone.tip(branch)?.filter(|tip| tip != head) else { return Ok(None) };
+    let (pull, push) = (git_command("pull", branch), git_command("push", branch));
+    Ok(Some(if clone.descends_from(&tip, head)? {
+        format!("your {branch} is ahead of the cluster's: share your commits with {push}")
+    } else if replica.has(&tip)? && replica.is_ancestor(&tip, head)? {
+        format!("your {branch} is behind the cluster's: update it with {pull}")
+    } else {
+        format!("your {branch} and the cluster's have diverged: run {pull}, and then {push}")
+    }))
+}

@@ -1,0 +1,123 @@
+//! Merges a request to add a repository with the current settings: what is left out stays.
+
+use nexus_contract::agents::AgentKind;
+use nexus_contract::repos::{self as contract, AddRequest};
+use nexus_contract::{ApiError, Hint, Reason};
+use nexus_domain::command::board::Offer;
+use nexus_domain::command::repos::{LandMode, RepoSettings};
+
+/// Checks that this machine can start an agent, with or without full access, and returns the other
+/// agents that it can start.
+pub type AgentCheck<'a> = dyn Fn(&str, bool) -> Result<Vec<String>, ApiError> + Sync + 'a;
+
+/// The agents that this machine runs for a repository. The default is none.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Agents {
+    pub(super) agent: String,
+    pub(super) others: Vec<String>,
+    pub(super) count_max: u32,
+    pub(super) skips_approvals: bool,
+}
+
+/// Chooses the agents. A holder without an offer has chosen to run none.
+pub(super) fn agents(
+    request: &AddRequest,
+    offer: Option<&Offer>,
+    is_holder: bool,
+    check: &AgentCheck<'_>,
+) -> Result<Agents, ApiError> {
+    let wants_agents = !is_holder || request.agent.is_some() || request.full == Some(true);
+    let current_max = offer.map_or(u32::from(wants_agents), |offer| offer.max_agents);
+    let count_max = request.max_agents.unwrap_or(current_max);
+    if count_max == 0 {
+        return Ok(Agents::default());
+    }
+    let skips_approvals = request.full.unwrap_or(offer.is_some_and(|offer| offer.skips_approvals));
+    let checked = |agent: &str| {
+        let others = check(agent, skips_approvals)?;
+        Ok::<_, ApiError>(Agents { agent: agent.to_owned(), others, count_max, skips_approvals })
+    };
+    if let Some(agent) = request.agent.as_ref().or(offer.map(|offer| &offer.agent)) {
+        return checked(agent);
+    }
+    let mut kinds = std::iter::once(nexus_vendors::default_agent()).chain(AgentKind::ALL);
+    kinds.find_map(|kind| checked(kind.id()).ok()).ok_or_else(|| {
+        let text = "this machine has no coding agent that can run tasks";
+        let fix = "install one, name one with --agent, or only keep a copy with --max-agents 0";
+        ApiError::because(Reason::NotInstalled, text).with_hint(Hint::text(fix))
+    })
+}
+
+/// Returns the new shared settings, or `None` if the request changes none.
+pub(super) fn settings(request: &AddRequest, current: &RepoSettings) -> Option<RepoSettings> {
+    let settings = RepoSettings {
+        setup: request.setup.as_ref().or(current.setup.as_ref()).cloned(),
+        check: request.check.as_ref().or(current.check.as_ref()).cloned(),
+        check_timeout_seconds: request.check_timeout_seconds.or(current.check_timeout_seconds),
+        land: match request.land {
+            None => current.land,
+            Some(contract::LandMode::Merge) => LandMode::Merge,
+            Some(contract::LandMode::Push) => LandMode::Push,
+            Some(contract::LandMode::Pr) => LandMode::PullRequest,
+            Some(contract::LandMode::Branch) => LandMode::Branch,
+        },
+    };
+    (settings != *current).then_some(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn only_codex(agent: &str, _full: bool) -> Result<Vec<String>, ApiError> {
+        if agent == "codex" { Ok(Vec::new()) } else { Err(ApiError::invalid("not installed")) }
+    }
+
+    fn chosen(request: &AddRequest, offer: Option<&Offer>, is_holder: bool) -> (String, u32, bool) {
+        let agents = agents(request, offer, is_holder, &only_codex).unwrap();
+        (agents.agent, agents.count_max, agents.skips_approvals)
+    }
+
+    #[test]
+    fn first_add_runs_one_installed_agent() {
+        let request = AddRequest::default();
+        assert_eq!(chosen(&request, None, false), ("codex".into(), 1, false));
+        let error = agents(&request, None, false, &|_, full| only_codex("", full)).unwrap_err();
+        assert!(error.to_string().contains("--max-agents 0"), "{error}");
+        let claude = AddRequest { agent: Some("claude".into()), ..request };
+        agents(&claude, None, false, &only_codex).unwrap_err();
+    }
+
+    #[test]
+    fn repeated_add_keeps_the_agents() {
+        let offer = Offer {
+            project: "shop".into(),
+            folder: "/shop".into(),
+            agent: "codex".into(),
+            max_agents: 3,
+            skips_approvals: true,
+            repo: None,
+            other_agents: None,
+        };
+        let request = AddRequest::default();
+        assert_eq!(chosen(&request, Some(&offer), true), ("codex".into(), 3, true));
+        assert_eq!(chosen(&request, None, true).1, 0);
+        let careful = AddRequest { full: Some(false), ..AddRequest::default() };
+        assert_eq!(chosen(&careful, Some(&offer), true), ("codex".into(), 3, false));
+        let named = AddRequest { agent: Some("codex".into()), ..request };
+        assert_eq!(chosen(&named, None, true).1, 1);
+    }
+
+    #[test]
+    fn only_the_given_settings_change() {
+        let current = RepoSettings {
+            setup: Some("make deps".into()),
+            land: LandMode::Push,
+            ..RepoSettings::default()
+        };
+        assert_eq!(settings(&AddRequest::default(), &current), None);
+        let request = AddRequest { check: Some(String::new()), ..AddRequest::default() };
+        let changed = settings(&request, &current);
+        assert_eq!(changed, Some(RepoSettings { check: Some(String::new()), ..current }));
+    }
+}

@@ -1,0 +1,128 @@
+//! Describes repositories, with the problems that this machine can see.
+
+use nexus_agents::repos::remote::Remote;
+use nexus_contract::ApiError;
+use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, RepoView};
+use nexus_domain::command::repos::LandMode;
+use nexus_domain::repos::{Holder, Target};
+use nexus_domain::{Fault, NodeId, Read, tasks};
+use nexus_node_core::caller::CallerState;
+use nexus_node_core::machines::Machines;
+use nexus_node_core::{Call, errors};
+
+use super::{COMMAND, Entry, Registry};
+use crate::checks::Commands;
+use crate::error::{RepoError, blocking};
+
+impl Registry {
+    /// Returns the cluster's repositories.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn list(&self) -> Result<RepoList, ApiError> {
+        let fresh = self.context.read(|view| Entry::all(view)).await?;
+        let marks = self.context.marks(&Call::new(COMMAND, CallerState::Anonymous), &fresh);
+        let mut repositories = Vec::new();
+        for entry in fresh.value {
+            repositories.push(Box::pin(self.view(entry)).await?);
+        }
+        Ok(RepoList { repositories, marks })
+    }
+
+    pub(super) async fn view(&self, entry: Entry) -> Result<RepoView, ApiError> {
+        let node = self.context.cluster.node();
+        let view = self.context.cluster.read_local(|state| logged_view(state, &entry, node));
+        let mut view = view.map_err(errors::read_failed)?;
+        if entry.holder_on(node).is_none() {
+            return Ok(view);
+        }
+        view.problems.extend(self.clone_problem(&entry).await);
+        match self.local_commands(&entry).await {
+            Ok(Some(Commands { setup, check, timeout })) => {
+                (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
+                view.check_timeout_seconds = Some(timeout.as_secs());
+            }
+            Ok(None) => {}
+            Err(error) => view.problems.push(Problem { text: error.to_string(), fix: None }),
+        }
+        Ok(view)
+    }
+
+    /// Returns the commands, unless the head has yet to be fetched, which may take long.
+    async fn local_commands(&self, entry: &Entry) -> Result<Option<Commands>, RepoError> {
+        let (replica, head) = (self.replicas.open(&entry.id).await?, entry.target.head.clone());
+        if !blocking(&self.context.jobs, move || replica.has(&head.commit)).await? {
+            return Ok(None);
+        }
+        self.checks.commands_at(&entry.id, &entry.target).await.map(Some)
+    }
+
+    async fn clone_problem(&self, entry: &Entry) -> Option<Problem> {
+        let inspect = async {
+            let clone = self.replicas.owner_clone(&entry.id).await?;
+            let replica = self.replicas.open(&entry.id).await?;
+            let find_unconnected = move || {
+                let is_connected =
+                    clone.remote_url()? == Some(Remote::new(replica.folder())?.url());
+                Ok((!is_connected).then(|| clone.root().display().to_string()))
+            };
+            blocking(&self.context.jobs, find_unconnected).await
+        };
+        let (text, fix) = match inspect.await {
+            Ok(folder) => (
+                format!("the remote `nexus` of {} is missing or points elsewhere", folder?),
+                "run `nexus repo add` in that folder".to_owned(),
+            ),
+            Err(error) => (
+                error.to_string(),
+                format!("run `nexus repo add` in a clone, or `nexus repo clone {}`", entry.name),
+            ),
+        };
+        Some(Problem { text, fix: Some(fix) })
+    }
+}
+
+/// Describes a repository from the log alone.
+fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
+    let (names, configs) = (Machines::load(state)?, tasks::worker_configs(state)?);
+    let machine = |holder: &Holder| {
+        let offer = configs.get(&holder.node).and_then(|config| config.offer_in(&entry.id));
+        RepoMachine {
+            name: names.name(holder.node),
+            folder: holder.folder.clone(),
+            agent: offer.map(|offer| offer.agent.clone()),
+            max_agents: offer.map_or(0, |offer| offer.max_agents),
+            full: offer.is_some_and(|offer| offer.skips_approvals),
+            is_local: holder.node == own,
+        }
+    };
+    let Target { branch, head, settings, problem, queue, .. } = entry.target.clone();
+    let abandoned = entry.holders.is_empty().then(|| Problem {
+        text: "no machine has this repository".to_owned(),
+        fix: Some("run `nexus repo add` in a clone of it".to_owned()),
+    });
+    let is_command = |command: &String| !command.trim().is_empty();
+    Ok(RepoView {
+        name: entry.name.clone(),
+        id: entry.id.clone(),
+        branch,
+        head: head.commit,
+        machines: entry.holders.iter().map(machine).collect(),
+        land: match settings.land {
+            LandMode::Merge => contract::LandMode::Merge,
+            LandMode::Push => contract::LandMode::Push,
+            LandMode::PullRequest => contract::LandMode::Pr,
+            LandMode::Branch => contract::LandMode::Branch,
+        },
+        commands_incomplete: settings.setup.is_none() || settings.check.is_none(),
+        setup: settings.setup.filter(is_command),
+        check: settings.check.filter(is_command),
+        check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),
+        queue: queue.iter().map(u64::to_string).collect(),
+        problems: problem
+            .map(|text| Problem { text, fix: None })
+            .into_iter()
+            .chain(abandoned)
+            .collect(),
+    })
+}
