@@ -22,6 +22,7 @@ mod query;
 mod quota;
 mod ranges;
 mod receipts;
+mod repos;
 pub mod respond;
 pub mod socket;
 mod spool;
@@ -54,6 +55,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
+use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_rt::Jobs;
@@ -160,5 +162,23 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         // GET: Download another machine's binary (internal)
         .route(PATH_ARCHIVE, get(upgrade::archive))
         .merge(coding::routes())
+        .merge(repo_routes())
         .with_state(shared)
+}
+
+fn repo_routes() -> Router<Arc<Shared>> {
+    Router::new()
+        // GET: List the repositories
+        // POST: Add a clone on this machine, or change its settings
+        .route(PATH_REPOS, get(repos::list).post(repos::add))
+        // DELETE: Remove a repository from this machine (`by=person:NAME`)
+        .route(&format!("{PATH_REPOS}/{{name}}"), delete(repos::remove))
+        // POST: Update this machine's copy of a repository (internal)
+        .route(&format!("{PATH_REPOS}/{{name}}/sync"), post(repos::sync))
+        // POST: Move a branch that git has pushed (internal)
+        .route(&format!("{PATH_REPOS}/{{name}}/push"), post(repos::push))
+        // POST: Fetch a repository, so that git can clone it (internal)
+        .route(&format!("{PATH_REPOS}/{{name}}/clone"), post(repos::prepare_clone))
+        // GET: Get the progress of adding or cloning a repository (internal)
+        .route(PATH_REPO_PROGRESS, get(repos::progress))
 }
