@@ -18,8 +18,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles,
-    quota, receipts, remind, report, restart, room, runs, send, service, sessions, setup, status,
-    task, upgrade, usage, version,
+    quota, receipts, remind, repo, report, restart, room, runs, send, service, sessions, setup,
+    status, task, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -67,6 +67,9 @@ enum Verb {
     /// Create, assign and review tasks
     #[command(alias = "tasks")]
     Task(task::TaskArgs),
+    /// Share git repositories, and land their tasks
+    #[command(alias = "repos")]
+    Repo(repo::RepoArgs),
     /// List, join, leave and close chat rooms
     #[command(alias = "rooms")]
     Room(room::RoomArgs),
@@ -130,6 +133,9 @@ enum Verb {
     /// Run one node of a benchmark
     #[command(hide = true, name = bench::NODE_VERB)]
     BenchNode(bench::BenchNodeArgs),
+    /// Serve a fetch or push of the git remote `nexus`
+    #[command(hide = true)]
+    GitService(repo::git_service::GitServiceArgs),
     /// Print the version
     Version(version::VersionArgs),
     /// Print a completion script for your shell
@@ -262,6 +268,8 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Inbox(args) => inbox::run(args, out).await,
         Verb::Chat(args) => chat::run(args, out).await,
         Verb::Task(args) => task::run(args, out).await,
+        Verb::Repo(args) => repo::run(args, out).await,
+        Verb::GitService(args) => repo::git_service::run(args, out).await,
         Verb::Room(args) => room::run(args, out).await,
         Verb::Meeting(args) => meeting::run(args, out).await,
         Verb::Doc(args) => doc::run(args, out).await,
@@ -306,6 +314,7 @@ impl Verb {
             | Self::Completions(_)
             | Self::Logs(_)
             | Self::Attach(_)
+            | Self::GitService(_)
             | Self::BenchNode(_) => false,
             Self::Setup(args) => args.json,
             Self::Down(args) => args.json,
@@ -320,6 +329,7 @@ impl Verb {
             Self::Inbox(args) => args.json,
             Self::Chat(args) => args.json,
             Self::Task(args) => args.caller.json,
+            Self::Repo(args) => args.caller.json,
             Self::Room(args) => args.caller.json,
             Self::Meeting(args) => args.caller.json,
             Self::Doc(args) => args.caller.json,

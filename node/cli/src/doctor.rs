@@ -2,6 +2,7 @@
 
 mod clients;
 mod clocks;
+mod repos;
 
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
@@ -47,6 +48,10 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let local = without_discover(&args.local);
     let node = local.node()?;
     let mut found = cluster(&node, &local).await;
+    let is_running = found.first().is_some_and(|finding| finding.severity == Severity::Good);
+    if is_running {
+        found.extend(repos::check(&node).await);
+    }
     let running = std::env::current_exe()
         .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
     let path = nexus_node_config::search_path();

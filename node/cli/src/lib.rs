@@ -40,6 +40,7 @@ mod prompt;
 pub mod quota;
 pub mod receipts;
 pub mod remind;
+pub mod repo;
 pub mod restart;
 pub mod room;
 pub mod runs;

@@ -23,8 +23,8 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         heading: "Work with agents and people",
-        everyday: &["inbox", "peers", "send", "chat", "room", "meeting", "task", "doc"],
-        rare: &["decide", "remind", "principles", "receipts"],
+        everyday: &["inbox", "peers", "send", "chat", "room", "meeting", "task", "repo"],
+        rare: &["doc", "decide", "remind", "principles", "receipts"],
     },
     Group {
         heading: "Control coding agents",

@@ -80,6 +80,14 @@ fn documented_command_lines_parse() {
         "nexus install codex --data /x --codex-dir /a --codex-dir /b --dry-run --json",
         "nexus install claude --endpoint http://127.0.0.1:5688 --node /usr/bin/node",
         "nexus uninstall all --claude-dir /a --dry-run --json",
+        "nexus repo",
+        "nexus repo add",
+        "nexus repo add --full . --name shop --branch main --agent codex --max-agents 2",
+        "nexus repo add --full=false --setup make --check true --check-timeout 10m --land pr",
+        "nexus repo list --json",
+        "nexus repo remove shop",
+        "nexus repo clone shop /src/shop --json",
+        "nexus git-service /data upload-pack /data/repos/1a2b.git",
         "nexus lan off",
         "nexus quota",
         "nexus quota 2GiB --json",
@@ -109,6 +117,15 @@ fn old_spellings_of_task_room_and_chat_commands_still_work() {
     ] {
         let parsed = |line: &str| format!("{:?}", parse(&format!("nexus {line}")).unwrap());
         assert_eq!(parsed(old), parsed(new));
+    }
+}
+
+#[test]
+fn repository_name_is_not_taken_for_the_person() {
+    for line in ["add --name shop", "remove shop", "clone shop"] {
+        let cli = parse(&format!("nexus repo {line} --as anna")).unwrap();
+        let Verb::Repo(args) = cli.verb else { panic!("{line}") };
+        assert_eq!(args.caller.person.name(), "anna");
     }
 }
 

@@ -1,0 +1,164 @@
+//! `nexus repo`: adds, lists, removes and clones the cluster's git repositories.
+
+mod add;
+mod clone;
+pub mod git_service;
+mod transfer;
+
+use nexus_contract::repos::{PATH_REPOS, Problem, Removed, RepoList, RepoView};
+use nexus_node_format::join_names;
+use nexus_node_format::time::stale_notice;
+
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
+
+/// The number of digits of a commit id that are shown.
+const SHORT_DIGITS: usize = 7;
+
+const AFTER_HELP: &str = "\
+Every machine that adds a repository keeps a copy, and can run its tasks.
+Approved tasks are checked and merged. Plain git works with the remote `nexus`.
+
+Examples:
+  nexus repo add --check \"cargo test\"   add the repository in this folder
+  nexus repo clone shop                 get it on another machine
+  git pull nexus main                   get the tasks that have landed
+  git fetch nexus task/12               get the work of one task
+  git push nexus main                   share your own commits";
+
+/// Arguments of `nexus repo`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct RepoArgs {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub caller: CallerArgs,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// Share a repository with the cluster and run its tasks here, or change its settings
+    Add(Box<add::AddArgs>),
+    /// List the repositories
+    #[command(alias = "ls")]
+    List,
+    /// Stop keeping a repository on this machine. Your clone stays
+    #[command(alias = "rm")]
+    Remove {
+        /// The repository's name
+        #[arg(value_name = "NAME", value_parser = parse_name)]
+        repository: String,
+    },
+    /// Clone a repository of the cluster, and keep a copy on this machine
+    Clone(clone::CloneArgs),
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let RepoArgs { verb, caller } = args;
+    match verb.unwrap_or(Verb::List) {
+        Verb::Add(args) => add::run(*args, &caller, out).await,
+        Verb::List => list(&caller, out).await,
+        Verb::Remove { repository } => remove(&repository, &caller, out).await,
+        Verb::Clone(args) => clone::run(args, &caller, out).await,
+    }?;
+    Ok(Exit::Done)
+}
+
+async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+    let node = caller.local.node()?;
+    let list: RepoList = node.get(PATH_REPOS).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&list);
+        return Ok(());
+    }
+    if list.repositories.is_empty() {
+        out.line("No repositories yet.");
+        out.hint("run `nexus repo add` in a git repository");
+    } else {
+        let header = ["NAME", "BRANCH", "HEAD", "MACHINES", "LAND", "QUEUE", "CHECK"];
+        out.table(&header, list.repositories.iter().map(row).collect());
+    }
+    for repository in &list.repositories {
+        show_problems(repository, out);
+    }
+    if list.marks.stale == Some(true) {
+        let notice = stale_notice(list.marks.as_of.as_deref());
+        out.warning(&format!("no majority of the machines is reachable: {notice}"));
+    }
+    Ok(())
+}
+
+fn row(repository: &RepoView) -> Vec<String> {
+    let machines = repository.machines.iter().map(|machine| match &machine.agent {
+        Some(agent) => format!("{} ({agent})", machine.name),
+        None => machine.name.clone(),
+    });
+    let no_check = if repository.commands_incomplete { "unknown" } else { "none" };
+    vec![
+        repository.name.clone(),
+        repository.branch.clone(),
+        short(&repository.head).to_owned(),
+        machines.collect::<Vec<_>>().join(", "),
+        repository.land.id().to_owned(),
+        repository.queue.len().to_string(),
+        repository.check.as_deref().unwrap_or(no_check).to_owned(),
+    ]
+}
+
+fn show_problems(repository: &RepoView, out: &mut Out) {
+    for Problem { text, fix } in &repository.problems {
+        out.warning(&format!("{}: {text}", repository.name));
+        if let Some(fix) = fix {
+            out.hint(fix);
+        }
+    }
+}
+
+async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+    let path = format!("{}?by={}", path_of(name), percent_encoded(&caller.person.id()));
+    let node = caller.local.node()?;
+    let request = async { transfer::patient(&node).delete::<Removed>(&path).await };
+    let removed = transfer::follow(&node, out, request).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&removed);
+        return Ok(());
+    }
+    let Removed { name, machines, kept_in, notes } = removed;
+    let machines: Vec<&str> = machines.iter().map(String::as_str).collect();
+    out.line(&if machines.is_empty() {
+        format!("Removed {name} from the cluster.")
+    } else {
+        format!("Removed {name} from this machine. It stays on {}.", join_names(&machines, "and"))
+    });
+    if let Some(folder) = kept_in {
+        out.line(&format!("Its commits, including those of tasks, are kept in {folder}"));
+    }
+    for note in notes {
+        out.warning(&note);
+    }
+    Ok(())
+}
+
+/// Returns the path of a repository, given its name or id.
+fn path_of(repository: &str) -> String {
+    format!("{PATH_REPOS}/{}", percent_encoded(repository))
+}
+
+fn short(commit: &str) -> &str {
+    commit.get(..SHORT_DIGITS).unwrap_or(commit)
+}
+
+/// Parses a repository's name. A URL's path cannot carry the refused ones.
+fn parse_name(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" | "." | ".." => Err("use a name from `nexus repo list`".to_owned()),
+        name => Ok(name.to_owned()),
+    }
+}

@@ -1,0 +1,186 @@
+//! `nexus repo add`: adds a clone or changes its settings, and says what that permits.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use nexus_adapter::LocalNode;
+use nexus_contract::repos::{AddRequest, Added, LandMode, PATH_REPOS, RepoMachine, RepoView};
+use nexus_node_config::value;
+use nexus_rt::terminal::revealed;
+
+use super::{short, show_problems, transfer};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Failure, hint_restart_if_outdated};
+
+const ACCESS_WARNING: &str = "every machine in the cluster can read this repository and push to it";
+const WORKER_WARNING: &str = "Every person in the cluster can make an agent run commands here";
+const COPY_WARNING: &str = "While no machine starts agents for it, this one checks and lands tasks";
+const SANDBOX_WARNING: &str =
+    "Setup, check and commit hooks run code that agents have changed, without a sandbox";
+
+const AFTER_HELP: &str = "\
+Every machine in the cluster can read the repository, and every person in the
+cluster can make an agent run commands on this machine. Setup, check and commit
+hooks run code that agents have changed, without a sandbox.
+
+Run it again to change a setting, or after you have moved the clone. Settings
+that you leave out stay as they are. --setup, --check, --check-timeout and --land
+apply to all machines, and override .nexus.toml on the target branch.
+
+It adds the remote `nexus`, and never changes your files or branches. A push to
+that remote is limited to 4 GiB, and cannot be forced.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct AddArgs {
+    /// Your clone of the repository
+    #[arg(value_name = "DIR", default_value = ".")]
+    folder: PathBuf,
+    /// Use this name for `nexus task add --project` [default: the folder's name]
+    // The global --as has the id `name`, and would receive the value of a field called that.
+    #[arg(long = "name", value_name = "NAME")]
+    repository: Option<String>,
+    /// Land tasks on this branch [default: `branch` in .nexus.toml, or the default branch]
+    #[arg(long)]
+    branch: Option<String>,
+    /// Start this agent: claude, codex, or a name from `nexus agents add` [default: an installed
+    /// one]
+    #[arg(long)]
+    agent: Option<String>,
+    /// Run at most this many agents at a time, up to 4; 0 only keeps a copy [default: 1]
+    #[arg(long, value_name = "N")]
+    max_agents: Option<u32>,
+    /// Let the agents run any command without asking; --full=false undoes this
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", hide_possible_values = true)]
+    full: Option<bool>,
+    /// Run this shell command in each new workspace; "" for none
+    #[arg(long, value_name = "CMD")]
+    setup: Option<String>,
+    /// Require this shell command to pass before a review and before landing; "" for none
+    #[arg(long, value_name = "CMD")]
+    check: Option<String>,
+    /// Stop the setup or the check after this time, such as 10m [default: 30m]
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
+    check_timeout: Option<u64>,
+    /// Merge approved tasks, also push them to origin, open pull requests, or only keep their
+    /// branches [default: merge]
+    #[arg(long, value_name = "MODE", value_parser = land_parser())]
+    land: Option<LandMode>,
+}
+
+fn land_parser() -> impl TypedValueParser<Value = LandMode> {
+    PossibleValuesParser::new(LandMode::ALL.map(LandMode::id))
+        .map(|id| LandMode::ALL.into_iter().find(|mode| mode.id() == id).unwrap_or_default())
+}
+
+pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+    let request = AddRequest {
+        by: caller.person.id(),
+        folder: absolute(&args.folder)?,
+        name: args.repository,
+        branch: args.branch,
+        agent: args.agent,
+        max_agents: args.max_agents,
+        full: args.full,
+        setup: args.setup,
+        check: args.check,
+        check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
+        land: args.land,
+    };
+    let added = send(&caller.local.node()?, &request, out).await?;
+    if out.is_json() {
+        out.value(&added);
+        return Ok(());
+    }
+    let RepoView { name, branch, head, .. } = &added.repository;
+    out.line(&format!("Added {name}. Its branch {branch} is at {}.", short(head)));
+    show(&added, out);
+    Ok(())
+}
+
+/// Sends the request, and shows its progress.
+pub(super) async fn send(
+    node: &LocalNode,
+    request: &AddRequest,
+    out: &mut Out,
+) -> Result<Added, Failure> {
+    let request = async { transfer::patient(node).post(PATH_REPOS, request).await };
+    transfer::follow(node, out, request).await.map_err(hint_restart_if_outdated)
+}
+
+/// Returns a folder's absolute path, for a request.
+pub(super) fn absolute(folder: &Path) -> Result<String, Failure> {
+    let folder = std::path::absolute(folder).context("cannot find the folder")?;
+    folder.to_str().map(str::to_owned).ok_or_else(|| {
+        Failure::Usage(format!("the path {} is not UTF-8: use another folder", folder.display()))
+    })
+}
+
+/// Prints what this machine does for the repository, and what that permits.
+pub(super) fn show(added: &Added, out: &mut Out) {
+    let repository = &added.repository;
+    let own = repository.machines.iter().find(|machine| machine.is_local);
+    let is_worker = own.is_some_and(|own| own.agent.is_some());
+    if let Some(RepoMachine { agent: Some(agent), max_agents, full, .. }) = own {
+        let asks = if *full { ", without asking for approval" } else { "" };
+        out.line(&format!(
+            "This machine starts {agent} for its tasks, up to {max_agents} at a time{asks}."
+        ));
+    } else {
+        out.line("This machine keeps a copy, and starts no agents.");
+    }
+    for line in describe_commands(repository) {
+        out.line(&line);
+    }
+    out.line(&describe_landing(repository));
+    let commands = if is_worker { WORKER_WARNING } else { COPY_WARNING };
+    out.warning(&format!("{ACCESS_WARNING}. {commands}. {SANDBOX_WARNING}"));
+    if !is_worker {
+        out.hint("to run tasks here, run `nexus repo add --max-agents 1` in the clone");
+    }
+    show_problems(repository, out);
+    for note in &added.notes {
+        out.hint(note);
+    }
+}
+
+/// Lists the commands exactly, because another machine or `.nexus.toml` may have set them.
+fn describe_commands(repository: &RepoView) -> Vec<String> {
+    let line = |kind: &str, command: &Option<String>| {
+        Some(format!("{kind} command: {}", revealed(command.as_deref()?)))
+    };
+    let is_unchecked = repository.check.is_none() && !repository.commands_incomplete;
+    let unchecked = is_unchecked.then(|| "Tasks are not checked: set --check CMD.".to_owned());
+    let lines = [line("Setup", &repository.setup), line("Check", &repository.check), unchecked];
+    lines.into_iter().flatten().collect()
+}
+
+fn describe_landing(RepoView { land, branch, .. }: &RepoView) -> String {
+    match land {
+        LandMode::Merge => format!("Approved tasks are merged into nexus/{branch}."),
+        LandMode::Push => {
+            format!("Approved tasks are merged into nexus/{branch}, and pushed to origin.")
+        }
+        LandMode::Pr => {
+            format!("Approved tasks are pushed to origin as pull requests for {branch}.")
+        }
+        LandMode::Branch => "Approved tasks stay on their branches, such as task/12.".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_shown_with_their_invisible_characters() {
+        let mut repository = RepoView { setup: Some("make\u{200b}".into()), ..RepoView::default() };
+        let expected = ["Setup command: make\\u{200b}", "Tasks are not checked: set --check CMD."];
+        assert_eq!(describe_commands(&repository), expected);
+        repository.check = Some("make test".into());
+        assert_eq!(describe_commands(&repository)[1], "Check command: make test");
+    }
+}
