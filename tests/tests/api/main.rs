@@ -8,6 +8,7 @@ mod bus;
 mod mcp_processes;
 mod people;
 mod projects;
+mod repos;
 mod restarts;
 mod status;
 mod team;
