@@ -1,4 +1,5 @@
-//! The only place that starts git. git never prompts, never connects, and has a timeout.
+//! The only place that starts git. git never prompts, and has a timeout. It connects, signs and
+//! runs hooks only for the owner of an added repository; see [`trust`].
 //!
 //! An agent can write a repository's config, attributes and hooks, so git must not run a command
 //! that comes from there. [`Checkout::git`] gives git a private copy of the config that has only
@@ -15,6 +16,7 @@ mod config;
 mod diff;
 pub(crate) mod foreground;
 mod stream;
+mod trust;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -28,7 +30,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use capture::{GitOutput, capture};
+use capture::GitOutput;
+pub(crate) use capture::capture;
 pub(crate) use checkout::{Checkout, top_folder};
 pub(crate) use stream::{STREAM_TIMEOUT, copy_output};
 use tempfile::TempDir;
@@ -182,6 +185,9 @@ pub(crate) struct Git {
     blocked_filters: BTreeSet<String>,
     /// Private folders that the environment refers to.
     scratch: Vec<Arc<TempDir>>,
+    /// The names from [`SETTINGS`] and [`ENVIRONMENT`] that do not apply.
+    inherited: Vec<&'static str>,
+    timeout: Duration,
 }
 
 /// The files of an index or a tree.
@@ -222,6 +228,8 @@ impl Git {
             settings: Vec::new(),
             blocked_filters: BTreeSet::new(),
             scratch: Vec::new(),
+            inherited: Vec::new(),
+            timeout: TIMEOUT,
         }
     }
 
@@ -394,10 +402,10 @@ impl Git {
         bytes_max: u64,
     ) -> Result<GitOutput, GitError> {
         let child = self.spawn(arguments)?;
-        let result = capture(child, input, bytes_max, TIMEOUT).map_err(GitError::Run)?;
+        let result = capture(child, input, bytes_max, self.timeout).map_err(GitError::Run)?;
         result.ok_or_else(|| GitError::TimedOut {
             command: arguments.first().copied().unwrap_or_default().to_owned(),
-            limit: TIMEOUT,
+            limit: self.timeout,
         })
     }
 
@@ -412,7 +420,9 @@ impl Git {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("git");
         command.current_dir(&self.folder).arg("--no-pager");
-        for setting in SETTINGS {
+        let applies =
+            |text: &str| !self.inherited.iter().any(|name| text.split('=').next() == Some(*name));
+        for setting in SETTINGS.into_iter().filter(|setting| applies(setting)) {
             command.args(["-c", setting]);
         }
         for name in REMOVED_VARIABLES {
@@ -434,7 +444,8 @@ impl Git {
             command.env("PATH", path.unwrap_or_else(|| "/usr/bin:/bin".into()));
         }
         let own = self.environment.iter().map(|(name, value)| (name, value));
-        command.envs(ENVIRONMENT).envs(own).args(arguments).process_group(0);
+        let fixed = ENVIRONMENT.into_iter().filter(|(name, _)| applies(name));
+        command.envs(fixed).envs(own).args(arguments).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

@@ -23,7 +23,7 @@ pub(crate) struct GitOutput {
 }
 
 /// Waits for a child process and returns its output; `None` if it timed out and was killed.
-pub(super) fn capture(
+pub(crate) fn capture(
     mut child: Child,
     input: &[u8],
     bytes_max: u64,
