@@ -11,9 +11,12 @@
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
 //! 6. `fence` and `watchdog`: suspend a run whose deadline has passed.
+//!
+//! `command` runs a repository's setup and check with the same environment and cleanup.
 
 mod attempt;
 mod background;
+pub(crate) mod command;
 mod environment;
 mod exchange;
 mod fallback;

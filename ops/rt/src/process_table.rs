@@ -43,7 +43,7 @@ pub struct Usage {
 /// Lists this user's processes. With a `mark` (`NAME=value`), it also searches their environments.
 pub async fn own_processes(mark: Option<String>) -> Vec<Process> {
     #[expect(clippy::disallowed_methods, reason = "a read that shutdown need not wait for")]
-    let list = tokio::task::spawn_blocking(move || list(mark.as_deref()));
+    let list = tokio::task::spawn_blocking(move || own_processes_blocking(mark.as_deref()));
     list.await.unwrap_or_default()
 }
 
@@ -77,7 +77,9 @@ pub(crate) fn inspect<T>(
     system.process(id).filter(|process| is_live(process)).map(read)
 }
 
-fn list(mark: Option<&str>) -> Vec<Process> {
+/// Like [`own_processes`], but blocks.
+#[must_use]
+pub fn own_processes_blocking(mark: Option<&str>) -> Vec<Process> {
     let Ok(mut system) = System::new() else { return Vec::new() };
     let user = rustix::process::geteuid().as_raw();
     let is_own = |process: &&sysinfo::Process| {

@@ -53,6 +53,18 @@ pub(super) fn of_agent(
     kept
 }
 
+/// Returns the environment of a repository's setup or check, given ours.
+pub(super) fn of_command(
+    ours: impl Iterator<Item = (OsString, OsString)>,
+) -> Vec<(OsString, OsString)> {
+    // git fails if it has this count without its `GIT_CONFIG_KEY_` variables.
+    let mut kept: Vec<_> =
+        ours.filter(|(name, _)| is_kept(name, &[], &["GIT_CONFIG_COUNT"])).collect();
+    let added = [("NO_COLOR", "1"), ("CI", "1"), ("GIT_TERMINAL_PROMPT", "0")];
+    kept.extend(added.map(|(name, value)| (name.into(), value.into())));
+    kept
+}
+
 fn is_kept(name: &OsStr, own: &[&str], nested: &[&str]) -> bool {
     let name = name.to_string_lossy().to_uppercase();
     let begins = |with: &[&str]| with.iter().any(|begin| name.starts_with(begin));
@@ -97,6 +109,14 @@ mod tests {
             let plain = "HOME PATH LANG DBUS_SESSION_BUS_ADDRESS XDG_SESSION_ID NEXUS_ROOT";
             assert_eq!(kept(agent, plain), plain);
         }
+    }
+
+    #[test]
+    fn a_command_gets_no_secrets() {
+        let ours = ["PATH", "ANTHROPIC_API_KEY", "NEXUS_TOKEN", "GIT_CONFIG_COUNT"];
+        let kept = of_command(ours.into_iter().map(|name| (name.into(), "x".into())));
+        let names: Vec<_> = kept.iter().map(|(name, _)| name.to_str().unwrap()).collect();
+        assert_eq!(names, ["PATH", "NO_COLOR", "CI", "GIT_TERMINAL_PROMPT"]);
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub(super) async fn run_process(
 /// Kills the agent's process group if this node dies: the run could no longer be stopped, and its
 /// task is reassigned. A shell waits for a pipe from this process to close; dropping the guard
 /// kills that shell first.
-fn guard(group: Pid) -> Option<Child> {
+pub(super) fn guard(group: Pid) -> Option<Child> {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(format!("read -r _; kill -s TERM -- -{}", group.as_raw_nonzero()));
     shell.env_clear().stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_rt::process_table::own_processes;
+use nexus_rt::process_table::{Process, own_processes, own_processes_blocking};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::time::{Instant, sleep};
 
@@ -76,6 +76,17 @@ impl ProcessTree<'_> {
         self.end(Duration::ZERO).await;
     }
 
+    /// Sends `SIGKILL` to the processes, for a caller that cannot await. It blocks for one scan.
+    pub(super) fn kill_blocking(&self) {
+        // The group stays alive during the scan, so that its children can be found.
+        self.signal_group(Signal::STOP);
+        let processes = own_processes_blocking(Some(&self.mark()));
+        for id in self.members_among(processes, &BTreeSet::new()) {
+            send(id, Signal::KILL);
+        }
+        self.signal_group(Signal::KILL);
+    }
+
     /// Sends `SIGTERM`, then `SIGKILL` after `kill_grace`, and returns when no process is left.
     pub(super) async fn end(&self, kill_grace: Duration) {
         let begun = Instant::now();
@@ -103,7 +114,14 @@ impl ProcessTree<'_> {
 
     /// Finds the processes. Those found `before` still count after their parent has exited.
     async fn members(&self, before: &BTreeSet<i32>) -> BTreeSet<i32> {
-        let mut others = own_processes(Some(format!("{ENV_RUN}={}", self.run))).await;
+        self.members_among(own_processes(Some(self.mark())).await, before)
+    }
+
+    fn mark(&self) -> String {
+        format!("{ENV_RUN}={}", self.run)
+    }
+
+    fn members_among(&self, mut others: Vec<Process>, before: &BTreeSet<i32>) -> BTreeSet<i32> {
         // An agent may have restarted this node.
         others.retain(|process| u32::try_from(process.id) != Ok(std::process::id()));
         let group = self.group.map(|group| group.as_raw_nonzero().get());

@@ -1,0 +1,151 @@
+//! Runs a repository's `setup` or `check` command, with a timeout and bounded output.
+//!
+//! The command runs code that an agent wrote, and every machine can read its output. So it gets
+//! none of the node's secrets, and none of its processes outlives it.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use process_wrap::tokio::{CommandWrap, ProcessSession};
+use rustix::process::Pid;
+use tokio::io::AsyncReadExt as _;
+use tokio::process::{ChildStdout, Command};
+use tokio::time::{Instant, sleep};
+
+use super::environment::{self, ENV_RUN};
+use super::process::guard;
+use super::process_tree::ProcessTree;
+
+/// Time between `SIGTERM` and `SIGKILL`.
+const KILL_GRACE: Duration = Duration::from_secs(2);
+/// Timeout for the last output. A process that could not be found may keep the pipe open.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The room for the line that says how much output was cut.
+const CUT_NOTE_BYTES_MAX: usize = 40;
+/// The size of one read.
+const READ_BYTES: usize = 64 * 1024;
+
+/// The result of [`run_command`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommandOutput {
+    /// The exit code; `None` after a signal or a timeout.
+    pub exit_code: Option<i32>,
+    /// True if the command was killed because of its timeout.
+    pub timed_out: bool,
+    /// Standard output and standard error, in the order of writing.
+    pub output: String,
+    /// The time until the command exited or timed out.
+    pub duration: Duration,
+}
+
+/// Runs a shell command in a folder, and keeps the start and the end of its output.
+///
+/// All of its processes are killed when it exits or times out, and when the future is dropped.
+///
+/// # Errors
+/// If the shell cannot be started.
+pub async fn run_command(
+    command: &str,
+    folder: &Path,
+    timeout: Duration,
+    output_chars_max: usize,
+) -> io::Result<CommandOutput> {
+    let mark = format!("command_{:x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
+    let mut shell = Command::new("/bin/sh");
+    // With two shells, syntax errors are redirected too.
+    shell.args(["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command]).current_dir(folder);
+    shell.env_clear().envs(environment::of_command(std::env::vars_os())).env(ENV_RUN, &mark);
+    shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
+    let started = Instant::now();
+    // In a session of its own, the command cannot prompt on the node's terminal.
+    let mut child = CommandWrap::from(shell).wrap(ProcessSession).spawn()?.into_inner();
+    let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+    let _guard = group.and_then(guard);
+    let mut cleanup = KillOnDrop { tree: ProcessTree { run: &mark, group }, is_needed: true };
+    let mut pipe = child.stdout().take().ok_or_else(|| io::Error::other("it has no output"))?;
+    let mut excerpt = Excerpt::new(output_chars_max);
+    let status = {
+        let reading = async {
+            excerpt.read(&mut pipe).await;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            status = child.wait() => Some(status?),
+            () = sleep(timeout) => None,
+            () = reading => None,
+        }
+    };
+    let duration = started.elapsed();
+    cleanup.tree.end(KILL_GRACE).await;
+    cleanup.is_needed = false;
+    tokio::time::timeout(DRAIN_TIMEOUT, excerpt.read(&mut pipe)).await.ok();
+    Ok(CommandOutput {
+        exit_code: status.and_then(|status| status.code()),
+        timed_out: status.is_none(),
+        output: excerpt.into_text(),
+        duration,
+    })
+}
+
+/// Kills the processes of a command whose future is dropped.
+struct KillOnDrop<'a> {
+    tree: ProcessTree<'a>,
+    is_needed: bool,
+}
+
+impl Drop for KillOnDrop<'_> {
+    fn drop(&mut self) {
+        if self.is_needed {
+            self.tree.kill_blocking();
+        }
+    }
+}
+
+/// The first quarter and the last three quarters of a limited amount of output.
+struct Excerpt {
+    start: Vec<u8>,
+    end: VecDeque<u8>,
+    bytes_max: usize,
+    bytes_cut: usize,
+}
+
+impl Excerpt {
+    fn new(bytes_max: usize) -> Self {
+        Self { start: Vec::new(), end: VecDeque::new(), bytes_max, bytes_cut: 0 }
+    }
+
+    /// Reads until the pipe closes. Cancelling it loses nothing.
+    async fn read(&mut self, pipe: &mut ChildStdout) {
+        let mut buffer = vec![0; READ_BYTES];
+        while let Ok(length @ 1..) = pipe.read(&mut buffer).await {
+            self.push(buffer.get(..length).unwrap_or_default());
+        }
+    }
+
+    fn push(&mut self, bytes: &[u8]) {
+        let room = self.bytes_max / 4 - self.start.len();
+        let (first, rest) = bytes.split_at(room.min(bytes.len()));
+        self.start.extend(first);
+        self.end.extend(rest);
+        self.cut((self.start.len() + self.end.len()).saturating_sub(self.bytes_max));
+    }
+
+    fn cut(&mut self, bytes: usize) {
+        let bytes = bytes.min(self.end.len());
+        self.end.drain(..bytes);
+        self.bytes_cut = self.bytes_cut.saturating_add(bytes);
+    }
+
+    fn into_text(mut self) -> String {
+        if self.bytes_cut > 0 {
+            self.cut(CUT_NOTE_BYTES_MAX);
+            self.start.extend(format!("\n[{} bytes omitted]\n", self.bytes_cut).bytes());
+        }
+        self.start.extend(self.end);
+        String::from_utf8_lossy(&self.start).chars().take(self.bytes_max).collect()
+    }
+}
