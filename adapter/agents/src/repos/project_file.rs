@@ -1,0 +1,120 @@
+//! `.nexus.toml`: a repository's own defaults for its target branch, setup and check.
+
+use std::time::Duration;
+
+use toml::de::{DeTable, DeValue};
+
+/// The units of a timeout, with their lengths in seconds.
+const UNITS: [(char, u64); 3] = [('s', 1), ('m', 60), ('h', 3_600)];
+
+/// The settings of a `.nexus.toml`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ProjectFile {
+    /// The target branch.
+    pub branch: Option<String>,
+    /// The command that prepares a new workspace.
+    pub setup: Option<String>,
+    /// The command that a result has to pass.
+    pub check: Option<String>,
+    /// The timeout of the check.
+    pub check_timeout: Option<Duration>,
+}
+
+impl ProjectFile {
+    /// The name of the file, at the top of the repository.
+    pub const NAME: &str = ".nexus.toml";
+
+    /// Parses the file.
+    ///
+    /// # Errors
+    /// If it is not valid TOML, or has a wrong value or an unknown key. Ignoring a misspelled key
+    /// would turn the check off.
+    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        let text = str::from_utf8(bytes)
+            .map_err(|error| format!("{} is not UTF-8: {error}", Self::NAME))?;
+        let invalid = |offset: usize, why: &str| {
+            let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+            format!("invalid {}, line {line}: {why}", Self::NAME)
+        };
+        let table = DeTable::parse(text)
+            .map_err(|error| invalid(error.span().map_or(0, |span| span.start), error.message()))?;
+        let mut file = Self::default();
+        for (key, value) in table.get_ref() {
+            file.set(key.get_ref(), value.get_ref())
+                .map_err(|why| invalid(key.span().start, &why))?;
+        }
+        Ok(file)
+    }
+
+    fn set(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
+        let text = || match value.as_str().map(str::trim) {
+            Some(text) => Ok((!text.is_empty()).then(|| text.to_owned())),
+            None => Err(format!("{key} must be a string: put its value in quotes")),
+        };
+        match key {
+            "branch" => self.branch = text()?,
+            "setup" => self.setup = text()?,
+            "check" => self.check = text()?,
+            "check_timeout" => {
+                let why = "check_timeout is not a duration: use a value such as 90 or \"10m\"";
+                self.check_timeout = Some(timeout(value).ok_or(why)?);
+            }
+            _ => {
+                return Err(format!(
+                    "unknown key {key:?}: use branch, setup, check or check_timeout"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Parses a number of seconds, or a string with a unit.
+fn timeout(value: &DeValue<'_>) -> Option<Duration> {
+    let seconds = if let Some(number) = value.as_integer() {
+        u64::from_str_radix(number.as_str(), number.radix()).ok()?
+    } else {
+        let text = value.as_str()?;
+        UNITS.iter().find_map(|(unit, seconds)| {
+            text.strip_suffix(*unit)?.trim().parse::<u64>().ok()?.checked_mul(*seconds)
+        })?
+    };
+    (1..=u64::from(u32::MAX)).contains(&seconds).then(|| Duration::from_secs(seconds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_keys_are_optional() {
+        assert_eq!(ProjectFile::parse(b"# nothing\n").unwrap(), ProjectFile::default());
+        let text = b"branch = 'trunk'\nsetup = ''\ncheck = 'make test'\ncheck_timeout = '10m'";
+        let expected = ProjectFile {
+            branch: Some("trunk".to_owned()),
+            setup: None,
+            check: Some("make test".to_owned()),
+            check_timeout: Some(Duration::from_secs(600)),
+        };
+        assert_eq!(ProjectFile::parse(text).unwrap(), expected);
+        let seconds = ProjectFile::parse(b"check_timeout = 90").unwrap().check_timeout;
+        assert_eq!(seconds, Some(Duration::from_secs(90)));
+    }
+
+    #[test]
+    fn errors_name_the_line_and_the_fix() {
+        for (text, expected) in [
+            ("\nchek = 'make'", "line 2: unknown key \"chek\": use branch"),
+            ("check = ['make']", "check must be a string"),
+            ("check_timeout = 0", "not a duration"),
+            ("check_timeout = -1", "not a duration"),
+            ("check_timeout = 'soon'", "not a duration"),
+            ("check_timeout = '9999999999h'", "not a duration"),
+            ("\n\ncheck = make", "invalid .nexus.toml, line 3"),
+        ] {
+            let error = ProjectFile::parse(text.as_bytes()).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(ProjectFile::parse(b"\xff").unwrap_err().contains("not UTF-8"));
+    }
+}
