@@ -1,12 +1,22 @@
 //! The git side of replicated repositories. Nothing here knows the log or other machines.
 //!
 //! A machine keeps a repository's objects in its [`Replica`], a bare repository in the data folder.
+//! Agents and checks work in a [`Workspace`], with the settings of the [`OwnerClone`].
 //! Commits are lower-case hexadecimal strings. Functions block unless they are `async`.
 
+mod lfs_objects;
+mod owner_clone;
+mod project_file;
 pub mod remote;
 mod replica;
 pub mod session;
+mod workspace;
 
+pub use crate::runs::command::{CommandOutput, run_command};
+pub use owner_clone::{OwnerClone, PushOutcome};
+pub use project_file::ProjectFile;
 pub use replica::{
     Changes, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
 };
+pub use workspace::{Committed, Merged, Snapshot, Workspace};
+pub(crate) use workspace::{borrowed_folder, is_state_folder};

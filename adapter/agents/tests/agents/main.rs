@@ -3,3 +3,4 @@
 
 mod runs;
 mod transfer;
+mod workspaces;

@@ -10,5 +10,5 @@ mod folders;
 mod no_loss;
 mod rollouts;
 mod sessions;
-mod support;
+pub(crate) mod support;
 mod worktrees;

@@ -1,0 +1,171 @@
+//! A workspace: a checkout in which an agent works on a task, or the node runs a check.
+//!
+//! It has two git directories. The folder's own `.git` belongs to the agent, so the node reads only
+//! commits and file names from it (`agent_git`). The node's git directory lies beside the folder,
+//! out of the agent's reach. It has the owner's settings and an index of its own, and writes to the
+//! replica's objects (`private_git`).
+//!
+//! 1. `checkout`: creates, restores and resets, with `included` files, `submodules` and `lfs`.
+//! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits.
+//! 3. `snapshot`, `merge` and `commit` make commits; `markers` finds unresolved conflicts.
+//! 4. `removal`: deletes the workspace, and sets aside what exists nowhere else.
+//!
+//! Operations on one workspace wait for each other, and each can be repeated after a crash.
+
+mod agent_git;
+mod checkout;
+mod commit;
+mod files;
+mod history;
+mod included;
+mod lfs;
+mod markers;
+mod merge;
+mod private_git;
+mod removal;
+mod snapshot;
+mod staging;
+mod submodules;
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use super::{OwnerClone, Replica};
+use crate::git::{GitError, at};
+use crate::preserve::is_folder;
+use agent_git::AgentGit;
+pub use commit::Committed;
+pub use merge::Merged;
+use private_git::{PrivateGit, Record};
+pub use snapshot::Snapshot;
+
+/// The end of the name of the folder with the node's state. The whole name is `.NAME.nexus`.
+const STATE_SUFFIX: &str = ".nexus";
+
+/// A checkout of a replicated repository.
+#[derive(Debug, Clone)]
+pub struct Workspace {
+    private: PrivateGit,
+    replica: Replica,
+    owner: OwnerClone,
+}
+
+impl Workspace {
+    /// Returns the workspace in a folder, which need not exist.
+    pub fn new(folder: PathBuf, replica: Replica, owner: OwnerClone) -> Self {
+        let folder = std::path::absolute(&folder).unwrap_or(folder);
+        Self { private: private_git_of(folder), replica, owner }
+    }
+
+    /// Returns the top of the work tree.
+    pub fn folder(&self) -> &Path {
+        &self.private.folder
+    }
+
+    /// Returns whether the workspace is complete: neither half created nor half removed.
+    pub fn exists(&self) -> bool {
+        self.private.has(Record::Branch) && is_folder(self.folder())
+    }
+
+    /// Waits for other operations on this workspace, and excludes them until the file is dropped.
+    fn lock(&self) -> Result<File, GitError> {
+        let state = state_folder(self.folder());
+        fs::create_dir_all(&state).map_err(at(&state))?;
+        let path = state.join("lock");
+        let file = File::create(&path).map_err(at(&path))?;
+        file.lock().map_err(at(&path))?;
+        self.private.remove_stale_locks();
+        Ok(file)
+    }
+
+    /// Locks an existing workspace, and repairs what a crash has left.
+    fn open(&self) -> Result<File, GitError> {
+        let lock = if self.exists() { Some(self.lock()?) } else { None };
+        // It may have been removed during the wait.
+        let Some(lock) = lock.filter(|_| self.exists()) else {
+            return Err(self.refused("the workspace does not exist"));
+        };
+        if !self.private.has_head() {
+            self.configure(&self.private.required(Record::Base)?)?;
+        }
+        self.undo_interrupted_merge()?;
+        Ok(lock)
+    }
+
+    /// Copies the owner's current settings. The length of `commit` decides the object format.
+    fn configure(&self, commit: &str) -> Result<(), GitError> {
+        let replica = self.replica.folder();
+        self.private.configure(
+            &self.owner,
+            (&replica.join("objects"), &replica.join("lfs")),
+            commit,
+        )
+    }
+
+    /// Points the agent's branch and the node's at a commit, and gives the agent the node's index.
+    fn move_head(&self, branch: &str, commit: &str) -> Result<(), GitError> {
+        let agent = self.agent();
+        if agent.open()?.is_none() {
+            agent.init(&self.owner, commit)?;
+        }
+        if let Some((target, tip)) = self.target()? {
+            agent.write(&format!("refs/heads/{target}"), &tip)?;
+        }
+        agent.copy_index(&self.private.index())?;
+        agent.set_head(Some(branch), commit)?;
+        self.private.set_head(branch, commit)?;
+        self.private.write(Record::Saved, commit.as_bytes())
+    }
+
+    /// Returns the name and the commit of the target branch, as far as the replica knows them.
+    fn target(&self) -> Result<Option<(String, String)>, GitError> {
+        let git = self.replica.git();
+        let name = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.unwrap_or_default();
+        let tip = git.line(&["rev-parse", "--verify", "--quiet", "HEAD"])?;
+        Ok(name.strip_prefix("refs/heads/").map(str::to_owned).zip(tip))
+    }
+
+    /// Checks that the replica has a commit, and that it is named by its full id.
+    fn check_commit(&self, commit: &str) -> Result<(), GitError> {
+        let name = format!("{commit}^{{commit}}");
+        let resolve = ["rev-parse", "--verify", "--quiet", "--end-of-options", &name];
+        if self.replica.git().line(&resolve)?.as_deref() == Some(commit) {
+            return Ok(());
+        }
+        Err(self.refused(&format!("this machine lacks the commit {commit:?}")))
+    }
+
+    fn agent(&self) -> AgentGit<'_> {
+        AgentGit(&self.private)
+    }
+
+    fn refused(&self, why: &str) -> GitError {
+        GitError::Refused { folder: self.folder().to_owned(), why: why.to_owned() }
+    }
+}
+
+/// Returns the replica's folder of `objects` and `lfs` that the workspace in `folder` borrows from.
+pub(crate) fn borrowed_folder(folder: &Path) -> Option<PathBuf> {
+    let objects =
+        private_git_of(folder.to_owned()).directory.join("objects").canonicalize().ok()?;
+    let shared = objects.parent()?;
+    Some(Replica::existing(shared.parent()?)?.shared_folder()).filter(|folder| folder == shared)
+}
+
+/// Returns whether a name is that of a folder with the node's state of a workspace.
+pub(crate) fn is_state_folder(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    name.starts_with('.') && name.ends_with(STATE_SUFFIX)
+}
+
+fn state_folder(folder: &Path) -> PathBuf {
+    let mut name = OsString::from(".");
+    name.push(folder.file_name().unwrap_or_default());
+    name.push(STATE_SUFFIX);
+    folder.with_file_name(name)
+}
+
+fn private_git_of(folder: PathBuf) -> PrivateGit {
+    PrivateGit { directory: state_folder(&folder).join("git"), folder }
+}

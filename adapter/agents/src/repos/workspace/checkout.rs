@@ -1,0 +1,154 @@
+//! Creates a workspace from a commit or a snapshot, and resets it for a check.
+
+use std::fs;
+use std::path::Path;
+
+use super::history::History;
+use super::private_git::Record;
+use super::staging::{self, Change};
+use super::{Workspace, files, lfs, submodules};
+use crate::git::{GitError, at};
+
+/// The branch of a workspace in which checks run.
+const CHECK_BRANCH: &str = "nexus-check";
+/// The branch that keeps the commits of a rebase that a failover interrupted.
+const REBASE_BRANCH: &str = "before-rebase";
+
+impl Workspace {
+    /// Checks `base` out on a new branch, with the files of `.worktreeinclude`, submodules and Git
+    /// LFS content. Returns sentences on what is missing. An existing workspace stays as it is.
+    ///
+    /// # Errors
+    /// If the replica lacks the commit, the folder has other files, or git fails.
+    pub fn create(&self, branch: &str, base: &str) -> Result<Vec<String>, GitError> {
+        let _lock = self.lock()?;
+        if self.exists() {
+            return Ok(Vec::new());
+        }
+        self.build(branch, base, base, &History::at(base))
+    }
+
+    /// Like [`Self::create`], with the files, commits and unfinished merge of a snapshot. Any other
+    /// commit is checked out as it is.
+    ///
+    /// # Errors
+    /// If the workspace exists with other content, the replica lacks a commit, or git fails.
+    pub fn restore(
+        &self,
+        branch: &str,
+        base: &str,
+        snapshot: &str,
+    ) -> Result<Vec<String>, GitError> {
+        let _lock = self.lock()?;
+        if self.exists() {
+            if self.private.required(Record::Saved)? == snapshot {
+                return Ok(Vec::new());
+            }
+            return Err(self.refused("the workspace exists: remove it before restoring another"));
+        }
+        self.check_commit(snapshot)?;
+        self.build(branch, base, snapshot, &self.history_of_snapshot(snapshot)?)
+    }
+
+    /// Makes the files match a commit, and creates the workspace if necessary. Ignored files stay,
+    /// and all other changes are lost, so this is only for workspaces in which no agent works.
+    ///
+    /// # Errors
+    /// If the replica lacks the commit, or git fails.
+    pub fn reset(&self, commit: &str) -> Result<Vec<String>, GitError> {
+        let _lock = self.lock()?;
+        if !self.exists() {
+            return self.build(CHECK_BRANCH, commit, commit, &History::at(commit));
+        }
+        self.check_commit(commit)?;
+        self.configure(commit)?;
+        self.agent().remove()?;
+        let git = self.private.git();
+        git.run(&["read-tree", "--reset", "-u", commit])?;
+        git.run(&["clean", "-ffdq"])?;
+        let notes = self.add_local_content(commit, commit)?;
+        self.move_head(&self.private.required(Record::Branch)?, commit)?;
+        self.private.write(Record::Base, commit.as_bytes())?;
+        Ok(notes)
+    }
+
+    /// Creates the workspace from nothing, with the files of `commit`.
+    fn build(
+        &self,
+        branch: &str,
+        base: &str,
+        commit: &str,
+        history: &History,
+    ) -> Result<Vec<String>, GitError> {
+        self.check_commit(base)?;
+        if self
+            .replica
+            .git()
+            .line(&["check-ref-format", &format!("refs/heads/{branch}")])?
+            .is_none()
+        {
+            return Err(self.refused(&format!("{branch:?} is not a valid branch name")));
+        }
+        let mut notes = self.make_empty_folder()?;
+        self.configure(commit)?;
+        self.private.git().run(&["read-tree", "--reset", "-u", commit])?;
+        notes.extend(self.add_local_content(base, commit)?);
+        self.move_head(branch, &history.head)?;
+        if let Some(merge) = &history.merge {
+            self.agent().set_merge(merge)?;
+        } else if history.head != commit {
+            self.unstage(&history.head, commit)?;
+        }
+        if let Some(rebased) = &history.rebased {
+            self.agent().write(&format!("refs/heads/{REBASE_BRANCH}"), rebased)?;
+            notes.push(format!(
+                "A rebase was interrupted, so the files may lack some of its commits. The branch \
+                 {REBASE_BRANCH} has all of them."
+            ));
+        }
+        self.private.write(Record::Base, base.as_bytes())?;
+        self.private.write(Record::Saved, commit.as_bytes())?;
+        self.private.write(Record::Branch, branch.as_bytes())?;
+        self.private.delete(Record::Creating)?;
+        Ok(notes)
+    }
+
+    /// Clears away an interrupted creation or removal. It deletes no files of unknown origin.
+    fn make_empty_folder(&self) -> Result<Vec<String>, GitError> {
+        let (folder, mut notes) = (self.folder(), Vec::new());
+        if self.private.has(Record::Creating) {
+            files::remove(folder)?;
+        } else if let Some(aside) = self.private.text(Record::Removing)? {
+            notes = self.remove_folder(Path::new(&aside))?;
+        } else if files::exists(folder) && fs::remove_dir(folder).is_err() {
+            return Err(self.refused("the folder has files and is not a workspace: move it away"));
+        }
+        self.private.delete(Record::Branch)?;
+        files::remove(&self.private.directory)?;
+        self.private.write(Record::Creating, b"")?;
+        fs::create_dir(folder).map_err(at(folder))?;
+        Ok(notes)
+    }
+
+    /// Adds the content that a checkout of `commit` lacks.
+    fn add_local_content(&self, base: &str, commit: &str) -> Result<Vec<String>, GitError> {
+        let mut notes = Vec::from_iter(lfs::fill(&self.private, &self.owner, commit)?);
+        notes.extend(submodules::update(&self.private, &self.owner, true)?);
+        notes.extend(self.copy_included(base)?);
+        Ok(notes)
+    }
+
+    /// Shows the agent a snapshot's changes as not staged. Submodules and ignored files stay
+    /// staged, because only the index says that they belong to the work.
+    fn unstage(&self, head: &str, snapshot: &str) -> Result<(), GitError> {
+        let (git, index) = self.private.git().with_index(Some(&self.private.index()))?;
+        let changes = staging::changes(&git, head, snapshot)?;
+        let added = changes.iter().filter(|change| change.old.is_none()).map(|change| &change.path);
+        let ignored = staging::ignored(&git, added)?;
+        let is_unstaged =
+            |change: &&Change| !change.has_gitlink() && !ignored.contains(&change.path);
+        let entries = changes.iter().filter(is_unstaged).map(|it| (&it.path, it.old.as_ref()));
+        staging::set_entries(&git, entries, head)?;
+        self.agent().copy_index(&index)
+    }
+}

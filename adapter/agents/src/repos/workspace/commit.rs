@@ -1,0 +1,207 @@
+//! Makes a task's result: one commit of the workspace's files, as the owner would have made it.
+
+use std::fs;
+
+use super::history::History;
+use super::merge::BEFORE_MERGE;
+use super::private_git::Record;
+use super::{Workspace, files, staging, submodules};
+use crate::git::{GitError, at, listed, scratch_folder};
+
+/// The line above the subjects of the agent's own commits.
+const SQUASHED: &str = "Squashed commits:";
+/// The number of those subjects that a message lists.
+const SUBJECTS_MAX: usize = 50;
+/// The fixed variables that would make hooks behave differently than in the owner's shell.
+const HOOK_ENVIRONMENT: [&str; 5] =
+    ["GIT_ALLOW_PROTOCOL", "GIT_LFS_SKIP_SMUDGE", "LANGUAGE", "LC_ALL", "PYTHONSAFEPATH"];
+/// The note for an owner without `user.name` or `user.email`.
+const NO_IDENTITY: &str = "The commit is by nexus <nexus@localhost>, because git has no user.name \
+                           or user.email in the owner's clone.";
+
+/// The result of [`Workspace::commit`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Committed {
+    /// The files are committed.
+    Done {
+        /// The commit's parent: the task's base, or a newer head that was merged.
+        base: String,
+        /// The commit, which is in the replica. It equals `base` if nothing changed.
+        commit: String,
+        /// Sentences on content that the commit lacks.
+        notes: Vec<String>,
+    },
+    /// The agent has to fix this first.
+    Refused(String),
+}
+
+impl Workspace {
+    /// Commits the files on top of `base`, or of the part of `head` that was merged into them, with
+    /// the owner's identity, signature and hooks. The agent's branch moves to the commit.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, signing fails, or git fails for another reason.
+    pub fn commit(&self, base: &str, head: &str, message: &str) -> Result<Committed, GitError> {
+        let _lock = self.open()?;
+        self.check_commit(base)?;
+        self.check_commit(head)?;
+        if let Some(command) = self.unfinished_operation() {
+            return Ok(Committed::Refused(format!(
+                "`git {command}` is unfinished: run `git {command} --continue` or `git {command} \
+                 --abort`"
+            )));
+        }
+        self.configure(base)?;
+        let history = self.history(base)?;
+        let parent = self.merged_base(&history, base, head)?;
+        let tree = self.stage(&parent)?;
+        if let Some(names) = listed(self.unresolved(&history, &parent, &tree)?) {
+            return Ok(Committed::Refused(format!(
+                "conflict markers remain in {names}: resolve the conflicts. If the markers are \
+                 intended, set conflict-marker-size for the file in .gitattributes"
+            )));
+        }
+        let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
+        self.private.set_head(&branch, &parent)?;
+        let mut notes = Vec::new();
+        if !staging::changes(&git, &parent, &tree)?.is_empty() {
+            // The base may have dependencies that the head lacks. They must stay ancestors.
+            if parent != base && !self.replica.is_ancestor(base, &parent)? {
+                files::write(
+                    &self.private.directory,
+                    "MERGE_HEAD",
+                    format!("{base}\n").as_bytes(),
+                )?;
+            }
+            let message = with_subjects(message, &subjects(&history, [base, &parent], message)?);
+            if let Some(why) = self.run_commit(&message, &mut notes)? {
+                return Ok(Committed::Refused(why));
+            }
+        }
+        let commit = git.text(&["rev-parse", "--verify", "HEAD"])?;
+        if let Some(why) = self.find_fault(&parent, &commit)? {
+            return Ok(Committed::Refused(why));
+        }
+        notes.extend(self.omissions()?);
+        self.move_head(&branch, &commit)?;
+        self.private.write(Record::Base, parent.as_bytes())?;
+        Ok(Committed::Done { base: parent, commit, notes })
+    }
+
+    /// Runs `git commit`, and returns the reason if a hook refuses.
+    fn run_commit(
+        &self,
+        message: &str,
+        notes: &mut Vec<String>,
+    ) -> Result<Option<String>, GitError> {
+        let (git, has_identity) = self.private.git_as_owner(&self.owner)?;
+        notes.extend((!has_identity).then(|| NO_IDENTITY.to_owned()));
+        // The owner's copy of hooks in the work tree comes first: an agent cannot weaken it, and
+        // it has generated files such as husky's.
+        let configured = self.owner.hooks_setting()?;
+        let hooks = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
+        let git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
+        let git = git.set("core.hooksPath", hooks.unwrap_or(configured).to_string_lossy());
+        let commit = ["commit", "--quiet", "--allow-empty", "--cleanup=whitespace", "--file=-"];
+        let result = match git.try_run(&commit, message.as_bytes(), u64::MAX) {
+            Err(error @ GitError::TimedOut { .. }) => {
+                return Ok(Some(format!("{error}: a commit hook may hang")));
+            }
+            result => result?,
+        };
+        match result.code {
+            Some(0) => Ok(None),
+            // git's own failures have the code 128.
+            Some(1) => Ok(Some(format!("a commit hook refused the commit:\n{}", result.errors))),
+            _ => Err(GitError::Failed { command: "commit".to_owned(), stderr: result.errors }),
+        }
+    }
+
+    /// Returns why a commit must not leave this machine, or why other machines would refuse it.
+    fn find_fault(&self, parent: &str, commit: &str) -> Result<Option<String>, GitError> {
+        let (git, included) = (self.private.git(), self.included()?);
+        let changes = staging::changes(&git, parent, commit)?;
+        let mut paths = changes.iter().map(|change| &change.path);
+        if let Some(names) = listed(paths.clone().filter(|path| included.contains(*path))) {
+            return Ok(Some(format!(
+                "a commit hook added files of .worktreeinclude: ignore {names} in .gitignore"
+            )));
+        }
+        // These are the only files whose content `git fsck` checks.
+        if !paths.any(|path| path.ends_with(".gitmodules") || path.ends_with(".gitattributes")) {
+            return Ok(None);
+        }
+        let pack = ["pack-objects", "--quiet", "--revs", "--stdout", "--filter=blob:limit=16k"];
+        let pack = git.run_with_input(&pack, format!("{commit}\n^{parent}\n").as_bytes())?;
+        let scratch = scratch_folder()?;
+        let file = scratch.path().join("result.pack");
+        fs::write(&file, pack).map_err(at(&file))?;
+        match git.run(&["index-pack", "--strict", &file.to_string_lossy()]) {
+            Err(error) if !error.is_transient() => {
+                Ok(Some(format!(".gitmodules or .gitattributes is invalid: {error}")))
+            }
+            checked => checked.map(|_| None),
+        }
+    }
+
+    /// Returns sentences on what the agent made that no commit has.
+    fn omissions(&self) -> Result<Vec<String>, GitError> {
+        let ignored = listed(self.ignored_work()?).map(|names| {
+            format!(
+                "Files that git ignores are not in the commit, and are set aside when the \
+                 workspace is removed: {names}."
+            )
+        });
+        let untracked = self.private.git().paths(&staging::UNTRACKED)?;
+        let included = self.included()?;
+        let (mut nested, others): (Vec<_>, Vec<_>) =
+            untracked.difference(&included).cloned().partition(|path| staging::is_repository(path));
+        nested.extend(submodules::changed(&self.private)?);
+        let nested = listed(nested).map(|names| {
+            format!(
+                "Changes inside submodules and nested repositories are not in the commit, and are \
+                 set aside when the workspace is removed: {names}."
+            )
+        });
+        let others = listed(others).map(|names| format!("git could not add these files: {names}."));
+        Ok([ignored, nested, others].into_iter().flatten().collect())
+    }
+}
+
+/// Returns the subjects of the agent's commits, including those that an earlier result lists.
+fn subjects(
+    history: &History,
+    [base, parent]: [&str; 2],
+    message: &str,
+) -> Result<Vec<String>, GitError> {
+    let Some(git) = &history.git else { return Ok(Vec::new()) };
+    let limit = format!("--max-count={SUBJECTS_MAX}");
+    let log = ["log", "-z", "--reverse", "--no-merges", "--format=%B", &limit, &history.head];
+    let log = git.try_run(&[&log[..], &["--not", base, parent, "--"]].concat(), &[], 1 << 20)?;
+    let own = message.lines().next().unwrap_or_default();
+    let mut subjects = Vec::new();
+    for message in String::from_utf8_lossy(&log.output).split('\0') {
+        let found: Vec<_> = match message.split_once(&format!("\n{SQUASHED}\n")) {
+            Some((_, list)) => list.lines().map_while(|line| line.strip_prefix("* ")).collect(),
+            None => message.lines().take(1).collect(),
+        };
+        let is_new = |subject: &&str| !["", own, BEFORE_MERGE].contains(subject);
+        subjects.extend(found.into_iter().filter(is_new).map(str::to_owned));
+    }
+    subjects.truncate(SUBJECTS_MAX);
+    Ok(subjects)
+}
+
+/// Adds a paragraph with these subjects to a message. Trailers stay at the end.
+fn with_subjects(message: &str, subjects: &[String]) -> String {
+    let message = message.trim().replace('\0', "");
+    if subjects.is_empty() {
+        return message;
+    }
+    let list: String = subjects.iter().map(|subject| format!("\n* {subject}")).collect();
+    let is_trailer = |line: &str| line.split_once(": ").is_some_and(|(key, _)| !key.contains(' '));
+    match message.rsplit_once("\n\n").filter(|(_, last)| last.lines().all(is_trailer)) {
+        Some((body, trailers)) => format!("{body}\n\n{SQUASHED}{list}\n\n{trailers}"),
+        None => format!("{message}\n\n{SQUASHED}{list}"),
+    }
+}

@@ -1,0 +1,129 @@
+//! Reads where the agent's git stands, and copies the agent's commits into the replica.
+
+use super::Workspace;
+use crate::git::{Git, GitError};
+
+/// The files that mark an unfinished operation other than a merge, each with its git command.
+const OPERATIONS: [(&str, &str); 6] = [
+    ("rebase-apply/applying", "am"),
+    ("rebase-apply", "rebase"),
+    ("rebase-merge", "rebase"),
+    ("CHERRY_PICK_HEAD", "cherry-pick"),
+    ("REVERT_HEAD", "revert"),
+    ("sequencer", "cherry-pick"),
+];
+
+/// The commits on which a workspace's files build.
+#[derive(Debug)]
+pub(super) struct History {
+    pub(super) head: String,
+    /// The other side of a merge in progress.
+    pub(super) merge: Option<String>,
+    /// The tip from before a rebase in progress.
+    pub(super) rebased: Option<String>,
+    /// Reads these commits, which the replica may lack; `None` if the agent's git is broken.
+    pub(super) git: Option<Git>,
+}
+
+impl History {
+    /// Returns a history with nothing in progress.
+    pub(super) fn at(head: &str) -> Self {
+        Self { head: head.to_owned(), merge: None, rebased: None, git: None }
+    }
+
+    /// Returns `HEAD`, and the other side of a merge in progress.
+    pub(super) fn tips(&self) -> Vec<&str> {
+        std::iter::once(self.head.as_str()).chain(self.merge.as_deref()).collect()
+    }
+}
+
+impl Workspace {
+    /// Reads the agent's history. If the agent has broken its git, the files build on `base`.
+    pub(super) fn history(&self, base: &str) -> Result<History, GitError> {
+        let agent = self.agent();
+        let Some(git) = agent.open()? else { return Ok(History::at(base)) };
+        let resolve = |name: Option<String>| match name {
+            Some(name) => {
+                git.line(&["rev-parse", "--verify", "--quiet", &format!("{name}^{{commit}}")])
+            }
+            None => Ok(None),
+        };
+        let head = resolve(Some("HEAD".to_owned()))?.unwrap_or_else(|| base.to_owned());
+        let merge = resolve(agent.id_in("MERGE_HEAD"))?.filter(|merge| *merge != head);
+        let rebased = agent.id_in("rebase-merge/orig-head");
+        let rebased = resolve(rebased.or_else(|| agent.id_in("rebase-apply/orig-head")))?
+            .filter(|tip| *tip != head && Some(tip) != merge.as_ref());
+        Ok(History { head, merge, rebased, git: Some(git) })
+    }
+
+    /// Returns the git command that the agent began and did not finish, other than a merge.
+    pub(super) fn unfinished_operation(&self) -> Option<&'static str> {
+        OPERATIONS.iter().find(|(file, _)| self.agent().has(file)).map(|(_, command)| *command)
+    }
+
+    /// Returns the newest commit of `head` that the agent has merged in, or else `base`.
+    pub(super) fn merged_base(
+        &self,
+        history: &History,
+        base: &str,
+        head: &str,
+    ) -> Result<String, GitError> {
+        let tips = history.tips();
+        let found = match &history.git {
+            Some(git) if tips != [base] => {
+                git.line(&[&["merge-base", head], &tips[..]].concat())?
+            }
+            Some(_) | None => None,
+        };
+        // The agent can forge its objects, so the replica has to confirm the answer.
+        if let Some(found) = found.filter(|found| found != base)
+            && self.replica.has(&found)?
+            && self.replica.is_ancestor(&found, head)?
+            && !self.replica.is_ancestor(&found, base)?
+        {
+            return Ok(found);
+        }
+        Ok(base.to_owned())
+    }
+
+    /// Returns the part of a history that may leave the workspace, after copying it to the replica.
+    /// `base` replaces a `HEAD` whose commits are invalid or contain a file of `.worktreeinclude`.
+    pub(super) fn import_history(
+        &self,
+        history: &History,
+        base: &str,
+    ) -> Result<History, GitError> {
+        let import = |commit: Option<&String>| -> Result<Option<String>, GitError> {
+            match commit.zip(history.git.as_ref()) {
+                Some((commit, git)) if self.import(git, commit, base)? => Ok(Some(commit.clone())),
+                Some(_) | None => Ok(None),
+            }
+        };
+        let head = import(Some(&history.head))?.unwrap_or_else(|| base.to_owned());
+        let other = |commit: &String| *commit != head;
+        let merge = import(history.merge.as_ref())?.filter(other);
+        let rebased = import(history.rebased.as_ref())?.filter(other);
+        Ok(History { head, merge, rebased, git: None })
+    }
+
+    fn import(&self, git: &Git, commit: &str, base: &str) -> Result<bool, GitError> {
+        if commit == base || self.replica.has(commit)? {
+            return Ok(true);
+        }
+        let included = self.included()?;
+        let touched = ["log", "-z", "--format=", "--name-only", "-c", commit, "--not", base, "--"];
+        let import = || {
+            if !included.is_empty() && !git.paths(&touched)?.is_disjoint(&included) {
+                return Ok(false);
+            }
+            self.replica.import(self.folder(), commit).map(|()| true)
+        };
+        match import() {
+            Err(error) if !error.is_transient() => {
+                tracing::warn!(%error, "an agent's commits are left out; its files are kept");
+                Ok(false)
+            }
+            result => result,
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Removes a workspace without losing anything that its agent made.
+//!
+//! A file is deleted if the last snapshot has it, or if it came from `setup` or `.worktreeinclude`
+//! and has not changed since. A *fingerprint* of its size and time proves the latter. Everything
+//! else is set aside.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use super::agent_git::AgentGit;
+use super::private_git::{PrivateGit, Record};
+use super::{Workspace, files, state_folder, submodules};
+use crate::git::{Checkout, GitError, IGNORED, at, records};
+use crate::preserve::{self, SetAside, is_folder};
+
+impl Workspace {
+    /// Records the ignored files as output of `setup`, which [`Self::remove`] may delete. Call it
+    /// before an agent starts. Later calls do nothing.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn record_setup(&self) -> Result<(), GitError> {
+        let _lock = self.open()?;
+        if self.is_set_up() {
+            return Ok(());
+        }
+        let mut ignored = self.private.git().paths(&IGNORED)?;
+        for (path, submodule) in submodules::checked_out(&self.private)? {
+            ignored.extend(submodule.git().paths(&IGNORED)?.iter().map(|name| path.join(name)));
+        }
+        let output: BTreeSet<_> = ignored.iter().flat_map(|it| leaves(self.folder(), it)).collect();
+        self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &output))
+    }
+
+    /// Returns whether [`Self::record_setup`] has run since the workspace was created.
+    pub fn is_set_up(&self) -> bool {
+        self.private.has(Record::SetupOutput)
+    }
+
+    /// Removes the workspace, or what a crash left of it. Content that the last snapshot or commit
+    /// lacks moves to `aside`, and the returned sentence says so.
+    ///
+    /// # Errors
+    /// If a file can be neither deleted nor moved. Then it stays.
+    pub fn remove(&self, aside: &Path) -> Result<Vec<String>, GitError> {
+        let state = state_folder(self.folder());
+        if !state.exists() {
+            return Ok(Vec::new());
+        }
+        let _lock = self.lock()?;
+        let mut notes = Vec::new();
+        if self.private.has(Record::Branch) || self.private.has(Record::Removing) {
+            self.private.write(Record::Removing, aside.as_os_str().as_bytes())?;
+            self.private.delete(Record::Creating)?;
+            self.private.delete(Record::Branch)?;
+            notes = self.remove_folder(aside)?;
+        } else if self.private.has(Record::Creating) {
+            files::remove(self.folder())?;
+        }
+        files::remove(&state).map(|()| notes)
+    }
+
+    /// Returns the ignored files and folders with content that is not from `setup` or the owner.
+    pub(super) fn ignored_work(&self) -> Result<Vec<PathBuf>, GitError> {
+        let (root, disposable) = (self.folder(), self.disposable()?);
+        let disposable: BTreeSet<_> = records(&disposable).collect();
+        let is_work = |name: PathBuf| {
+            !is_folder(&root.join(&name))
+                && fingerprint(root, &name).is_some_and(|it| !disposable.contains(it.as_slice()))
+        };
+        let ignored = self.private.git().paths(&IGNORED)?.into_iter();
+        Ok(ignored.filter(|name| leaves(root, name).any(is_work)).collect())
+    }
+
+    /// Empties and deletes the work tree.
+    pub(super) fn remove_folder(&self, aside: &Path) -> Result<Vec<String>, GitError> {
+        if !is_folder(self.folder()) {
+            return Ok(Vec::new());
+        }
+        self.delete_disposable()?;
+        let mut aside = SetAside::new(aside);
+        for (path, submodule) in submodules::checked_out(&self.private)?.iter().rev() {
+            self.clear(submodule, None, &mut SetAside::new(&aside.folder().join(path)))?;
+        }
+        let target = self.target()?.map(|(_, tip)| tip);
+        self.clear(&self.private, target.as_deref(), &mut aside)?;
+        fs::remove_dir(self.folder()).map_err(at(self.folder()))?;
+        let note =
+            format!("Files that are in no commit were saved in {}.", aside.folder().display());
+        Ok(Vec::from_iter(aside.folder().exists().then_some(note)))
+    }
+
+    /// Empties the work tree of the workspace or of a submodule.
+    fn clear(
+        &self,
+        private: &PrivateGit,
+        target: Option<&str>,
+        aside: &mut SetAside,
+    ) -> Result<(), GitError> {
+        let (git, agent) = (private.git(), AgentGit(private));
+        let saved = private.required(Record::Saved)?;
+        if agent.has_unsaved_commits(&saved, target)? {
+            aside.copy(&agent.directory(), Path::new(".git"))?;
+        }
+        agent.remove()?;
+        // If the commit was collected, it proves nothing.
+        let is_kept = git.line(&["cat-file", "-e", &format!("{saved}^{{tree}}")])?.is_some();
+        let checkout = Checkout {
+            root: private.folder.clone(),
+            own: private.directory.clone(),
+            common: private.directory.clone(),
+            config: self.owner.checkout().config.clone(),
+            git,
+        };
+        preserve::clear(&checkout, &private.folder, is_kept.then_some(saved.as_str()), aside)
+    }
+
+    /// Deletes the files whose fingerprints still match, and the folders that this empties.
+    fn delete_disposable(&self) -> Result<(), GitError> {
+        let (root, disposable) = (self.folder(), self.disposable()?);
+        for recorded in records(&disposable) {
+            let name = recorded.splitn(2, |byte| *byte == b' ').nth(1).unwrap_or_default();
+            let name = Path::new(OsStr::from_bytes(name));
+            if fingerprint(root, name).as_deref() != Some(recorded) {
+                continue;
+            }
+            // Whatever cannot be deleted here is set aside.
+            let path = root.join(name);
+            if fs::remove_file(&path).or_else(|_| fs::remove_dir(&path)).is_ok() {
+                let mut parents = path.ancestors().skip(1).take_while(|parent| *parent != root);
+                parents.try_for_each(fs::remove_dir).ok();
+            }
+        }
+        Ok(())
+    }
+
+    fn disposable(&self) -> Result<Vec<u8>, GitError> {
+        let mut recorded = self.private.read(Record::Copies)?.unwrap_or_default();
+        recorded.extend(self.private.read(Record::SetupOutput)?.unwrap_or_default());
+        Ok(recorded)
+    }
+}
+
+/// Returns the fingerprints of those files that exist, each followed by a zero byte.
+pub(super) fn fingerprints(root: &Path, names: &BTreeSet<PathBuf>) -> Vec<u8> {
+    let found = names.iter().filter_map(|name| fingerprint(root, name));
+    found.flat_map(|fingerprint| fingerprint.into_iter().chain([0])).collect()
+}
+
+/// Returns a file's size and time, a space, and its name.
+fn fingerprint(root: &Path, name: &Path) -> Option<Vec<u8>> {
+    let file = root.join(name).symlink_metadata().ok();
+    let file = file.filter(|_| files::has_real_parents(root, name))?;
+    let stamp = format!("{}:{}.{} ", file.len(), file.mtime(), file.mtime_nsec());
+    Some([stamp.as_bytes(), name.as_os_str().as_bytes()].concat())
+}
+
+/// Returns the files, links and empty folders at or below `name`.
+fn leaves(root: &Path, name: &Path) -> impl Iterator<Item = PathBuf> {
+    // This drops a trailing slash, with which a link to a folder would be followed.
+    let mut pending = vec![name.components().collect::<PathBuf>()];
+    std::iter::from_fn(move || {
+        loop {
+            let name = pending.pop()?;
+            let is_parent = is_folder(&root.join(&name));
+            match is_parent.then(|| preserve::children(root, &name)) {
+                Some(Ok(children)) if !children.is_empty() => pending.extend(children),
+                Some(_) | None => return Some(name),
+            }
+        }
+    })
+}

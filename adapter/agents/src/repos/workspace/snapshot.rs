@@ -1,0 +1,90 @@
+//! Saves a workspace as a commit while its agent works.
+//!
+//! The commit's tree has the files, and its parents are the agent's `HEAD` and the commits of a
+//! merge or rebase in progress. Its message names the role of each parent.
+
+use super::history::History;
+use super::private_git::Record;
+use super::{Workspace, staging};
+use crate::git::GitError;
+
+/// The message of a snapshot, up to the roles of its parents.
+const MESSAGE: &str = "Save work in progress\n\nNexus-Parents:";
+
+/// The state of a workspace at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The commit, which is in the replica.
+    pub commit: String,
+    /// The files that the task has changed, without those that came from the target branch.
+    pub changed: Vec<String>,
+}
+
+impl Workspace {
+    /// Saves the files and the agent's commits in the replica. Equal states give equal commits.
+    ///
+    /// It runs no hook, and neither takes nor waits for a lock of the agent's git.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn snapshot(&self, base: &str) -> Result<Snapshot, GitError> {
+        let _lock = self.open()?;
+        let history = self.history(base)?;
+        let target = if history.tips() == [base] { None } else { self.target()? };
+        let base = match target {
+            Some((_, tip)) => self.merged_base(&history, base, &tip)?,
+            None => base.to_owned(),
+        };
+        let tree = self.stage(&base)?;
+        let History { head, merge, rebased, .. } = self.import_history(&history, &base)?;
+        let (mut parents, mut message) = (Vec::new(), MESSAGE.to_owned());
+        for (role, commit) in
+            [("head", Some(&head)), ("merge", merge.as_ref()), ("rebase", rebased.as_ref())]
+        {
+            if let Some(commit) = commit {
+                parents.push(commit.as_str());
+                message = format!("{message} {role}");
+            }
+        }
+        let commit = self.commit_tree(&tree, &parents, &message)?;
+        self.private.write(Record::Saved, commit.as_bytes())?;
+        let changes = staging::changes(&self.private.git(), &base, &tree)?;
+        let changed = changes.iter().map(|it| it.path.to_string_lossy().into_owned()).collect();
+        Ok(Snapshot { commit, changed })
+    }
+
+    /// Returns the history that a snapshot has saved. Any other commit is its own head.
+    pub(super) fn history_of_snapshot(&self, commit: &str) -> Result<History, GitError> {
+        let text = self.replica.git().text(&["cat-file", "commit", commit])?;
+        let (header, message) = text.split_once("\n\n").unwrap_or_default();
+        let roles = message.strip_prefix(MESSAGE).unwrap_or_default().split_whitespace();
+        let parents = header.lines().filter_map(|line| line.strip_prefix("parent "));
+        let mut history = History::at(commit);
+        for (role, parent) in roles.zip(parents.map(str::to_owned)) {
+            match role {
+                "head" => history.head = parent,
+                "merge" => history.merge = Some(parent),
+                "rebase" => history.rebased = Some(parent),
+                _ => {}
+            }
+        }
+        Ok(history)
+    }
+
+    /// Makes a commit that depends only on the arguments.
+    pub(super) fn commit_tree(
+        &self,
+        tree: &str,
+        parents: &[&str],
+        message: &str,
+    ) -> Result<String, GitError> {
+        // With a date older than its parents, git would walk the whole history to transfer it.
+        let git = self.private.git();
+        let dated =
+            git.text(&[&["rev-list", "--no-walk", "--timestamp"], parents, &["--"]].concat())?;
+        let date = format!("@{} +0000", dated.split(' ').next().unwrap_or_default());
+        let mut arguments = vec!["commit-tree", "-m", message, tree];
+        arguments.extend(parents.iter().flat_map(|parent| ["-p", *parent]));
+        git.env("GIT_AUTHOR_DATE", &date).env("GIT_COMMITTER_DATE", date).text(&arguments)
+    }
+}

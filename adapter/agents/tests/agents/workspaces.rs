@@ -1,0 +1,9 @@
+//! Workspaces of replicated repositories, the owner's clone, and the commands that run in them.
+
+mod checkouts;
+mod commands;
+mod commits;
+mod merges;
+mod owner_clone;
+mod snapshots;
+mod support;

@@ -1,0 +1,69 @@
+//! Commands that fail, hang, flood their output or leave children behind.
+
+use std::path::Path;
+use std::time::Duration;
+
+use nexus_agents::repos::run_command;
+use nexus_rt::process_table::usage;
+use tokio::time::{sleep, timeout};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Waits until a command has written the id of a process to the file `child`.
+async fn child(folder: &Path) -> u32 {
+    loop {
+        let text = std::fs::read_to_string(folder.join("child")).unwrap_or_default();
+        if let Some(id) = text.strip_suffix('\n') {
+            return id.parse().unwrap();
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn wait_for_exit(id: u32) {
+    let exit = async {
+        while usage(id).is_some() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    timeout(TIMEOUT, exit).await.unwrap();
+}
+
+#[tokio::test]
+async fn output_keeps_its_order_and_children_are_killed_at_the_exit() {
+    let folder = tempfile::tempdir().unwrap();
+    let command = "sleep 1000 & echo $! >child; echo a; echo b >&2; cat; echo c; exit 3";
+    let ran = run_command(command, folder.path(), TIMEOUT, 100).await.unwrap();
+    assert_eq!((ran.exit_code, ran.timed_out, ran.output.as_str()), (Some(3), false, "a\nb\nc\n"));
+    wait_for_exit(child(folder.path()).await).await;
+}
+
+#[tokio::test]
+async fn long_output_keeps_its_start_and_end() {
+    let folder = tempfile::tempdir().unwrap();
+    let command = "echo first; yes ü | head -n 100000; echo last";
+    let output = run_command(command, folder.path(), TIMEOUT, 200).await.unwrap().output;
+    assert!(output.starts_with("first\n") && output.ends_with("\nlast\n"), "{output}");
+    assert!(output.contains("[299851 bytes omitted]") && output.chars().count() <= 200, "{output}");
+}
+
+#[tokio::test]
+async fn a_command_that_floods_and_ignores_sigterm_times_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let ran = run_command("trap '' TERM; yes", folder.path(), Duration::from_millis(200), 200);
+    let ran = timeout(TIMEOUT, ran).await.unwrap().unwrap();
+    assert!(ran.timed_out && ran.exit_code.is_none() && ran.output.len() <= 200, "{ran:?}");
+}
+
+#[tokio::test]
+async fn dropping_a_command_kills_its_children() {
+    let folder = tempfile::tempdir().unwrap();
+    let id = tokio::select! {
+        ran = run_command("sleep 1000 & echo $! >child; wait", folder.path(), TIMEOUT, 100) => {
+            panic!("{ran:?}")
+        }
+        id = child(folder.path()) => id,
+    };
+    wait_for_exit(id).await;
+}
