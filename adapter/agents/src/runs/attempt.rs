@@ -208,7 +208,9 @@ impl Runner<'_> {
             ));
         }
         let (home, path) = (programs.homes().of(agent), programs.path_for(program));
-        let prepared = confinement::prepare((driver, home), folder, protected, is_strict, &path);
+        let jobs = &self.shared.jobs;
+        let prepared =
+            confinement::prepare((driver, home), folder, protected, is_strict, &path, jobs);
         let confinement =
             prepared.await.map_err(|error| format!("cannot start {agent}: {error}"))?;
         let is_sandboxed = confinement.has_sandbox && driver.can_confine();

@@ -68,7 +68,7 @@ impl Driver for ClaudeDriver {
     }
 
     fn sandbox(&self, confinement: &Confinement, hidden: &Path) -> io::Result<Sandbox> {
-        let shell = policy::write_shell(confinement.temporary.path(), hidden, &confinement.folder)?;
+        let shell = policy::write_shell(confinement, hidden)?;
         let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
         Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })
     }

@@ -14,6 +14,11 @@ pub struct Confinement {
     pub folder: PathBuf,
     /// The node's data folder, if it is hidden from the run.
     pub hidden: Option<PathBuf>,
+    /// The part of the hidden folder from which the run's workspace borrows git objects. Commands
+    /// may read its `objects` and `lfs`. Nothing else in it is used.
+    pub borrowed: Option<PathBuf>,
+    /// Files and folders that the run must not change without approval, even inside its folder.
+    pub read_only: Vec<PathBuf>,
     /// The agent's configuration folder.
     pub agent_home: PathBuf,
     /// The run's own temporary folder.

@@ -12,7 +12,8 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionSta
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_node_core::Context;
+use nexus_domain::repos;
+use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
 use super::recorder::RunRecorder;
@@ -110,7 +111,7 @@ impl RunLauncher {
                 freedom,
                 workspace.as_deref(),
                 &request.text,
-            ),
+            )?,
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: self
@@ -177,7 +178,7 @@ impl RunLauncher {
         freedom: PermissionMode,
         workspace: Option<&str>,
         prompt: &str,
-    ) -> Option<Protected> {
+    ) -> Result<Option<Protected>, ApiError> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let data = real(&self.context.data);
         let worktrees = real(&data.join(nexus_domain::tasks::WORKTREES));
@@ -187,7 +188,19 @@ impl RunLauncher {
         let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
         let is_owner = is_sender_trusted
             && (requester.node == self.context.cluster.node() || freedom == PermissionMode::Full);
-        (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
+        if is_owner {
+            return Ok(None);
+        }
+        Ok(Some(Protected { data, worktrees, clones: self.added_clones()?, is_sender_trusted }))
+    }
+
+    /// Returns this machine's clones of added repositories.
+    fn added_clones(&self) -> Result<Vec<PathBuf>, ApiError> {
+        let cluster = &self.context.cluster;
+        let all = cluster.read_local(|view| repos::all(view)).map_err(errors::read_failed)?;
+        let holders = all.into_iter().flat_map(|repository| repository.holders);
+        let own = holders.filter(|holder| holder.is_added && holder.node == cluster.node());
+        Ok(own.map(|holder| holder.folder.into()).collect())
     }
 
     /// Returns the folders that a request needs permission for, at least one: the named folder, and

@@ -69,8 +69,8 @@ impl Policy {
         let Some(data) = &self.confinement.hidden else { return Vec::new() };
         let mut paths = Vec::from_iter(nexus_rt::platform::PROCESS_FOLDER.map(PathBuf::from));
         if self.confinement.enclosing_data().is_some() {
-            let entries = std::fs::read_dir(data).into_iter().flatten().flatten();
-            let entries = entries.map(|entry| entry.path());
+            // Claude Code's own sandbox, if it is on, applies these rules to git too.
+            let entries = entries_except(data, self.confinement.borrowed.as_deref()).into_iter();
             paths.extend(entries.filter(|entry| !self.confinement.folder.starts_with(entry)));
         } else {
             paths.push(data.clone());
@@ -123,7 +123,7 @@ impl Policy {
 
     /// Returns a decision and its reason, or nothing if Claude Code's own rules apply.
     fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
-        let Confinement { folder, hidden, agent_home, .. } = &*self.confinement;
+        let Confinement { folder, hidden, agent_home, read_only, .. } = &*self.confinement;
         let (tool, input) = (text_at(event, "/tool_name"), event.get("tool_input"));
         let field = |name: &str| input?.get(name)?.as_str();
         let named = ["file_path", "notebook_path", "path"].into_iter().find_map(field);
@@ -136,12 +136,13 @@ impl Policy {
             return Some(("deny", "this run has no access to the data folder of nexus"));
         }
         let plans = resolve(agent_home, "plans");
+        let is_writable = is_in(folder) && !read_only.iter().any(|path| is_in(path));
         let is_safe = !self.confinement.is_strict
             || HARMLESS.contains(&tool)
             || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
             || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())
             || (reads && path.is_some())
-            || (writes && self.freedom == PermissionMode::Edit && is_in(folder))
+            || (writes && self.freedom == PermissionMode::Edit && is_writable)
             || (writes
                 && self.freedom == PermissionMode::ReadOnly
                 && plans.as_deref().is_some_and(is_in));
@@ -149,14 +150,35 @@ impl Policy {
     }
 }
 
+/// Returns the files and folders that cover all of `folder` except `kept`.
+fn entries_except(folder: &Path, kept: Option<&Path>) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let cover = |entry: PathBuf| match kept.filter(|kept| kept.starts_with(&entry)) {
+        Some(kept) if kept != entry => entries_except(&entry, Some(kept)),
+        Some(_) => Vec::new(),
+        // A rule for a link also covers its target.
+        None if kept
+            .is_some_and(|kept| entry.canonicalize().is_ok_and(|it| it.starts_with(kept))) =>
+        {
+            Vec::new()
+        }
+        None => vec![entry],
+    };
+    entries.map(|entry| entry.path()).flat_map(cover).collect()
+}
+
 /// Writes a script that starts bash with an empty data folder. The user namespace also blocks
 /// access to the files and the environment of other processes through `/proc`.
-pub(super) fn write_shell(temporary: &Path, data: &Path, folder: &Path) -> io::Result<PathBuf> {
+pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<PathBuf> {
+    let (temporary, folder) = (confinement.temporary.path(), &confinement.folder);
     let quoted = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
-    let worktree = match folder.starts_with(data) {
+    let mut worktree = match folder.starts_with(data) {
         true => format!("--bind {0} {0}", quoted(folder)),
         false => String::new(),
     };
+    if let Some(borrowed) = &confinement.borrowed {
+        worktree.push_str(&format!(" --ro-bind {0} {0}", quoted(borrowed)));
+    }
     let (own, data) = (quoted(temporary), quoted(data));
     let text = format!(
         "#!/bin/sh\nexec bwrap --unshare-user --cap-drop ALL --dev-bind / / --ro-bind {own} {own} \
@@ -179,4 +201,59 @@ fn resolve(cwd: &Path, named: &str) -> Option<PathBuf> {
     }
     let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok())?;
     Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn policy(root: &Path, folder: &str) -> Policy {
+        let confinement = Confinement {
+            folder: root.join(folder),
+            hidden: Some(root.join("data")),
+            borrowed: Some(root.join("data/repos/a.git/shared")),
+            read_only: vec![root.join("shop/.git")],
+            agent_home: root.join(".claude"),
+            temporary: tempfile::tempdir().unwrap(),
+            shell: None,
+            has_sandbox: true,
+            is_strict: true,
+        };
+        Policy { confinement: Arc::new(confinement), freedom: PermissionMode::Edit }
+    }
+
+    #[test]
+    fn claude_code_needs_approval_to_write_the_config_of_an_added_clone() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let policy = policy(&root, "shop");
+        let write = |file: &str| {
+            let input = json!({"file_path": file});
+            let event =
+                json!({"tool_name": "Write", "cwd": root.join("shop"), "tool_input": input});
+            policy.decide(&event).map(|(decision, _)| decision)
+        };
+        assert_eq!((write("cart.txt"), write(".git/hooks/pre-commit")), (None, Some("ask")));
+    }
+
+    #[test]
+    fn only_the_borrowed_objects_of_a_replica_are_visible() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        for name in
+            ["tasks/1/shop", "repos/a.git/shared/objects", "repos/a.git/refs", "repos/b.git"]
+        {
+            fs::create_dir_all(root.join("data").join(name)).unwrap();
+        }
+        let policy = policy(&root, "data/tasks/1/shop");
+        let rules = policy.data_rules().join(" ");
+        assert!(rules.contains("/a.git/refs/**") && rules.contains("/b.git/**"), "{rules}");
+        assert!(!rules.contains("shared") && !rules.contains("/repos/**"), "{rules}");
+        let shell = write_shell(&policy.confinement, &root.join("data")).unwrap();
+        let shared = root.join("data/repos/a.git/shared");
+        let mount = format!("--ro-bind '{0}' '{0}'", shared.display());
+        assert!(fs::read_to_string(shell).unwrap().contains(&mount));
+    }
 }

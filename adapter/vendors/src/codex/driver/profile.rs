@@ -40,6 +40,10 @@ pub(super) fn overrides(
     let roots = setting("writable_roots").and_then(Value::as_array).into_iter().flatten();
     files.extend(roots.filter_map(Value::as_str).map(|root| (root.to_owned(), json!("write"))));
     let has_network = is_full || setting("network_access") == Some(&Value::Bool(true));
+    if freedom != PermissionMode::ReadOnly {
+        let rules = borrowed_objects(confinement).into_iter().chain(read_only_paths(confinement));
+        files.extend(rules.map(|(path, access)| (key(&path), json!(access))));
+    }
     files.insert(key(confinement.hidden.as_deref().unwrap_or(temporary)), json!("deny"));
     let permissions = json!({PROFILE: {"filesystem": files, "network": {"enabled": has_network}}});
     if is_full {
@@ -65,4 +69,75 @@ pub(super) fn overrides(
         "features": {"apps": false, "plugins": false, "browser_use": false, "computer_use": false},
         "shell_environment_policy": environment,
     })
+}
+
+/// Returns the rules that let git work in a workspace.
+fn borrowed_objects(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
+    let Some(borrowed) = &confinement.borrowed else { return Vec::new() };
+    // Inside a denied folder, Codex shows a read-only folder only below a writable one.
+    let mut rules = vec![(borrowed.clone(), "write")];
+    rules.extend(["objects", "lfs"].map(|name| (borrowed.join(name), "read")));
+    // Codex keeps `.git` read-only, but Git LFS writes there even during `git status`.
+    let lfs = confinement.folder.join(".git/lfs");
+    if lfs.canonicalize().is_ok_and(|real| real == lfs) {
+        rules.push((lfs, "write"));
+    }
+    rules
+}
+
+/// Returns the rules that protect [`Confinement::read_only`]. Later ones override earlier ones.
+fn read_only_paths(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
+    let (folder, mut rules) = (&confinement.folder, Vec::new());
+    for path in &confinement.read_only {
+        if folder.starts_with(path) {
+            return vec![(folder.clone(), "read")];
+        }
+        if path.starts_with(folder) {
+            // A folder with a rule is a mount point, so it cannot be renamed and replaced.
+            let parents = path.ancestors().skip(1).take_while(|parent| parent != folder);
+            rules.extend(parents.map(|parent| (parent.to_owned(), "write")));
+            rules.push((path.clone(), "read"));
+        }
+    }
+    rules
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(folder: &str, borrowed: Option<&str>, read_only: &[&str]) -> Value {
+        let confinement = Confinement {
+            folder: folder.into(),
+            hidden: Some("/data".into()),
+            borrowed: borrowed.map(PathBuf::from),
+            read_only: read_only.iter().map(PathBuf::from).collect(),
+            agent_home: "/home/.codex".into(),
+            temporary: tempfile::tempdir().unwrap(),
+            shell: None,
+            has_sandbox: true,
+            is_strict: true,
+        };
+        let mut all = overrides(&confinement, PermissionMode::Edit, &Value::Null);
+        all["permissions"][PROFILE]["filesystem"].take()
+    }
+
+    #[test]
+    fn codex_reads_a_replicas_objects_and_cannot_write_them() {
+        let rules = rules("/data/tasks/1/shop", Some("/data/repos/a.git/shared"), &[]);
+        assert_eq!(rules["/data"], "deny");
+        assert_eq!(rules["/data/repos/a.git/shared/objects"], "read");
+        assert_eq!(rules["/data/repos/a.git/shared/lfs"], "read");
+        assert!(rules["/data/repos/a.git"].is_null());
+    }
+
+    #[test]
+    fn codex_cannot_write_the_config_of_an_added_clone() {
+        let protected = ["/src/team/shop/.git", "/other/.git"];
+        let above = rules("/src", None, &protected);
+        assert_eq!(above["/src/team/shop/.git"], "read");
+        assert!(above["/src/team"] == "write" && above["/other/.git"].is_null(), "{above}");
+        let hooks = "/src/team/shop/.git/hooks";
+        assert_eq!(rules(hooks, None, &protected)[hooks], "read");
+    }
 }
