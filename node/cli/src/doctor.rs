@@ -128,6 +128,21 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
         }));
         return found;
     }
+    found.extend(availability(&view));
+    found.extend(clocks::check(&view));
+    let warnings = view.warnings.into_iter();
+    found.extend(warnings.map(|text| Finding {
+        severity: Severity::Warning,
+        text,
+        fix: None,
+        kind: None,
+    }));
+    found
+}
+
+/// Checks for a missing majority and for offline machines.
+fn availability(view: &ClusterView) -> Vec<Finding> {
+    let mut found = Vec::new();
     // An isolated leader may not know yet that it has no followers.
     let voters = view.members.iter().filter(|member| member.role == Role::Voter);
     let up = voters.filter(|member| member.state == MemberState::Up).count();
@@ -160,14 +175,6 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
         };
         found.push(Finding::warning(text, fix));
     }
-    found.extend(clocks::check(&view));
-    let warnings = view.warnings.into_iter();
-    found.extend(warnings.map(|text| Finding {
-        severity: Severity::Warning,
-        text,
-        fix: None,
-        kind: None,
-    }));
     found
 }
 
