@@ -120,7 +120,7 @@ const ENVIRONMENT: [(&str, &str); 15] = [
 #[derive(Debug, thiserror::Error)]
 pub enum GitError {
     /// git is not installed.
-    #[error("git is not installed on this machine: install it")]
+    #[error("git is not installed on the machine that needs it: install git there")]
     Missing,
     /// The installed git is too old.
     #[error("{0} is too old: install git {major}.{minor} or newer",

@@ -126,7 +126,7 @@ pub enum MoveError {
         able = nexus_vendors::names_with(|vendor| vendor.transfer().is_some(), " and "))]
     Agent(AgentKind),
     /// The session does not exist.
-    #[error("{agent} has no session {id:?} on this machine: run `nexus sessions` to list them")]
+    #[error("{agent} has no session {id:?} on the source machine: list them with `nexus sessions`")]
     Session {
         /// The agent.
         agent: AgentKind,

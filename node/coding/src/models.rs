@@ -51,8 +51,8 @@ impl Models {
         if self.programs.cli(host.kind()).is_none() {
             let (name, install) = (host.name(), host.info().install_command);
             let text = format!(
-                "added models run in {name}, which is not installed on this machine: run \
-                 `{install}` (no login is needed)"
+                "added models run in {name}, which is not installed on the agent's machine: run \
+                 `{install}` there (no login is needed)"
             );
             return Err(ApiError::because(Reason::NotInstalled, text));
         }

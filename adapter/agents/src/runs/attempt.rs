@@ -149,7 +149,10 @@ impl Runner<'_> {
         let Self { shared, task, until, .. } = *self;
         let (agent, vendor) = (task.request.agent, self.vendor());
         let Some(program) = shared.programs.find(agent).await else {
-            return Attempt::refused(driver, format!("{agent} is not installed on this machine"));
+            return Attempt::refused(
+                driver,
+                format!("{agent} is not installed on the agent's machine"),
+            );
         };
         // The run may have waited for hours, while an agent changed its folder.
         let folder = match task.request.confine(&task.folder) {

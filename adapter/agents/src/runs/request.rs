@@ -95,13 +95,15 @@ pub enum RunError {
     )]
     Outside(PathBuf),
     /// The agent is not installed.
-    #[error("{0} is not installed on this machine{hint}", hint = install_hint(*.0))]
+    #[error("{0} is not installed on the agent's machine{hint}", hint = install_hint(*.0))]
     NoProgram(AgentKind),
     /// The node runs as root, and the agent's files belong to another user.
     #[error("{} belongs to another user: run the node as that user", .0.display())]
     OtherUser(PathBuf),
     /// Too many runs are active.
-    #[error("4 runs are already active on this machine: wait for one to finish, or stop one")]
+    #[error(
+        "4 runs are already active on the agent's machine: wait for one to finish, or stop one"
+    )]
     TooManyLive,
     /// Too many messages wait for the session.
     #[error(

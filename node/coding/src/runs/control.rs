@@ -199,6 +199,6 @@ fn no_run_error(id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
     ApiError::because(
         Reason::NoRun,
-        format!("run {id:?} not found on this machine: only the last 50 runs are kept"),
+        format!("run {id:?} not found on the selected machine: only the last 50 runs are kept"),
     )
 }

@@ -16,7 +16,10 @@ pub(crate) fn without_prefix(id: Option<&str>) -> &str {
 /// Returns the error for an unknown session.
 pub(crate) fn no_session_error(agent: AgentKind, id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
-    ApiError::because(Reason::NoSession, format!("{agent} has no session {id:?} on this machine"))
+    ApiError::because(
+        Reason::NoSession,
+        format!("{agent} has no session {id:?} on the selected machine"),
+    )
 }
 
 /// Splits `claude:ID` into the agent and the session id.

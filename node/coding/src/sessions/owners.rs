@@ -62,7 +62,7 @@ impl SessionOwners {
         let no_folder = || {
             ApiError::because(
                 Reason::NoSession,
-                format!("the folder of {id} was not found on this machine"),
+                format!("the folder of {id} was not found on the agent's machine"),
             )
         };
         let (agent, session) = parse_session_key(id).ok_or_else(no_folder)?;

@@ -44,7 +44,7 @@ async fn agent_binary_is_identified_by_version_or_help() {
 async fn unrelated_agent_binary_is_probed_once_and_gets_no_prompt() {
     let machine = machine("echo Other Agent 3", "echo 'Usage: agent [--cursor N]'");
     let run = machine.finish(request(CURSOR, "x")).await;
-    assert_failed(&run, "Cursor is not installed on this machine");
+    assert_failed(&run, "Cursor is not installed on the agent's machine");
     let cursor = machine.programs.agents(false).await.remove(2);
     assert_eq!((cursor.installed, cursor.cli), (false, None));
     assert_eq!(machine.runs.start(request(CURSOR, "x")).unwrap_err(), RunError::NoProgram(CURSOR));

@@ -108,7 +108,7 @@ async fn binary_removed_while_queued_is_reported() {
     std::fs::write(machine.home("go"), "").unwrap();
     machine.ended(&first.id).await;
     let run = machine.ended(&second.id).await;
-    assert_failed(&run, "Claude Code is not installed on this machine");
+    assert_failed(&run, "Claude Code is not installed on the agent's machine");
     let other = machine.finish(request(AgentKind::Codex, "x")).await;
     assert!(!other.error.contains("installed"), "{other:?}");
 }
