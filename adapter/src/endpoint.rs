@@ -91,10 +91,21 @@ pub enum EndpointError {
 impl EndpointSource {
     /// Returns the command that starts a node in the data folder.
     pub fn up_command(&self) -> String {
+        self.command("up")
+    }
+
+    /// Returns the command to suggest to a person whose node is stopped: `nexus setup` if the data
+    /// folder does not exist, or else `nexus up`.
+    #[must_use]
+    pub fn start_command(&self) -> String {
+        self.command(if self.data.exists() { "up" } else { "setup" })
+    }
+
+    fn command(&self, verb: &str) -> String {
         if default_data().as_ref() == Some(&self.data) {
-            return "nexus up".to_owned();
+            return format!("nexus {verb}");
         }
-        format!("nexus up --data '{}'", self.data.display())
+        format!("nexus {verb} --data '{}'", self.data.display())
     }
 
     /// Returns a source that reads a data folder.

@@ -182,8 +182,11 @@ fn unreachable(error: ClientError, local: &LocalArgs) -> Finding {
     if let Some(holder) = local.unresponsive_holder(&error) {
         return Finding::bad(format!("{holder} does not answer"), kill_hint(&holder));
     }
-    let up = local.source().map_or_else(|_| "nexus up".to_owned(), |source| source.up_command());
-    Finding::bad(error.into_api_error(None).to_string(), up)
+    let fix = local.source().map_or_else(|_| "nexus up".to_owned(), |it| it.start_command());
+    if matches!(error, ClientError::NotReachable { is_stopped: true, .. }) {
+        return Finding::bad("nexus is not running", fix);
+    }
+    Finding::bad(error.into_api_error(None).to_string(), fix)
 }
 
 fn show(found: &[Finding], out: &mut Out) {

@@ -1,5 +1,6 @@
 //! `nexus open`: opens the web UI, and lists and revokes its sessions.
 
+use nexus_adapter::ClientError;
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS};
 use nexus_contract::http::Done;
 use qrcode::QrCode;
@@ -7,7 +8,7 @@ use qrcode::render::unicode::Dense1x2;
 
 use crate::out::{Out, age_cell, date_cell};
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs};
+use crate::{Exit, Failure, LocalArgs, status};
 
 const AFTER_HELP: &str = "\
 The login link works once, within ten minutes. The browser stays signed in for 30 days, and can do
@@ -89,7 +90,12 @@ pub async fn run(args: OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     let request = BrowserRequest { person: args.person.id(), phone: args.phone };
-    let link: BrowserLink = args.local.node()?.post(PATH_BROWSERS, &request).await?;
+    let link: BrowserLink = match args.local.node()?.post(PATH_BROWSERS, &request).await {
+        Err(ClientError::NotReachable { is_stopped: true, .. }) => {
+            return Err(status::unreachable_error(&args.local)?.into());
+        }
+        result => result?,
+    };
     if out.is_json() {
         out.value(&link);
         return Ok(Exit::Done);

@@ -58,11 +58,7 @@ pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     match (shown, args.local.given_endpoint()) {
         (Ok(shown), None) if !is_unreachable => shown,
         (Ok(shown), Some(_)) => shown,
-        (_, None) => {
-            let text =
-                explain_unreachable(&args.local.folder()?, &args.local.source()?.up_command());
-            Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
-        }
+        (_, None) => Err(unreachable_error(&args.local)?.into()),
         (Err(_elapsed), Some(url)) => {
             let text = format!("{url} does not answer within {} s", REQUEST_TIMEOUT.as_secs());
             Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
@@ -128,6 +124,15 @@ fn digest_table(view: &DigestView, out: &mut Out) {
     let mut rows = vec![row("now", &view.now)];
     rows.extend(view.kept.iter().rev().map(|point| row("kept", point)));
     out.table(&["", "INDEX", "CONTENT", "METADATA"], rows);
+}
+
+/// Returns the error for a data folder whose node does not answer.
+///
+/// # Errors
+/// If the data folder cannot be found.
+pub(crate) fn unreachable_error(local: &LocalArgs) -> Result<ApiError, Failure> {
+    let text = explain_unreachable(&local.folder()?, &local.source()?.start_command());
+    Ok(ApiError::new(ErrorCode::NodeUnreachable, text))
 }
 
 /// Explains why no node answers, with the command that fixes it.
