@@ -51,8 +51,8 @@ pub fn is_electing(view: &ClusterView) -> bool {
 /// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
 /// has one machine, or already lacks a quorum.
 ///
-/// A clean shutdown or sleep is `nexus down` or a sleep that the system announces: the sole vote
-/// then moves to a machine that stays online.
+/// A sole voter may go offline by `nexus down` or a sleep that the system announces: its vote then
+/// moves to a machine that stays online.
 pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     let (up, _offline) = voters(view);
     if view.members.len() < 2 || view.stale == Some(true) || up.len() < quorum(view) {
@@ -67,9 +67,7 @@ pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     Some(match (view.tolerance, copies.is_empty()) {
         (0, true) => format!("{needed} must stay online."),
         (0, false) if up.len() == 1 && has_successor => {
-            format!(
-                "{free} can go offline at any time, {needed} only by a clean shutdown or sleep."
-            )
+            format!("Writes stop only if {needed} goes offline unexpectedly.")
         }
         (0, false) => format!("{free} can go offline, but {needed} must stay online."),
         (_, true) if up.len() == view.members.len() => format!("Any {spare} can go offline."),
@@ -205,13 +203,7 @@ mod tests {
         let good = HealthLevel::Good;
         for (tolerance, members, level, text, can_go) in [
             (0, vec![desk], good, "Healthy: 1 machine online.", ""),
-            (
-                0,
-                vec![desk, far],
-                good,
-                two,
-                "lap can go offline at any time, desk only by a clean shutdown or sleep.",
-            ),
+            (0, vec![desk, far], good, two, "Writes stop only if desk goes offline unexpectedly."),
             (0, vec![desk, copy], good, two, "copy can go offline, but desk must stay online."),
             (
                 0,

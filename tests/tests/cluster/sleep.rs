@@ -140,9 +140,7 @@ async fn sleep_and_wake(pair: [&(Node, SystemBus); 2]) {
     }
     let [decides, other] = leader_first(pair).await;
     let shown = decides.0.nexus(&["status"]).await.success().stdout;
-    let (free, held) = (other.0.name(), decides.0.name());
-    let said =
-        format!("{free} can go offline at any time, {held} only by a clean shutdown or sleep");
+    let said = format!("Writes stop only if {} goes offline unexpectedly", decides.0.name());
     assert!(shown.contains(&said), "{shown}");
     other.0.freeze();
     let answer = write_one(&decides.0, "may go at any time").await.unwrap();
