@@ -233,7 +233,7 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let detached = crate::detach::log_file(&folder);
     let is_installed = manager.file().exists();
     let is_current = folder.holder().map(|holder| was_written_since(&detached, holder.since));
-    let wants_service = args.scope.system || args.scope.user;
+    let wants_service = is_installed && (args.scope.system || args.scope.user);
     let has_detached = detached.exists() && (!is_installed || is_current == Some(true));
     let mut command = if has_detached && !wants_service {
         if is_current == Some(false) {
