@@ -107,15 +107,17 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         return Ok(Exit::Done);
     }
     let counts = [
-        (exported.messages, "messages"),
-        (exported.meetings, "meetings"),
-        (exported.direct_messages, "direct messages"),
-        (exported.projects, "projects"),
-        (exported.files, "files"),
-        (exported.documents, "documents"),
-        (exported.tasks, "tasks"),
+        (exported.messages, "message"),
+        (exported.meetings, "meeting"),
+        (exported.direct_messages, "direct message"),
+        (exported.projects, "project"),
+        (exported.files, "file"),
+        (exported.documents, "document"),
+        (exported.tasks, "task"),
     ];
-    let counts = counts.map(|(count, what)| format!("{count} {what}")).join(", ");
+    let counts = counts
+        .map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }))
+        .join(", ");
     out.line(&format!("Exported to {}: {counts}.", folder.display()));
     Ok(Exit::Done)
 }
