@@ -65,7 +65,7 @@ enum AgentsVerb {
     Answer(AnswerArgs),
     /// Search the sessions of all machines
     Search(SearchArgs),
-    /// Send Codex's approval requests to the web UI while you are away, even without its app server
+    /// Send Codex's approval requests to the web UI while you are away
     Away(LocalArgs),
     /// Undo `nexus agents away`, so that Codex asks for approval in its terminal
     Back(LocalArgs),

@@ -69,7 +69,7 @@ use out::Out;
 /// The options with which a command finds this machine's node.
 #[derive(Debug, Clone, Args)]
 pub struct LocalArgs {
-    /// Use this data folder [default: n2n-nexus in your user data folder]
+    /// Use this data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     pub data: Option<PathBuf>,
     /// Use the node at this URL instead of the data folder's node

@@ -53,7 +53,7 @@ enum Action {
 
 #[derive(Debug, clap::Args)]
 struct Install {
-    /// Data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
     /// Print the service file without installing it
@@ -86,7 +86,7 @@ pub struct LogsArgs {
     /// Number of recent lines to show
     #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
     lines: u32,
-    /// Data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
     #[command(flatten)]

@@ -27,7 +27,7 @@ Setup asks before each change, and is safe to repeat. With --yes, it:
   - lets Claude Code read shared data, send messages and manage tasks without asking
   - opens the web UI, if there is a display and the output is not JSON
 
-Codex asks before it uses a tool that is marked as destructive, such as `end_meeting`.
+Codex asks for approval before some actions, such as ending a meeting.
 Answer in its terminal, or in the Inbox of the web UI.
 
 Examples:

@@ -75,7 +75,7 @@ enum Verb {
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
     },
-    /// Let a high-risk task start, or let a worker take a task that an agent created
+    /// Allow a task to start, if it is high-risk or an agent created it for a worker machine
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
@@ -122,13 +122,13 @@ enum Verb {
         #[arg(value_delimiter = ',')]
         after: Vec<String>,
     },
-    /// Commit to a due date, or ask for one
+    /// Promise to finish a task by a due date, or ask someone else to
     Promise {
         /// The task's id
         id: String,
         /// The due date, such as 2h or "tomorrow 9:00" [default: the requested date]
         at: Option<String>,
-        /// Ask this agent or person to commit to the date
+        /// Ask this agent or person to promise the date
         #[arg(long, value_name = "NAME")]
         ask: Option<String>,
     },
@@ -138,7 +138,7 @@ enum Verb {
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
-    /// Start agents for tasks on this machine, without merging their results
+    /// Make this machine a worker, which starts agents for tasks but does not merge their results
     Offer(offer::OfferArgs),
     /// Set this machine's daily token budget for tasks
     Limit {

@@ -25,7 +25,7 @@ const TAIL_FILE: &str = "recovered-tail.txt";
 /// The options that `restore` and `recover` share.
 #[derive(Debug, clap::Args)]
 struct FolderArgs {
-    /// Data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
     /// Name of this machine [default: the host name]

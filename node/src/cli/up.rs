@@ -37,7 +37,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct UpArgs {
-    /// Data folder [default: n2n-nexus in the platform's data folder]
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<std::path::PathBuf>,
     #[command(flatten)]

@@ -71,7 +71,7 @@ fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
     let mail = &news.mail;
     if mail.fresh > 0 {
         let from = if mail.headings.iter().all(|heading| heading.envelope.subject.is_some()) {
-            "the team's board, rooms and reminders"
+            "nexus about tasks, votes, rooms or reminders"
         } else {
             "other agents or people"
         };
