@@ -44,6 +44,20 @@ fn trust(codex: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn commands_suggest_setup_before_the_first_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    let data = home.join("data").to_str().unwrap().to_owned();
+    let setup = format!("nexus setup --data '{data}'");
+    let ended = nexus(home, &["doctor", "--json", "--data", &data]).await;
+    assert_eq!(finding(&ended, "nexus is not running"), says("wrong", &setup));
+    for command in ["status", "open"] {
+        let ended = nexus(home, &[command, "--data", &data]).await;
+        assert!(ended.code() == 3 && ended.stderr.contains(&setup), "{ended}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn doctor_suggests_a_fix_for_each_problem() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
@@ -51,6 +65,7 @@ async fn doctor_suggests_a_fix_for_each_problem() {
     let mut node = Node::new("desk");
     let data = node.data().to_str().unwrap().to_owned();
     let doctor = async || nexus(home, &["doctor", "--json", "--data", &data]).await;
+    std::fs::create_dir_all(&data).unwrap();
     let up = format!("nexus up --data '{data}'");
     assert_eq!(finding(&doctor().await, "nexus is not running"), says("wrong", &up));
 
