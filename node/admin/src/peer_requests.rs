@@ -44,7 +44,7 @@ impl AskHandler for PeerRequestHandler {
                 .map_err(|_newer| AskError::unsupported_by(VERSION))?;
             let agents = agents.ok_or_else(|| AskError::Failed("it is stopping".to_owned()))?;
             let answer = match request {
-                PeerRequest::Agents(asked) => agents.router.answer_peer(from, asked).await,
+                PeerRequest::Agents(asked) => agents.router.answer_peer(from, *asked).await,
                 PeerRequest::ArchivePart { ticket, offset } => {
                     agents.archives.read_part(&ticket, offset).await
                 }

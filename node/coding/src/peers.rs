@@ -71,7 +71,7 @@ impl Peers {
         // The long timeout is safe: the connection fails much earlier if the machine goes offline.
         let is_long = matches!(envelope.request, AgentRequest::Transfer(_));
         let timeout = if is_long { MOVE_TIMEOUT } else { REQUEST_TIMEOUT };
-        let envelope = PeerRequest::Agents(envelope);
+        let envelope = PeerRequest::Agents(Box::new(envelope));
         let attempt = || peer::request(&self.context.cluster, member.id, &envelope, timeout);
         let mut answer = attempt().await;
         if is_send && answer.is_err() {

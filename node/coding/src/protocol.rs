@@ -358,7 +358,7 @@ impl RequestEnvelope {
 #[serde(rename_all = "camelCase")]
 pub enum PeerRequest {
     /// A query or a command.
-    Agents(RequestEnvelope),
+    Agents(Box<RequestEnvelope>),
     /// Fetches the next part of a session archive.
     #[serde(rename = "parcel")]
     ArchivePart {

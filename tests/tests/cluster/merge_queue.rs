@@ -43,7 +43,7 @@ impl Shop {
     }
 
     async fn task(&self, words: &[&str], person: &str) {
-        self.node.nexus(&[&["task"], words, &["--as", person]].concat()).await.success();
+        drop(self.node.nexus(&[&["task"], words, &["--as", person]].concat()).await.success());
     }
 
     /// Commits a file on top of the clone's `main`, and returns the commit.
@@ -99,7 +99,7 @@ impl Shop {
 /// Adds a clone on a machine that starts no agents.
 pub(crate) async fn add(node: &Node, clone: &Path, options: &[&str]) {
     let add = ["repo", "add", clone.to_str().unwrap(), "--max-agents", "0", "--as", "anna"];
-    node.nexus(&[&add[..], options].concat()).await.success();
+    drop(node.nexus(&[&add[..], options].concat()).await.success());
 }
 
 pub(crate) async fn tip(folder: &Path, name: &str) -> String {

@@ -61,11 +61,11 @@ async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
     let results = land_and_submit(&shop).await;
     let mut other = Node::join("lap", &shop.node, &[]).await;
     let file = shop.home.path().join("partial.tar");
-    other.nexus(&["backup", file.to_str().unwrap()]).await.success();
+    drop(other.nexus(&["backup", file.to_str().unwrap()]).await.success());
     shop.node.kill();
     other.kill();
     let mut new = Node::new("new");
-    new.nexus(&["restore", file.to_str().unwrap()]).await.success();
+    drop(new.nexus(&["restore", file.to_str().unwrap()]).await.success());
     new.start(&[]).await;
     let invite = new.invite(&[]).await;
     let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
@@ -88,7 +88,7 @@ async fn recovery_keeps_the_machines_repositories() {
     let results = land_and_submit(&shop).await;
     shop.node.kill();
     two.terminate().await;
-    two.nexus(&["recover", "--yes"]).await.success();
+    drop(two.nexus(&["recover", "--yes"]).await.success());
     two.start(&[]).await;
     assert_has_results(&two, &shop, &results).await;
 }

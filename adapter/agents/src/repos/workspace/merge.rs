@@ -72,7 +72,7 @@ impl Workspace {
         let is_committed = history.merge.is_none()
             && staging::changes(&self.private.git(), &history.head, &tree)?.is_empty();
         let ours = match is_committed {
-            true => history.head.clone(),
+            true => history.head,
             false => self.commit_tree(&tree, &history.tips(), BEFORE_MERGE)?,
         };
         self.private.write(Record::BeforeMerge, ours.as_bytes())?;

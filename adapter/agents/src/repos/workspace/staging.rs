@@ -131,9 +131,9 @@ impl Workspace {
             let path = &change.path;
             match (&change.old, &change.new) {
                 (old, Some(new)) if new.is_gitlink() => {
-                    if old.as_ref().is_some_and(Entry::is_gitlink) || is_submodule(git, path)? {
-                        entries.push((path, Some(new)));
-                    }
+                    let is_known =
+                        old.as_ref().is_some_and(Entry::is_gitlink) || is_submodule(git, path)?;
+                    entries.extend(is_known.then_some((path, Some(new))));
                 }
                 (None, _) if self.is_storable(path) => tracked.push(path),
                 (Some(old), None) if !change.is_unmerged => match old.is_gitlink() {

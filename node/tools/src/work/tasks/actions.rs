@@ -11,9 +11,9 @@ use nexus_domain::command::board::{Evidence, Move};
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::tasks::{self, Action, Stage, Task};
 use nexus_domain::{Command, Rejection, limits, people};
-use nexus_node_core::caller::shown_name;
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context};
+use nexus_node_format::names::shown_name;
 
 use super::{LISTING, checked_metadata, from_metadata};
 
