@@ -89,6 +89,19 @@ impl Code {
         self.result = Some(result.clone());
         (self.must_merge_head, self.interruption) = (false, None);
     }
+
+    /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
+    /// result need not contain its changes, so they stay under a rescued branch.
+    fn retire_checkpoint(&mut self, task: u64) {
+        self.checkpoint_at = None;
+        let Some(Checkpoint { files, changed, .. }) = self.checkpoint.take() else { return };
+        let branch = format!("rescued/{task}-checkpoint-{:.7}", files.commit);
+        let is_kept = self.result.as_ref().is_some_and(|result| result.commit == files.commit)
+            || self.rescued.iter().any(|(known, _)| *known == branch);
+        if !is_kept && !changed.is_empty() && self.rescued.len() < RESCUED_MAX {
+            self.rescued.push((branch, files));
+        }
+    }
 }
 
 impl Work {
@@ -252,6 +265,7 @@ pub(crate) fn push_result(
     repos::check_holder(&repos::existing(context.state, &code.repo)?, context.node)?;
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
+    code.retire_checkpoint(task);
     leases::renew(&mut card, context.now.tick);
     card.save(context)
 }
