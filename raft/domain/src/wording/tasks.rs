@@ -9,7 +9,7 @@ use super::repos::check_outcome;
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::limits::team;
-use crate::tasks::{Step, StepKind, Task, Work};
+use crate::tasks::{Code, Step, StepKind, Task, Work};
 use crate::{calendar, texts};
 
 /// The length of a task's title in the first line of a notification.
@@ -106,6 +106,9 @@ impl TaskNotification<'_> {
 
     /// Returns a paragraph that sets what nexus has verified apart from the owner's own words.
     fn check_paragraph(&self, check: Option<&Check>) -> String {
+        if let Some(code) = self.work.code.as_ref().filter(|_| self.work.started.is_none()) {
+            return pushed_paragraph(self.task.id, code);
+        }
         let outcome = match (check, self.work.repo()) {
             (Some(check), _) => check_outcome(check),
             (None, Some(_)) => "none so far".into(),
@@ -141,6 +144,21 @@ impl TaskNotification<'_> {
             | TaskNews::DueDateNear { .. }
             | TaskNews::DueDateMissed { .. } => return None,
         })
+    }
+}
+
+/// Returns a paragraph that names the commit under review. A person or open agent writes the
+/// evidence, and may not have pushed the work that it shows.
+fn pushed_paragraph(task: u64, code: &Code) -> String {
+    match code.result.as_ref().filter(|_| code.has_changes()) {
+        Some(result) => format!(
+            "\n\nAn approval applies to commit {:.7} on the branch task/{task}, so review that \
+             commit. The summary, files, output and diff below are the owner's own.",
+            result.commit
+        ),
+        None => {
+            format!("\n\nNo changes were pushed to task/{task}, so an approval merges nothing.")
+        }
     }
 }
 
