@@ -24,7 +24,7 @@ fn board() -> Table {
     let promise = json!({"action": "promise", "taskId": "1", "at": "2h"});
     Table::of("board")
         .row("no task", json!({"action": "claim"}), Invalid, &["taskId"])
-        .row("not ready", on_task("claim"), Conflict, &["task 1: ", "only a ready task"])
+        .row("not ready", on_task("claim"), Conflict, &["task 1 is ", "only a ready task"])
         .rows("taskId", UNKNOWN, &on_task("claim"), NotFound, &["taskId: task ", "list_tasks"])
         .rows("owner", UNKNOWN, &promise, NotFound, &["owner: agent or person ", "peers shows"])
         .rows("depends_on[0]", ["..", "a#b"], &on_task("depend"), NotFound, &["depends_on: "])
@@ -59,5 +59,5 @@ fn principles() -> Table {
     let lesson = json!({"action": "learn", "taskId": "1", "text": "Oil it"});
     Table::of("principles")
         .rows("taskId", UNKNOWN, &lesson, NotFound, &["taskId: task ", "list_tasks"])
-        .row("not done", lesson, Conflict, &["task 1: is not an approved task"])
+        .row("not done", lesson, Conflict, &["task 1 is not an approved task"])
 }

@@ -65,7 +65,7 @@ mod tests {
         for (text, field, for_people) in [
             ("name: is taken, choose another", Some("name"), "name: is taken, choose another"),
             ("node: you may not steer it", Some("node"), "you may not steer it"),
-            ("task 7: is cancelled", None, "task 7: is cancelled"),
+            ("task 7 is cancelled", None, "task 7 is cancelled"),
             ("no colon at all", None, "no colon at all"),
         ] {
             let error = to_error("t", &Rejection::Conflict { what: text.to_owned() });

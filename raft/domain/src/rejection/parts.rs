@@ -94,11 +94,14 @@ impl Rejection {
         let is_conflict = matches!(self, Self::Conflict { .. });
         let meeting = MeetingConflict::of(message)
             .filter(|_| is_conflict && subject == Some(EntityKind::Meeting));
+        let message = meeting.map_or(message, |(_, rest)| rest);
+        let is_stored_text = is_conflict || matches!(self, Self::Full { .. });
+        let sentence = task_sentence(message).filter(|_| is_stored_text);
         Parts {
             subject,
             field: field.map(String::from),
             field_is_subject: field.is_some() && !message.starts_with("you "),
-            message: meeting.map_or(message, |(_, rest)| rest).into(),
+            message: sentence.unwrap_or_else(|| message.into()),
             meeting: meeting.map(|(conflict, _)| conflict),
         }
     }
@@ -111,6 +114,12 @@ fn split_field(text: &str) -> (Option<&str>, &str) {
         Some((field, message)) if is_name(field) => (Some(field), message),
         Some(_) | None => (None, text),
     }
+}
+
+/// Turns "task 7: is cancelled" into "task 7 is cancelled".
+fn task_sentence(text: &str) -> Option<String> {
+    let (id, predicate) = text.strip_prefix("task ")?.split_once(": ")?;
+    id.bytes().all(|byte| byte.is_ascii_digit()).then(|| format!("task {id} {predicate}"))
 }
 
 fn subject(text: &str) -> Option<EntityKind> {
@@ -137,6 +146,16 @@ mod tests {
         ] {
             let parts = Rejection::conflict(text).parts();
             assert_eq!((parts.field.as_deref(), parts.subject), (field, subject), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_task_is_the_subject_of_its_sentence() {
+        for (stored, shown) in [
+            ("task 7: is done; read it: it changed", "task 7 is done; read it: it changed"),
+            ("task 7 is done: read it", "task 7 is done: read it"),
+        ] {
+            assert_eq!(Rejection::conflict(stored).parts().message, shown);
         }
     }
 

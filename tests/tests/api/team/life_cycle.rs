@@ -45,7 +45,7 @@ async fn refusals_explain_what_a_task_without_criteria_allows() {
     let long = json!({"action": "hand_in", "taskId": "1", "output": "x".repeat(2_049)});
     for (args, reason) in [
         (action("release", "1"), "this needs a task that is in progress"),
-        (action("reopen", "1"), "task 1: is ready"),
+        (action("reopen", "1"), "task 1 is ready"),
         (action("accept", "1"), "it needs no review"),
         (action("depend", "1"), "it cannot depend on other tasks"),
         (long, "stores at most 2048"),

@@ -67,7 +67,7 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
         format!("this needs a task that {}", stages.join(" or "))
     };
     let by = shown_name(by, by_name);
-    let text = format!("task {task}: {}, last changed by {by}; {advice}", stage.words());
+    let text = format!("task {task} {}, last changed by {by}; {advice}", stage.words());
     ApiError::new(ErrorCode::Conflict, text)
 }
 
@@ -122,7 +122,7 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
     let to =
         |stage: Stage| TaskChange { status: Some(stage.status()).into(), ..TaskChange::default() };
     let unsupported = |why: &str| {
-        let text = format!("task {}: has no acceptance criteria, so {why}", task.id);
+        let text = format!("task {} has no acceptance criteria, so {why}", task.id);
         Err(ApiError::new(ErrorCode::Conflict, text))
     };
     let text = request.text.trim();

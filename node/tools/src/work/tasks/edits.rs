@@ -62,12 +62,12 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
 /// Returns the update for a task without criteria, which has only a title and a description.
 fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
     let refuse =
-        |why: &str| Err(ApiError::new(ErrorCode::Conflict, format!("task {}: {why}", task.id)));
+        |why: &str| Err(ApiError::new(ErrorCode::Conflict, format!("task {} {why}", task.id)));
     if input.action == Action::Comment {
         return refuse("has no acceptance criteria, so it has no history for comments");
     }
     if task.status.is_finished() {
-        return refuse("a finished task cannot be edited");
+        return refuse("is finished; a finished task cannot be edited");
     }
     let has_other_fields =
         input.criteria.is_some() || input.lease.is_some() || input.max_tokens.is_some();
