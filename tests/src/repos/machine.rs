@@ -170,7 +170,7 @@ pub(super) fn prepare_home(home: &Path, machine: &str) -> Vec<(String, String)> 
     variables(home)
 }
 
-/// Returns an environment that keeps the developer's git configuration and agents out.
+/// Returns an environment that keeps the developer's git configuration, agents and system bus out.
 fn variables(home: &Path) -> Vec<(String, String)> {
     let home = home.display();
     let variables = [
@@ -178,6 +178,7 @@ fn variables(home: &Path) -> Vec<(String, String)> {
         ("NEXUS_AGENTS_HOME", home.to_string()),
         ("XDG_CONFIG_HOME", format!("{home}/.config")),
         ("GIT_CONFIG_NOSYSTEM", "1".to_owned()),
+        ("DBUS_SYSTEM_BUS_ADDRESS", format!("unix:path={home}/bus")),
         ("PATH", format!("{home}/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")),
     ];
     variables.map(|(name, value)| (name.to_owned(), value)).into()
