@@ -19,6 +19,7 @@ mod port_takeover;
 mod presence;
 mod recovery;
 mod repo_backups;
+mod repos;
 mod roaming;
 mod service;
 mod sleep;

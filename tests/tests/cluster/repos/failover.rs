@@ -1,0 +1,144 @@
+//! A running task survives its machine, and its agent's usage limit.
+
+use nexus_tests::network::Network;
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, Team, Turn, is_alive};
+use nexus_tests::{skip, wait};
+use tokio::time::Instant;
+
+use super::faults::{Fault, Faults};
+use super::{DESK, assert_has, assert_no_failure, count_commits};
+
+/// The first turn leaves one file with a checkpoint and one without. It tries to act again once the
+/// task has moved.
+const SCRIPT: &str = "if [ $turn = 1 ]; then
+    tool sh -c 'echo first > saved.txt'
+    await checkpointed
+    echo late > unsaved.txt
+    signal written
+    await moved
+    tool signal acted-again
+else
+    tool sh -c 'echo second >> saved.txt'
+    await recovered
+fi";
+
+/// Takes a task's machine away in mid-task, and brings it back while another one has the task.
+async fn task_survives(link: Link, fault: Fault) {
+    let Some((mut team, faults)) = Faults::start_team(link, &[fault]).await else { return };
+    team.create_project(&[]).await;
+    team.add_repository(&["--check", "grep second saved.txt"]).await;
+    let id = team.add_task("Outlive the machine", SCRIPT, &[]).await;
+    let first = team.agent.wait_for_turn(&id, 1).await;
+    team.wait_for_checkpoint(&id, "saved.txt").await;
+    team.agent.signal("checkpointed");
+    team.agent.wait_for_signal("written").await;
+
+    let (at, since) = (Team::position(&first.machine), Instant::now());
+    faults.inject(&mut team, at, fault).await;
+    let second = team.agent.wait_for_turn(&id, 2).await;
+    assert!(since.elapsed() < fault.failover_limit(), "resumed after {:?}", since.elapsed());
+    assert_resumed_elsewhere(&first, &second);
+    assert_has(&second.prompt, "may have to be repeated");
+
+    team.agent.signal("moved");
+    faults.recover(&mut team, at, fault).await;
+    wait::until("the end of the old agent and its workspace", TIMEOUT, async || {
+        let left = (is_alive(first.pid), first.folder.exists());
+        if left == (false, false) { Ok(()) } else { Err(format!("(agent, workspace): {left:?}")) }
+    })
+    .await;
+    assert!(!team.agent.has_signal("acted-again"), "the old agent made a tool call");
+    team.agent.signal("recovered");
+
+    let task = team.land(&id).await;
+    assert_no_failure(&task);
+    for did in ["interrupted", "handed in", "landed"] {
+        assert_eq!(task.steps(did).len(), 1, "{did}: {:?}", task.steps(did));
+    }
+    assert_eq!(team.agent.turns(&id).len(), 2);
+    let (back, other) = (&team.machines[at], &team.machines[Team::position(&second.machine)]);
+    assert_eq!(back.pull().await, task.commit());
+    assert_eq!(back.read("saved.txt").unwrap(), "first\nsecond\n");
+    assert_eq!(count_commits(back, "Outlive the machine").await, 1);
+
+    let rescued = &task.code()["rescued"];
+    if fault.is_announced() {
+        assert_eq!(back.read("unsaved.txt").unwrap(), "late\n", "it checkpoints before it goes");
+        assert!(rescued.is_null(), "{rescued}");
+    } else {
+        assert_eq!(back.read("unsaved.txt"), None);
+        let branch = text(&rescued[0]);
+        assert_has(&branch, &format!("rescued/{id}-{}-", first.machine));
+        other.fetch(&branch).await;
+        assert_eq!(other.git(&["show", "FETCH_HEAD:unsaved.txt"]).await, "late");
+    }
+}
+
+#[track_caller]
+fn assert_resumed_elsewhere(first: &Turn, second: &Turn) {
+    assert_ne!(second.machine, first.machine);
+    assert_eq!((&second.session, second.number), (&first.session, 2), "the same session");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_survives_a_clean_stop() {
+    Box::pin(task_survives(Link::Loopback, Fault::Stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_survives_announced_sleep() {
+    Box::pin(task_survives(Link::Loopback, Fault::Sleep)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_survives_a_killed_node() {
+    Box::pin(task_survives(Link::Loopback, Fault::Kill)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_survives_a_frozen_machine() {
+    Box::pin(task_survives(Link::Loopback, Fault::Freeze)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_survives_an_unplugged_machine() {
+    match Network::new('w') {
+        Ok(network) => Box::pin(task_survives(Link::Namespaces(network), Fault::CutOff)).await,
+        Err(why) => skip("network namespaces, which need root and ip", why),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn usage_limit_pauses_the_worker_and_moves_the_task() {
+    let team = Team::with_project(&[], &[]).await;
+    let script = "echo turn $turn >> cart.txt; [ $turn != 1 ] || usage_limit 3600";
+    let id = team.add_task("Add a cart", script, &[]).await;
+
+    let task = team.land(&id).await;
+    assert_no_failure(&task);
+    assert_has(&task.steps("interrupted").concat(), "usage limit");
+    let turns = team.agent.turns(&id);
+    assert_resumed_elsewhere(&turns[0], &turns[1]);
+    let desk = &team.machines[DESK];
+    desk.pull().await;
+    assert_eq!(desk.read("cart.txt").unwrap(), "turn 1\nturn 2\n");
+
+    let paused = team.add_task("Wait", "touch early", &["--on", &turns[0].machine]).await;
+    let task = team.wait_for(&paused, "the reason", |task| task.waiting().contains("pause")).await;
+    assert_eq!((task.stage(), team.agent.turns(&paused).len()), ("ready", 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn paused_worker_continues_after_the_reset() {
+    let team = Team::with_project(&[], &[]).await;
+    let script = "date +%s >> times.txt; [ $turn != 1 ] || usage_limit 6";
+    let id = team.add_task("Note the time", script, &["--on", "lap"]).await;
+
+    assert_no_failure(&team.land(&id).await);
+    let desk = &team.machines[DESK];
+    desk.pull().await;
+    let times = desk.read("times.txt").unwrap();
+    let seconds: Vec<u64> = times.lines().map(|line| line.parse().unwrap()).collect();
+    assert!(seconds.len() == 2 && seconds[1] >= seconds[0] + 6, "{seconds:?}");
+}

@@ -1,0 +1,52 @@
+//! `nexus task offer`, whose results travel as commits but are never merged.
+
+use nexus_tests::repos::{PROJECT, write_file};
+
+use super::{ADD_CART, DESK, LAP, MINI, assert_has, assert_no_failure, team_with_clones};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_result_reaches_a_dependent_task_and_a_reviewer_elsewhere() {
+    let team = team_with_clones(&[]).await;
+    let [desk, lap, mini] = [DESK, LAP, MINI].map(|at| &team.machines[at]);
+    let start = desk.git(&["rev-parse", "HEAD"]).await;
+    for machine in [desk, lap] {
+        machine.nexus(&["task", "offer", PROJECT]).await;
+    }
+    let first = team.add_task("Lock versions", "seq 40000 > big.lock", &["--on", "desk"]).await;
+    let arguments = ["--on", "lap", "--after", &first];
+    let second = team.add_task("Read the lock", "tail -n 1 big.lock > last.txt", &arguments).await;
+
+    // The reviewer's machine offers nothing, so it has no copy of the repository.
+    for id in [&first, &second] {
+        team.wait_for_stage(id, "review").await;
+        let patch = mini.home().join("task.patch");
+        write_file(&patch, &mini.nexus(&["task", "show", id, "--diff"]).await);
+        mini.git(&["apply", patch.to_str().unwrap()]).await;
+        team.land(id).await;
+    }
+    assert!(mini.read("big.lock").unwrap().len() > 200_000);
+    assert_eq!(mini.read("last.txt").unwrap(), "40000\n");
+    let commit = team.task(&first).await.commit();
+    assert_has(&desk.git(&["branch", "--points-at", &commit]).await, "nexus/task-");
+    for machine in [desk, lap] {
+        assert_eq!(machine.git(&["rev-parse", "main"]).await, start);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn held_index_lock_only_delays_the_task_of_an_offer() {
+    let team = team_with_clones(&[]).await;
+    let lap = &team.machines[LAP];
+    lap.nexus(&["task", "offer", PROJECT]).await;
+    let id = team.add_task("Add a cart", &format!("{ADD_CART}; await locked"), &[]).await;
+    let worktree = team.agent.wait_for_turn(&id, 1).await.folder;
+    let lock = lap.git_in(&worktree, &["rev-parse", "--git-path", "index.lock"]).await;
+    let lock = worktree.join(lock);
+    write_file(&lock, "");
+    team.agent.signal("locked");
+
+    team.wait_for(&id, "the reason", |task| task.waiting().contains("lock")).await;
+    std::fs::remove_file(lock).unwrap();
+    assert_no_failure(&team.wait_for_stage(&id, "review").await);
+    assert_eq!(team.agent.turns(&id).len(), 1);
+}
