@@ -7,6 +7,7 @@ mod failover;
 mod faults;
 mod land_modes;
 mod landing;
+mod long_run;
 mod merger;
 mod offers;
 mod trap;

@@ -23,6 +23,9 @@ pub(super) enum Fault {
 }
 
 impl Fault {
+    pub(super) const ALL: [Self; 6] =
+        [Self::Stop, Self::Sleep, Self::Kill, Self::PowerLoss, Self::CutOff, Self::Freeze];
+
     /// Returns whether the node knows beforehand, and can hand its work over.
     pub(super) fn is_announced(self) -> bool {
         matches!(self, Self::Stop | Self::Sleep)
