@@ -3,6 +3,7 @@
 //!
 //! Needs root and `ip`. The namespaces are deleted on drop.
 
+use std::path::Path;
 use std::process::Command;
 
 /// A switch in a namespace of its own, and the hosts that are plugged in.
@@ -140,6 +141,14 @@ impl Drop for Network {
             ip(&format!("netns del {name}")).ok();
         }
     }
+}
+
+/// Returns a command that runs a program, in a namespace if one is given.
+pub(crate) fn command_in(namespace: Option<&str>, program: &Path) -> Command {
+    let Some(namespace) = namespace else { return Command::new(program) };
+    let mut command = Command::new("ip");
+    command.args(["netns", "exec", namespace]).arg(program);
+    command
 }
 
 fn ip(arguments: &str) -> Result<(), String> {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::api::{self, Endpoint};
 use crate::call::{Caller, Http};
 use crate::command::{self, Output};
-use crate::wait;
+use crate::{network, wait};
 
 /// The default timeout of waits. It is generous, because the machine may be busy.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -380,14 +380,7 @@ impl Node {
 
     /// Returns a command of another binary, with this node's environment and namespace.
     pub fn command_of(&self, binary: &Path, arguments: &[&str]) -> Command {
-        let mut command = match &self.setup.namespace {
-            Some(namespace) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", namespace]).arg(binary);
-                command
-            }
-            None => Command::new(binary),
-        };
+        let mut command = network::command_in(self.setup.namespace.as_deref(), binary);
         command
             .args(arguments)
             .env("NEXUS_ROOT", &self.data)

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use crate::command::{self, Running};
-use crate::wait;
+use crate::{network, wait};
 
 /// The timeout for the scripted model or the Codex server to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -357,11 +357,24 @@ impl Model {
     /// # Panics
     /// When it does not start.
     pub async fn start(folder: &Path, name: &str, steps: &Value) -> Self {
+        Self::start_in(None, folder, name, steps).await
+    }
+
+    /// As [`Self::start`], on the loopback address of a network namespace if one is given.
+    ///
+    /// # Panics
+    /// When it does not start.
+    pub async fn start_in(
+        namespace: Option<&str>,
+        folder: &Path,
+        name: &str,
+        steps: &Value,
+    ) -> Self {
         let script = folder.join(format!("{name}-steps.json"));
         write(&script, &steps.to_string());
         let log = folder.join(format!("{name}-model.jsonl"));
         let source = command::clients().join("scripted_model.py");
-        let mut command = Command::new("python3");
+        let mut command = network::command_in(namespace, Path::new("python3"));
         command.arg(source).arg("--steps").arg(script).arg("--log").arg(&log);
         let mut program = Running::start(command);
         let url = wait::until("the scripted model", START_TIMEOUT, async || {

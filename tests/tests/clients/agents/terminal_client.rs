@@ -88,8 +88,7 @@ impl Program {
 
     /// Connects it with a node, as its user would.
     pub(crate) async fn connect(self, node: &Node, home: &Home) {
-        let mut install = Command::new(command::binary());
-        install.args(["install", self.name()]).env("NEXUS_ROOT", node.data());
+        let mut install = node.command(&["install", self.name()]);
         install.env("HOME", home.path()).env_remove("CLAUDE_CONFIG_DIR").env_remove("CODEX_HOME");
         let _connected = command::run(install).await.success();
     }
