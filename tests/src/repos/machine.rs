@@ -4,12 +4,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nexus_domain::tasks::WORKTREES;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::PROJECT;
 use crate::command::{self, Output};
-use crate::process::Node;
+use crate::process::{Node, TIMEOUT};
+use crate::wait;
 
 /// The person who types the commands.
 const PERSON: &str = "anna";
@@ -42,6 +44,25 @@ impl Machine {
     /// Returns the folder of the owner's clone.
     pub fn clone_folder(&self) -> PathBuf {
         self.home.join(PROJECT)
+    }
+
+    /// Returns the folder of a task's workspace, if this machine has one.
+    pub fn workspace(&self, task: &str) -> Option<PathBuf> {
+        let prefix = format!("task-{task}-");
+        let folders = std::fs::read_dir(self.node.data().join(WORKTREES)).ok()?.flatten();
+        folders
+            .filter(|folder| folder.file_name().to_string_lossy().starts_with(&prefix))
+            .map(|folder| folder.path().join(PROJECT))
+            .find(|workspace| workspace.exists())
+    }
+
+    /// Waits until this machine has removed a task's workspace.
+    pub async fn wait_for_cleanup(&self, task: &str) {
+        let what = format!("the removal of task {task}'s workspace on {}", self.name());
+        wait::until(&what, TIMEOUT, async || {
+            self.workspace(task).map_or(Ok(()), |folder| Err(folder.display().to_string()))
+        })
+        .await;
     }
 
     /// Returns a `nexus` command that a person types in the home, without running it.

@@ -18,6 +18,7 @@ mod phone;
 mod privacy;
 mod remote_control;
 mod reply_loops;
+mod repos;
 mod resumed;
 mod rewound;
 mod sandbox;
