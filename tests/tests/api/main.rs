@@ -5,6 +5,7 @@
 mod agents;
 mod bad_input;
 mod bus;
+mod load;
 mod mcp_processes;
 mod people;
 mod projects;

@@ -5,18 +5,14 @@
 //! cargo test -p nexus-tests --test api -- --ignored --nocapture projects::measure
 //! ```
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nexus_rt::Jobs;
 use nexus_tests::api::projects::{bytes, create_project, manifest, request, sha256};
-use nexus_tests::call::{CallOptions, Http};
-use nexus_tests::process::{Node, TIMEOUT, converge, three_voters};
+use nexus_tests::process::{TIMEOUT, converge, three_voters};
 use reqwest::Method;
-use serde_json::json;
-use tokio::sync::watch;
 use tokio::time::Instant;
+
+use crate::load::{beside_a_chat, memories};
 
 /// The maximum size of an asset.
 const LENGTH: usize = 256 * 1024 * 1024;
@@ -24,53 +20,6 @@ const LENGTH: usize = 256 * 1024 * 1024;
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// The timeout of a transfer.
 const TRANSFER: Duration = Duration::from_secs(600);
-
-/// Posts one message after the other until told to stop, and gives the time of each.
-async fn chat(http: Http, stop: Arc<AtomicBool>, done: watch::Sender<Vec<Duration>>) {
-    let mut times = Vec::new();
-    while !stop.load(Ordering::Acquire) {
-        let since = Instant::now();
-        let who = CallOptions { instance: "talker", request: None };
-        let said = http.call("send_message", json!({"message": "hello"}), who).await;
-        assert!(said.is_ok(), "{}", said.unwrap_err());
-        times.push(since.elapsed());
-    }
-    done.send_replace(times);
-}
-
-/// Does something while somebody talks on another node; returns how long it took, and how long the
-/// messages did.
-async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>) -> (T, String) {
-    let (jobs, stop) = (Jobs::new(), Arc::new(AtomicBool::new(false)));
-    let (done, times) = watch::channel(Vec::new());
-    jobs.spawn("chat", chat(node.http().clone(), Arc::clone(&stop), done));
-    let value = work.await;
-    stop.store(true, Ordering::Release);
-    assert!(jobs.shutdown(TIMEOUT).await.is_empty());
-    let mut times = times.borrow().clone();
-    times.sort();
-    let at = |percent: usize| times[(times.len() - 1) * percent / 100];
-    let [half, most, max] = [50, 99, 100].map(at);
-    (value, format!("{} messages: p50 {half:.1?}, p99 {most:.1?}, max {max:.1?}", times.len()))
-}
-
-/// Returns a node's resident memory now and at most since the last look, in MB.
-fn memory(node: &Node) -> String {
-    let status = format!("/proc/{}/status", node.pid());
-    let status = std::fs::read_to_string(status).unwrap_or_default();
-    let of = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-        let kilobytes = line.trim().split(' ').next().and_then(|word| word.parse::<u64>().ok());
-        kilobytes.unwrap_or_default() / 1024
-    };
-    // Where that is allowed, the next peak counts from here.
-    std::fs::write(format!("/proc/{}/clear_refs", node.pid()), "5").ok();
-    format!("{} {} MB (peak {})", node.name(), of("VmRSS:"), of("VmHWM:"))
-}
-
-fn memories(nodes: [&Node; 3]) -> String {
-    nodes.map(memory).join(", ")
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, by hand"]
