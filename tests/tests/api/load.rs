@@ -1,5 +1,6 @@
 //! Measures what a load does to a cluster: the latency of messages, and the nodes' memory.
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,6 +11,22 @@ use nexus_tests::process::{Node, TIMEOUT};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+/// The times that messages took, shortest first.
+pub(crate) struct Latencies(Vec<Duration>);
+
+impl Latencies {
+    pub(crate) fn percentile(&self, percent: usize) -> Duration {
+        self.0[(self.0.len() - 1) * percent / 100]
+    }
+}
+
+impl fmt::Display for Latencies {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [half, most, max] = [50, 99, 100].map(|percent| self.percentile(percent));
+        write!(out, "{} messages: p50 {half:.1?}, p99 {most:.1?}, max {max:.1?}", self.0.len())
+    }
+}
 
 /// Posts one message after the other until told to stop, and gives the time of each.
 async fn chat(http: Http, stop: Arc<AtomicBool>, done: watch::Sender<Vec<Duration>>) {
@@ -24,9 +41,8 @@ async fn chat(http: Http, stop: Arc<AtomicBool>, done: watch::Sender<Vec<Duratio
     done.send_replace(times);
 }
 
-/// Does something while somebody talks on another node; returns how long it took, and how long the
-/// messages did.
-pub(crate) async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>) -> (T, String) {
+/// Does some work while messages are posted on a node. Returns its result, and their latencies.
+pub(crate) async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>) -> (T, Latencies) {
     let (jobs, stop) = (Jobs::new(), Arc::new(AtomicBool::new(false)));
     let (done, times) = watch::channel(Vec::new());
     jobs.spawn("chat", chat(node.http().clone(), Arc::clone(&stop), done));
@@ -35,9 +51,7 @@ pub(crate) async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>)
     assert!(jobs.shutdown(TIMEOUT).await.is_empty());
     let mut times = times.borrow().clone();
     times.sort();
-    let at = |percent: usize| times[(times.len() - 1) * percent / 100];
-    let [half, most, max] = [50, 99, 100].map(at);
-    (value, format!("{} messages: p50 {half:.1?}, p99 {most:.1?}, max {max:.1?}", times.len()))
+    (value, Latencies(times))
 }
 
 /// Returns a node's resident memory now and at most since the last look, in MB.

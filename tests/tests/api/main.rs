@@ -9,6 +9,7 @@ mod load;
 mod mcp_processes;
 mod people;
 mod projects;
+mod repo_speed;
 mod repos;
 mod restarts;
 mod status;
