@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_agents::GitError;
-use nexus_agents::repos::Replica;
+use nexus_agents::repos::{Replica, is_object_id};
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{Fault, Read};
 use nexus_node_core::Context;
@@ -136,13 +136,18 @@ async fn archive(
 /// Blocks.
 ///
 /// # Errors
-/// If an attachment is damaged, or git or the disk fails.
+/// If an id is invalid, an attachment is damaged, or git or the disk fails.
 pub fn restore_replicas(
     attachments: &Path,
     data: &Path,
     repositories: &[Repository],
 ) -> Result<(), RepoError> {
     for Repository { id, name, .. } in repositories {
+        // The id comes from the backup, and becomes part of a path.
+        if !is_object_id(id) {
+            let why = format!("the backup has the invalid repository id {id:?}: use another one");
+            return Err(RepoError::Invalid(why));
+        }
         let archive = attachments.join(id);
         if archive.is_file() {
             let restored = Replica::open(&replica_folder(data, id), id)
@@ -200,4 +205,20 @@ fn replicas_in(data: &Path) -> impl Iterator<Item = Replica> + use<> {
 
 fn replica_folder(data: &Path, repo: &str) -> PathBuf {
     data.join(FOLDER).join(format!("{repo}.git"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_refuses_a_repository_id_that_is_a_path() {
+        let root = tempfile::tempdir().unwrap();
+        let (data, outside) = (root.path().join("data"), root.path().join("notes"));
+        fs::write(&outside, "mine").unwrap();
+        let repo = Repository { id: outside.display().to_string(), ..Repository::default() };
+        let error = restore_replicas(&data.join("attachments"), &data, &[repo]).unwrap_err();
+        assert!(error.to_string().contains("invalid repository id"), "{error}");
+        assert!(!root.path().join("notes.git").exists());
+    }
 }
