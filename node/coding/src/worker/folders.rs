@@ -75,8 +75,10 @@ impl Folders {
 }
 
 /// Returns whether a folder is a linked worktree of the owner's clone, rather than a workspace.
+/// An agent can replace a workspace's `.git`, but not the node's state beside the workspace.
 pub(crate) fn is_worktree(folder: &Path) -> bool {
-    folder.join(".git").is_file()
+    let project = folder.file_name().unwrap_or_default().to_string_lossy();
+    folder.join(".git").is_file() && !folder.with_file_name(format!(".{project}.nexus")).exists()
 }
 
 /// Returns the branch of an offer's task in the owner's clone.
@@ -99,4 +101,20 @@ fn subfolders(folder: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     folders.filter_map(|entry| entry.file_name().into_string().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_workspace_whose_git_folder_became_a_file_is_not_a_worktree() {
+        let task = tempfile::tempdir().unwrap();
+        let folder = task.path().join("shop");
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::write(folder.join(".git"), "gitdir: ../other.git\n").unwrap();
+        assert!(is_worktree(&folder));
+        std::fs::create_dir(task.path().join(".shop.nexus")).unwrap();
+        assert!(!is_worktree(&folder));
+    }
 }
