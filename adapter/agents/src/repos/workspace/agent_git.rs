@@ -111,9 +111,9 @@ impl AgentGit<'_> {
         id.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| id.to_owned())
     }
 
-    /// Returns whether the git directory may have commits or stashes that `saved` lacks. The target
-    /// branch does not count.
-    pub(super) fn has_unsaved_commits(
+    /// Returns whether the git directory may have commits, stashes or staged content that `saved`
+    /// lacks. The target branch does not count.
+    pub(super) fn has_unsaved_work(
         self,
         saved: &str,
         target: Option<&str>,
@@ -121,7 +121,17 @@ impl AgentGit<'_> {
         let Some(git) = self.open()? else { return Ok(files::exists(&self.directory())) };
         let mut list = vec!["rev-list", "--max-count=1", "--all", "--not", saved];
         list.extend(target);
-        Ok(git.line(&list)?.is_none_or(|found| !found.is_empty()))
+        if git.line(&list)?.is_none_or(|found| !found.is_empty()) {
+            return Ok(true);
+        }
+        let staged = |commit: &str| {
+            let compare = ["diff-index", "--cached", "-z", "--name-only", "--diff-filter=AMT"];
+            git.paths(&[&compare[..], &["--ignore-submodules=all", commit, "--"]].concat())
+        };
+        match staged("HEAD").and_then(|new| Ok(!new.is_disjoint(&staged(saved)?))) {
+            Err(error) if !error.is_transient() => Ok(true),
+            result => result,
+        }
     }
 
     /// Deletes the git directory. A crash leaves it whole or gone.

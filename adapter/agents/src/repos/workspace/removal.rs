@@ -103,7 +103,7 @@ impl Workspace {
     ) -> Result<(), GitError> {
         let (git, agent) = (private.git(), AgentGit(private));
         let saved = private.required(Record::Saved)?;
-        if agent.has_unsaved_commits(&saved, target)? {
+        if agent.has_unsaved_work(&saved, target)? {
             aside.copy(&agent.directory(), Path::new(".git"))?;
         }
         agent.remove()?;

@@ -137,6 +137,18 @@ fn removal_keeps_stashes_and_edits_after_the_last_snapshot() {
 }
 
 #[test]
+fn removal_keeps_content_that_is_only_staged() {
+    let shop = Shop::new();
+    let (workspace, aside) = (shop.create(&shop.base), shop.root.join("aside"));
+    write(&workspace.folder().join("cart.txt"), "staged\n");
+    git(workspace.folder(), &["add", "cart.txt"]);
+    write(&workspace.folder().join("cart.txt"), "edited\n");
+    workspace.snapshot(&shop.base).unwrap();
+    workspace.remove(&aside).unwrap();
+    assert_eq!(git(&aside, &["show", ":cart.txt"]), "staged\n");
+}
+
+#[test]
 fn submodules_come_from_the_owners_clone_and_changes_in_them_are_kept() {
     let shop = Shop::new();
     let library = repository(&shop.root.join("library"));
