@@ -86,7 +86,8 @@ impl Replica {
 
     /// Returns the size of all objects and Git LFS files, which an archive does not exceed by much.
     pub fn stored_bytes(&self) -> u64 {
-        let files = files_below(&self.shared_folder());
+        // A sandboxed Codex can write beside these two folders.
+        let files = [self.objects(), self.large_file_storage()].map(|it| files_below(&it)).concat();
         files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum()
     }
 

@@ -194,3 +194,11 @@ fn lfs_files_have_their_content_and_missing_ones_are_named() {
     check.reset(&result).unwrap();
     assert_eq!(read(&check.folder().join("model.bin")), "better weights");
 }
+
+#[test]
+fn files_beside_the_shared_objects_do_not_count_as_stored() {
+    let shop = Shop::new();
+    let stored = shop.replica.stored_bytes();
+    write(&shop.replica.shared_folder().join("stray"), "left by an agent");
+    assert!(stored > 0 && shop.replica.stored_bytes() == stored);
+}
