@@ -205,7 +205,7 @@ pub struct CloneSource {
     pub repository: RepoView,
     /// The absolute path of the bare repository.
     pub replica: String,
-    /// True if the node does not write to it, so that its files can be copied as they are.
+    /// True if it has no sessions and the node does not write to it, so its files can be copied.
     pub is_idle: bool,
     /// True if this machine already has a usable clone, which stays the one that nexus uses.
     pub has_clone: bool,

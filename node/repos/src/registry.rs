@@ -129,12 +129,14 @@ impl Registry {
     pub async fn prepare_clone(&self, name: &str) -> Result<CloneSource, ApiError> {
         let _change = self.changes.lock().await;
         let entry = self.current_entry(name).await?;
+        // A replica from before a removal or a recovery may have sessions.
+        let is_new = Replica::existing(&self.replicas.folder(&entry.id)?).is_none();
         let _transfer = self.begin_transfer(&entry.id, &entry.name).await?;
         self.replicas.sync(&entry.id).await?;
         let remote = self.install_remote(&entry.id).await?;
         let node = self.context.cluster.node();
-        let is_idle =
-            crate::log::repository(&self.context.cluster, &entry.id)?.holder(node).is_none();
+        let row = crate::log::repository(&self.context.cluster, &entry.id)?;
+        let is_idle = is_new && row.holder(node).is_none();
         let has_clone =
             entry.holder_on(node).is_some() && self.replicas.owner_clone(&entry.id).await.is_ok();
         Ok(CloneSource {

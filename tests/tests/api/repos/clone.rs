@@ -2,7 +2,9 @@
 
 use serde_json::json;
 
-use super::{Machine, assert_refused, assert_says, assert_succeeded, commit, git, path};
+use super::{
+    Machine, assert_refused, assert_says, assert_succeeded, commit, git, path, try_git, two_holders,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clone_makes_a_new_machine_a_holder_without_agents() {
@@ -45,4 +47,21 @@ async fn clone_on_a_holder_replaces_only_a_lost_clone() {
     assert_eq!(git(&third, &["rev-parse", "HEAD"]).await, head);
     let own = desk.listed().await["machines"][0].take();
     assert_eq!((&own["folder"], &own["maxAgents"]), (&json!(third), &json!(2)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clone_from_a_leftover_replica_gets_no_hidden_objects() {
+    let (_desk, lap) = two_holders().await;
+    let (replica, session) = (lap.replica().await, lap.home.path().join("session"));
+    std::fs::write(&session, "a transcript").unwrap();
+    let hidden = git(&replica, &["--git-dir=.", "hash-object", "-w", path(&session)]).await;
+    // A workspace that borrows the objects keeps the replica after the removal.
+    let info = lap.node.data().join("task-worktrees/task-9-0000/shop/.git/objects/info");
+    std::fs::create_dir_all(&info).unwrap();
+    std::fs::write(info.join("alternates"), path(&replica)).unwrap();
+    assert_says(&lap.repo(&["remove", "shop"]).await, "stays, because");
+
+    let second = lap.shop.with_file_name("second");
+    assert_succeeded(&lap.repo(&["clone", "shop", path(&second)]).await);
+    assert!(!try_git(&second, &["cat-file", "-e", &hidden]).await.status.success());
 }
