@@ -89,7 +89,14 @@ impl RepositoryTasks {
             Some(run) => run,
             None => Box::pin(self.run_agent(attempt, repo, &prepared)).await?,
         };
-        steps.run(attempt, || self.save(attempt, repo)).await?;
+        match steps.run(attempt, || self.save(attempt, repo)).await {
+            // Other machines reject some files, such as an invalid `.gitmodules`. The commit
+            // returns those to the agent, and any other cause fails the next checkpoint too.
+            Err(TaskError::Permanent(why)) => {
+                tracing::warn!(run = %run.id, "cannot checkpoint a finished run: {why}");
+            }
+            saved => saved?,
+        }
         let tokens = self.agents.tokens_used(attempt, &run).await;
         let commit = match steps.run(attempt, || self.commit(attempt, repo, &run)).await? {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
