@@ -64,7 +64,10 @@ impl Cleanup {
                 }
                 match Box::pin(self.remove(task.id, &project, &folder)).await {
                     Ok(()) => {}
-                    Err(error) if error.is_transient() => {
+                    // A conflict means that a second copy of rescued work has become possible.
+                    Err(error)
+                        if error.is_transient() || matches!(error, RepoError::Conflict(_)) =>
+                    {
                         tracing::debug!(%error, "cannot remove {} yet", folder.display());
                         failed.insert(folder, Some(Instant::now() + RETRY_INTERVAL));
                     }
