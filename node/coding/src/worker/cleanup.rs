@@ -94,7 +94,9 @@ impl Cleanup {
     }
 
     async fn remove(&self, id: u64, project: &str, folder: &Path) -> Result<(), RepoError> {
-        let _folder = self.folders.lock(id).await;
+        // A task that has come back keeps the lock for a whole run, and other folders are waiting.
+        let in_use = |_elapsed| RepoError::Unavailable("an attempt uses the folder".to_owned());
+        let _folder = timeout(RETRY_INTERVAL, self.folders.lock(id)).await.map_err(in_use)?;
         // The task may have come back, and this node may not know yet.
         let fresh = self.context.cluster.read(|view| tasks::task(view, id)).await?;
         if fresh.stale.is_some() {
