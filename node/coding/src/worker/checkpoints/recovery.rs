@@ -84,6 +84,8 @@ impl Checkpoints {
 
     async fn rescue_locked(&self, task: u64, locked: &Locked<'_>) -> Result<(), RepoError> {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
+        let is_cancelled =
+            found.as_ref().is_some_and(|task| task.stage() == tasks::Stage::Cancelled);
         let code = found.and_then(|task| task.work?.code).filter(|_| locked.workspace.exists());
         let Some(code) = code else { return Ok(()) };
         let (replica, record) = (self.replicas.open(&code.repo).await?, locked.record());
@@ -95,6 +97,13 @@ impl Checkpoints {
         let files = code.checkpoint.iter().map(|checkpoint| &checkpoint.files);
         let stored = files.chain(&code.result).chain(code.rescued.iter().map(|(_, it)| it));
         known.extend(stored.map(|stored| stored.commit.clone()));
+        // The task's branch shows the result, and nothing resumes from a later checkpoint.
+        if is_cancelled
+            && code.result.is_some()
+            && let Some(checkpoint) = &code.checkpoint
+        {
+            known.retain(|commit| *commit != checkpoint.files.commit);
+        }
         let unsaved = locked.git(move |workspace| {
             let snapshot = workspace.snapshot(&base)?;
             // A commit that this machine lacks cannot be compared.
