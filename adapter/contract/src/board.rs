@@ -223,7 +223,7 @@ pub enum Action {
     Promise,
     /// Refuse to promise.
     Decline,
-    /// Change the title, details, criteria, idle timeout or token budget.
+    /// Change the title, details, criteria, limits, project, agent, model or machine.
     Edit,
     /// Add a comment to the history.
     Comment,

@@ -96,6 +96,12 @@ pub struct Edit {
     /// The reason for the change; may be empty.
     #[n(5)]
     pub reason: String,
+    /// The project, until work has begun; an empty one clears it.
+    #[n(6)]
+    pub project: Option<String>,
+    /// The parts of the placement to change; an empty value clears its part.
+    #[n(7)]
+    pub placement: Option<Placement>,
 }
 
 /// A comment on a task.

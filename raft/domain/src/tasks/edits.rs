@@ -5,8 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Step, StepKind, commands, leases, notifications, plans, steps};
-use crate::command::board::{Comment, Edit};
+use super::{
+    Stage, Step, StepKind, code, commands, leases, notifications, plans, scheduler, steps,
+};
+use crate::command::board::{Comment, Edit, Placement};
 use crate::context::{CommandError, Context};
 use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
@@ -25,6 +27,14 @@ pub(super) fn edit(
     let mut card = Card::load(context, task)?;
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     check_editor(context, &card, &edit)?;
+    let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
+    changed.extend(set_placement(&mut card, edit.placement.unwrap_or_default())?);
+    if !changed.is_empty() && card.work.stage == Stage::Ready {
+        if let Some(project) = code::inherited_project(context.state, &card.work)? {
+            card.work.project = project;
+        }
+        scheduler::schedule_assignment_from(context, task)?;
+    }
     conversations::mark_active(context)?;
     let old_details = tasks::text(context.state, task)?.unwrap_or_default();
     let details = edit.details.filter(|details| *details != old_details);
@@ -36,8 +46,7 @@ pub(super) fn edit(
         ("idle timeout", replace(&mut card.work.lease_ticks, edit.lease_ticks)),
         ("token budget", replace(&mut card.work.tokens_max, edit.tokens_max.map(Some))),
     ];
-    let changed: Vec<_> =
-        changes.iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| *field).collect();
+    changed.extend(changed_names(changes));
     if changed.is_empty() {
         return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
     }
@@ -53,7 +62,8 @@ pub(super) fn edit(
 /// Checks the fields as for a new task, and returns them trimmed.
 fn validated(given: &Edit) -> Result<Edit, Rejection> {
     if *given == (Edit { reason: given.reason.clone(), ..Edit::default() }) {
-        let rule = "must change at least one of title, details, criteria, lease and max_tokens";
+        let rule = "must change at least one of title, details, criteria, lease, max_tokens, \
+                    project, agent, model and machine";
         return Err(Rejection::invalid("edit", rule));
     }
     let title = given.title.as_deref();
@@ -65,7 +75,58 @@ fn validated(given: &Edit) -> Result<Edit, Rejection> {
     given.lease_ticks.map_or(Ok(()), plans::check_lease)?;
     texts::check_length("text", &given.reason, team::NOTE_CHARS_MAX)?;
     let reason = given.reason.trim_matches(texts::is_blank).into();
-    Ok(Edit { title, criteria, reason, ..given.clone() })
+    let project = given.project.as_deref().map(|it| plans::project("project", it)).transpose()?;
+    Ok(Edit { title, criteria, reason, project, ..given.clone() })
+}
+
+/// Sets the project, and returns the field's name if it changed.
+fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static str>, Rejection> {
+    if !replace(&mut card.work.project, given) {
+        return Ok(None);
+    }
+    if card.work.epoch > 0 {
+        let why = "its project cannot change after work has begun, so add a new task";
+        return Err(card.conflict(why));
+    }
+    Ok(Some("project"))
+}
+
+/// Sets the given parts of the placement, and returns the names of those that changed.
+fn set_placement(card: &mut Card, given: Placement) -> Result<Vec<&'static str>, Rejection> {
+    let old = card.work.placement.clone().unwrap_or_default();
+    let part = |given: Option<String>, old: &Option<String>| {
+        given.or_else(|| old.clone()).filter(|value| !value.is_empty())
+    };
+    card.work.placement = plans::placement(Some(&Placement {
+        agent: part(given.agent, &old.agent),
+        model: part(given.model, &old.model),
+        machine: part(given.machine, &old.machine),
+    }))?;
+    let new = card.work.placement.clone().unwrap_or_default();
+    if new != old && card.work.started.is_some() {
+        if card.work.stage == Stage::InProgress {
+            let why = "its agent, model and machine cannot change while an agent runs";
+            return Err(card.conflict(why));
+        }
+        // An escalated task is reassigned next, which chooses a machine again.
+        let is_pinned = card.work.repo().is_none() && card.work.stage != Stage::Escalated;
+        if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
+            let why = "a task of `nexus task offer` stays with its agent and machine";
+            return Err(card.conflict(why));
+        }
+    }
+    let changes = [
+        ("agent", new.agent != old.agent),
+        ("model", new.model != old.model),
+        ("machine", new.machine != old.machine),
+    ];
+    Ok(changed_names(changes).collect())
+}
+
+fn changed_names<const N: usize>(
+    fields: [(&'static str, bool); N],
+) -> impl Iterator<Item = &'static str> {
+    fields.into_iter().filter_map(|(name, is_changed)| is_changed.then_some(name))
 }
 
 fn check_editor(

@@ -85,7 +85,7 @@ pub(crate) fn project_name(field: &str, given: &str) -> Result<String, Rejection
 }
 
 /// Checks a placement, and returns it trimmed; `None` if it requires nothing.
-fn placement(given: Option<&Placement>) -> Result<Option<Placement>, Rejection> {
+pub(super) fn placement(given: Option<&Placement>) -> Result<Option<Placement>, Rejection> {
     let Some(Placement { agent, model, machine }) = given else { return Ok(None) };
     let line = |field: &str, text: &Option<String>| {
         let text = text.as_deref().map(|it| texts::trimmed_line(field, it, AGENT_NAME_CHARS_MAX));
@@ -100,7 +100,7 @@ fn placement(given: Option<&Placement>) -> Result<Option<Placement>, Rejection> 
 }
 
 /// Checks the name of a project, which may be empty, and returns it as it is compared.
-fn project(field: &str, given: &str) -> Result<String, Rejection> {
+pub(super) fn project(field: &str, given: &str) -> Result<String, Rejection> {
     let name = given.trim();
     if name.contains(['/', '\\']) || !texts::is_plain(name) || name.len() > team::LINE_CHARS_MAX {
         return Err(Rejection::invalid(field, "must be the name of a folder, without its path"));

@@ -55,6 +55,7 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         reason: text,
+        ..Edit::default()
     };
     Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
 }

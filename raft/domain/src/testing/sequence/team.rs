@@ -244,7 +244,7 @@ impl Sequence {
             criteria: self.random.chance(30).then(|| vec!["it is fast".into()]),
             lease_ticks: self.random.chance(20).then_some(120_000),
             tokens_max: self.random.chance(10).then_some(200),
-            reason: String::new(),
+            ..Edit::default()
         };
         BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
     }

@@ -131,9 +131,22 @@ fn step() -> BoxedStrategy<Move> {
 
 fn edit() -> BoxedStrategy<BoardCommand> {
     let words = (maybe(text()), maybe(text()), maybe(vec(text(), 0..3).boxed()), text());
-    (number(), words, maybe(number()), maybe(number()))
-        .prop_map(|(task, (title, details, criteria, reason), lease_ticks, tokens_max)| {
-            let edit = Edit { title, details, criteria, lease_ticks, tokens_max, reason };
+    let routing = (maybe(text()), maybe(text()));
+    (number(), words, maybe(number()), maybe(number()), routing)
+        .prop_map(|(task, words, lease_ticks, tokens_max, (project, machine))| {
+            let (title, details, criteria, reason) = words;
+            let placement =
+                machine.map(|it| Placement { machine: Some(it), ..Placement::default() });
+            let edit = Edit {
+                title,
+                details,
+                criteria,
+                lease_ticks,
+                tokens_max,
+                reason,
+                project,
+                placement,
+            };
             BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
         })
         .boxed()

@@ -33,6 +33,7 @@ fn task() -> Vec<Call> {
         lease_ticks: Some(60_000),
         tokens_max: Some(500),
         reason: "new scope".into(),
+        ..Edit::default()
     };
     let comment =
         Comment { text: "it overflows".into(), file: Some("till.rs".into()), line: Some(12) };

@@ -178,6 +178,8 @@ fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardC
         criteria: args.take_key("criteria").map(split),
         lease_ticks: key(args, "lease")?,
         tokens_max: key(args, "tokens")?,
+        project: args.take_key("project").map(text),
+        placement: placement(args),
         reason: words(args),
     };
     Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
