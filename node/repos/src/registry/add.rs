@@ -195,11 +195,8 @@ fn identity_of(
     let folder_name = clone.root().file_name().unwrap_or_default().to_string_lossy();
     let name = names::composed(request.name.as_deref().unwrap_or(&folder_name).trim());
     // A workspace is the folder NAME, and the node keeps its state in `.NAME.nexus`.
-    let lower = name.to_ascii_lowercase();
-    if [".", ".."].contains(&name.as_str())
-        || lower.strip_suffix(".nexus").is_some_and(|start| start.starts_with('.'))
-    {
-        let why = format!("the name {name:?} is reserved: choose another with --name");
+    if name.starts_with('.') {
+        let why = format!("the name {name:?} is reserved: use --name to give one without the dot");
         return Err(RepoError::Invalid(why));
     }
     if all.iter().any(|entry| entry.is_named(&name)) {

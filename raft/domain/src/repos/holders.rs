@@ -27,6 +27,11 @@ pub(super) fn add(
 ) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
     let name = tasks::project_name("name", &add.name)?;
+    // The name becomes a workspace's folder, beside the hidden ones of the node.
+    if name.starts_with('.') {
+        let rule = "must not start with a dot; choose another name";
+        return Err(Rejection::invalid("name", rule).into());
+    }
     texts::check_line("folder", &add.folder, CWD_BYTES_MAX)?;
     check_branch(&add.branch)?;
     if matches!(add.branch.split('/').next(), Some("task" | "rescued")) {

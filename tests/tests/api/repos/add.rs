@@ -173,7 +173,7 @@ async fn long_add_shows_progress_and_outlasts_the_call_timeout() {
 #[tokio::test(flavor = "multi_thread")]
 async fn add_refuses_names_that_a_workspace_cannot_have() {
     let desk = Machine::desk().await;
-    for name in [".", "..", ".shop.nexus"] {
+    for name in [".", "..", ".shop", ".shop.nexus"] {
         assert_refused(&desk.add(&["--name", name]).await, "is reserved");
     }
 }
