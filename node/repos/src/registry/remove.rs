@@ -157,7 +157,8 @@ fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Needed<'a>> {
                 add(base, None);
             }
         }
-        for stored in work.branch_tip().into_iter().chain(code.rescued.iter().map(|(_, it)| it)) {
+        let tip = work.branch_tip().filter(|tip| Some(*tip) != code.result.as_ref());
+        for stored in code.result.iter().chain(tip).chain(code.rescued.iter().map(|(_, it)| it)) {
             add(stored, None);
         }
     }

@@ -52,27 +52,29 @@ impl Plan {
         if scope.has_all_tasks {
             for task in repos::tasks_of(state, repo) {
                 let task = task?;
-                plan.add_task(task.id, code_in(task, repo), is_worker);
+                plan.add_task(task.id, Some(task), repo, is_worker);
             }
         } else {
             for &id in &scope.tasks {
-                let code = tasks::task(state, id)?.and_then(|task| code_in(task, repo));
-                plan.add_task(id, code, is_worker);
+                plan.add_task(id, tasks::task(state, id)?, repo, is_worker);
             }
         }
         Ok(Some(plan))
     }
 
-    fn add_task(&mut self, task: u64, code: Option<Code>, is_worker: bool) {
+    fn add_task(&mut self, id: u64, task: Option<Task>, repo: &str, is_worker: bool) {
+        let tip = task.as_ref().and_then(|task| task.work.as_ref()?.branch_tip().cloned());
+        let code = task.and_then(|task| code_in(task, repo));
+        let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
         let code = code.unwrap_or_default();
-        let refs = task_refs(&code, is_worker);
+        let refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
         if let Some((session, checkpoint)) = refs.session.as_ref().zip(code.checkpoint.as_ref()) {
             self.copies.insert(session.clone(), checkpoint.files.copies.clone());
         }
         for Stored { commit, copies } in commits_of(&code) {
             self.copies.entry(commit.clone()).or_default().extend(copies);
         }
-        self.refs.tasks.insert(task, refs);
+        self.refs.tasks.insert(id, refs);
     }
 
     /// Returns the machines that had any of these commits when their refs moved.
@@ -86,7 +88,7 @@ pub(super) fn code_in(task: Task, repo: &str) -> Option<Code> {
     task.work?.code.filter(|code| code.repo == repo)
 }
 
-/// Returns a task's refs. Only a worker's replica has the session.
+/// Returns a task's refs, without its branch. Only a worker's replica has the session.
 pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
     let commit = |stored: &Stored| stored.commit.clone();
     let checkpoint = code.checkpoint.as_ref();
@@ -95,6 +97,7 @@ pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
         checkpoint: checkpoint.map(|checkpoint| commit(&checkpoint.files)),
         session: checkpoint.filter(|_| is_worker).and_then(|checkpoint| checkpoint.session.clone()),
         result: code.result.as_ref().map(commit),
+        tip: None,
         rescued: code.rescued.iter().map(|(name, stored)| (name.clone(), commit(stored))).collect(),
     }
 }

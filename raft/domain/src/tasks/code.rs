@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::card::Card;
-use super::{Action, StepKind, Task, Work, leases, steps};
+use super::{Action, Stage, StepKind, Task, Work, leases, steps};
 use crate::command::repos::{Check, Checkpoint, Stored};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
@@ -73,6 +73,9 @@ pub struct Code {
     /// The number of mergers whose lease has ended since the task entered the queue.
     #[n(16)]
     pub merge_timeouts: u32,
+    /// True if the checkpoint's files have changed since the latest result.
+    #[n(17)]
+    pub is_checkpoint_newer: bool,
 }
 
 impl Code {
@@ -86,7 +89,7 @@ impl Code {
     /// Records a result and its base, which is an ancestor and so has the same copies.
     pub(super) fn set_result(&mut self, base: &str, result: &Stored) {
         self.base = Some(Stored { commit: base.into(), copies: result.copies.clone() });
-        self.result = Some(result.clone());
+        (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
         (self.must_merge_head, self.interruption) = (false, None);
     }
 
@@ -112,11 +115,14 @@ impl Work {
         self.code.as_ref().filter(|code| !code.is_offered).map(|code| code.repo.as_str())
     }
 
-    /// Returns the commit of the task's branch: its result, or else its checkpoint.
+    /// Returns the commit of the task's branch: its newest work, but from review on its result.
     #[must_use]
     pub fn branch_tip(&self) -> Option<&Stored> {
         let code = self.code.as_ref()?;
-        code.result.as_ref().or(code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files))
+        let checkpoint = code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files);
+        let is_submitted = matches!(self.stage, Stage::Review | Stage::Merging | Stage::Done);
+        let newer = checkpoint.filter(|_| code.is_checkpoint_newer && !is_submitted);
+        newer.or(code.result.as_ref()).or(checkpoint)
     }
 
     /// Makes the task one of an added repository, unless it already is.
@@ -256,9 +262,9 @@ pub(crate) fn push_result(
     }
     // The repository may have been added after the task was assigned.
     bind_by_project(context.state, &mut card.work)?;
-    // A branch that only shows a checkpoint has no result to lose.
-    let is_first = from.is_none() && of(&mut card)?.result.is_none();
-    if !is_first && from != card.work.branch_tip().map(|tip| tip.commit.as_str()) {
+    // A push need not continue a checkpoint, which is kept as a rescued branch.
+    let is_from_result = from == of(&mut card)?.result.as_ref().map(|it| it.commit.as_str());
+    if !is_from_result && from != card.work.branch_tip().map(|tip| tip.commit.as_str()) {
         return Err(card.conflict("its branch has moved, so fetch it and push again").into());
     }
     let code = of(&mut card)?;
@@ -300,4 +306,30 @@ pub(crate) fn keep_rescued(
     code.rescued.push((branch, commit));
     card.add_step(context, StepKind::Rescued, &text, None)?;
     card.save(context)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn branch_shows_a_newer_checkpoint_until_review() {
+        let stored = |commit: &str| Stored { commit: commit.into(), copies: Vec::new() };
+        let tip = |code: &Code, stage| {
+            let work = Work { stage, code: Some(code.clone()), ..Work::default() };
+            work.branch_tip().unwrap().commit.clone()
+        };
+        let checkpoint = Checkpoint { files: stored("files"), session: None, changed: Vec::new() };
+        let mut code = Code { checkpoint: Some(checkpoint), ..Code::default() };
+        assert_eq!(tip(&code, Stage::InProgress), "files");
+        code.set_result("base", &stored("first"));
+        assert_eq!(tip(&code, Stage::InProgress), "first");
+        code.is_checkpoint_newer = true;
+        assert_eq!(tip(&code, Stage::InProgress), "files");
+        for stage in [Stage::Review, Stage::Merging, Stage::Done] {
+            assert_eq!(tip(&code, stage), "first");
+        }
+        code.set_result("base", &stored("second"));
+        assert_eq!(tip(&code, Stage::InProgress), "second");
+    }
 }

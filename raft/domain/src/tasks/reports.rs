@@ -106,6 +106,8 @@ fn save_checkpoint(
     checkpoint.session.as_deref().map_or(Ok(()), |it| repos::check_commit("session", it))?;
     let code = code::of(card)?;
     code::check_stored(context.state, code, &checkpoint.files)?;
+    code.is_checkpoint_newer |=
+        code.checkpoint.as_ref().is_none_or(|old| old.files.commit != checkpoint.files.commit);
     (code.checkpoint, code.checkpoint_at) = (Some(checkpoint.clone()), Some(context.now.at));
     leases::renew(card, context.now.tick);
     Ok(())

@@ -3,7 +3,7 @@
 //! | Ref | Commit |
 //! | --- | --- |
 //! | `refs/heads/BRANCH`, and `HEAD` | the head of the target branch |
-//! | `refs/heads/task/N` | a task's result, or else its checkpoint |
+//! | `refs/heads/task/N` | a task's tip: its result or its checkpoint |
 //! | `refs/heads/rescued/…` | work that would otherwise have been lost |
 //! | `refs/nexus/tasks/N/…` | hidden: a task's base, checkpoint, session and result |
 
@@ -45,6 +45,8 @@ pub struct TaskRefs {
     pub session: Option<String>,
     /// The submitted commit.
     pub result: Option<String>,
+    /// The commit of its branch: the result or the checkpoint.
+    pub tip: Option<String>,
     /// The branches with rescued work, and their commits.
     pub rescued: Vec<(String, String)>,
 }
@@ -52,13 +54,13 @@ pub struct TaskRefs {
 impl LoggedRefs {
     fn task_refs(&self) -> Refs {
         let mut refs = Refs::new();
-        for (task, TaskRefs { base, checkpoint, session, result, rescued }) in &self.tasks {
+        for (task, TaskRefs { base, checkpoint, session, result, tip, rescued }) in &self.tasks {
             let named = [
                 (format!("{TASK_REFS}{task}/base"), base.as_ref()),
                 (format!("{TASK_REFS}{task}/checkpoint"), checkpoint.as_ref()),
                 (format!("{TASK_REFS}{task}/session"), session.as_ref()),
                 (format!("{TASK_REFS}{task}/result"), result.as_ref()),
-                (format!("{TASK_BRANCHES}{task}"), result.as_ref().or(checkpoint.as_ref())),
+                (format!("{TASK_BRANCHES}{task}"), tip.as_ref()),
             ];
             refs.extend(named.into_iter().filter_map(|(name, id)| Some((name, id?.clone()))));
             refs.extend(rescued.iter().map(|(name, id)| (format!("{BRANCHES}{name}"), id.clone())));

@@ -104,6 +104,7 @@ impl Fixture {
         let refs = |result: &str| TaskRefs {
             base: Some(self.first.clone()),
             result: Some(result.to_owned()),
+            tip: Some(result.to_owned()),
             ..TaskRefs::default()
         };
         LoggedRefs {
