@@ -93,6 +93,21 @@ async fn task_says_why_it_waits_and_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn edit_fixes_the_project_and_placement() {
+    let Shop { node, .. } = &Shop::new().await;
+    let created = add(node, json!({"project": "shpo", "agent": "codex", "model": "large"})).await;
+    let waiting = text(&created["task"]["board"]["waiting"]);
+    assert!(waiting.contains("Run `nexus task edit 1 --project shop`"), "{waiting}");
+
+    let edit =
+        json!({"action": "edit", "taskId": "1", "project": "shop", "model": "", "machine": "desk"});
+    let work = person_call(node, "board", edit).await["task"]["board"].take();
+    assert_eq!(work["project"], "shop");
+    assert_eq!(work["placement"], json!({"agent": "codex", "machine": "desk"}));
+    assert!(text(&work["waiting"]).starts_with("Machine desk starts no agents for shop"), "{work}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn placement_is_stored_and_needs_a_worker() {
     let Shop { node, .. } = &Shop::new().await;
     let placement = json!({"agent": "codex", "model": "vendor/large", "machine": "desk"});

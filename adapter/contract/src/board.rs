@@ -300,6 +300,26 @@ pub struct BoardInput {
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     #[schemars(transform = listed_as("Idle timeout."))]
     pub lease: Option<String>,
+    /// For edit: the repository or folder name, until work begins; "" clears it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub project: Option<String>,
+    /// For edit: the coding agent that a worker must start; "" clears it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub agent: Option<String>,
+    /// For edit: the model that this agent must use; "" clears it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub model: Option<String>,
+    /// For edit: the machine that must run it; "" clears it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub machine: Option<String>,
     /// For comment: the file that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]

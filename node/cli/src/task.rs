@@ -217,6 +217,18 @@ struct EditArgs {
     /// Replace all acceptance criteria (repeatable)
     #[arg(long, short, value_name = "TEXT", group = "change")]
     criterion: Vec<String>,
+    /// Set the project, until work begins; "" clears it
+    #[arg(long, value_name = "NAME", group = "change")]
+    project: Option<String>,
+    /// Set the agent, unless one runs; "" clears it
+    #[arg(long, group = "change")]
+    agent: Option<String>,
+    /// Set the model, likewise
+    #[arg(long, group = "change")]
+    model: Option<String>,
+    /// Set the machine, likewise
+    #[arg(long, value_name = "MACHINE", group = "change")]
+    on: Option<String>,
     /// Reassign it after this time without progress
     #[arg(long, value_name = "TIME", group = "change")]
     idle_timeout: Option<String>,
@@ -293,6 +305,10 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         title: edit.title,
         details: text_or_stdin(edit.text)?,
         criteria: Some(edit.criterion).filter(|criteria| !criteria.is_empty()),
+        project: edit.project,
+        agent: edit.agent,
+        model: edit.model,
+        machine: edit.on,
         lease: edit.idle_timeout,
         max_tokens: edit.max_tokens,
         ..BoardInput::default()

@@ -152,7 +152,8 @@ fn team() -> Vec<(&'static str, Value)> {
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],
         "diff": "-a\n+b", "output": "3 passed", "owner": "anna", "depends_on": ["6"], "at": "2h",
         "max_tokens": 5_000, "title": "Fix the lid", "details": "It\ncreaks.", "lease": "10m",
-        "criteria": ["it shuts"], "file": "lid.rs", "line": 12,
+        "criteria": ["it shuts"], "file": "lid.rs", "line": 12, "project": "app",
+        "agent": "codex", "model": "o4", "machine": "desk",
     });
     let decide = json!({
         "action": "open", "id": 3, "round": 2, "option": "tabs", "text": "what is there",

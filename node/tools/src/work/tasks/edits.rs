@@ -3,7 +3,7 @@
 use nexus_contract::board::{Action, BoardInput, BoardOutput};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::BoardCommand;
-use nexus_domain::command::board::{Comment, Edit};
+use nexus_domain::command::board::{Comment, Edit, Placement};
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskCommand};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Task};
@@ -48,6 +48,7 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
         let comment = Comment { text, file: input.file, line: input.line };
         return Ok(BoardCommand::Comment { task, epoch, comment });
     }
+    let placement = Placement { agent: input.agent, model: input.model, machine: input.machine };
     let edit = Edit {
         title: input.title,
         details: input.details,
@@ -55,7 +56,8 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         reason: text,
-        ..Edit::default()
+        project: input.project,
+        placement: Some(placement).filter(|placement| !placement.is_empty()),
     };
     Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
 }
@@ -70,8 +72,10 @@ fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
     if task.status.is_finished() {
         return refuse("is finished; a finished task cannot be edited");
     }
-    let has_other_fields =
-        input.criteria.is_some() || input.lease.is_some() || input.max_tokens.is_some();
+    let texts = [&input.lease, &input.project, &input.agent, &input.model, &input.machine];
+    let has_other_fields = texts.iter().any(|text| text.is_some())
+        || input.criteria.is_some()
+        || input.max_tokens.is_some();
     if has_other_fields || (input.title.is_none() && input.details.is_none()) {
         return refuse("has no acceptance criteria, so only its title and description can change");
     }

@@ -6,9 +6,6 @@ use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
 use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
 use nexus_node_format::{join_names, time};
 
-/// The fix for a task whose project or placement is wrong. Neither can be edited.
-const ADD_AGAIN: &str = "Cancel the task and add it again";
-
 /// Returns why a task waits, and what to do about it.
 pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
     let Some(waiting) = tasks::waiting_for(state, task)? else { return Ok(None) };
@@ -21,18 +18,19 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
             let open: Vec<_> = open.iter().map(u64::to_string).collect();
             format!("It waits for task {}, and then starts by itself.", open.join(", "))
         }
-        Waiting::UnknownProject { known } => unknown_project(state, &work.project, known)?,
+        Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
         Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
         Waiting::UnknownMachine { known } => {
             let name = placement.machine.unwrap_or_default();
-            format!("No machine is called {name}{} {ADD_AGAIN}.", alternatives(&name, &known))
+            let fix = edit_command(id, "on", &name, &known);
+            format!("No machine is called {name}{} Run {fix}.", alternatives(&name, &known))
         }
         Waiting::NoSuchAgent { known } => {
             let name = placement.agent.unwrap_or_default();
             format!(
-                "No worker for it has the agent {name}{} {ADD_AGAIN}, or install that agent on a \
-                 worker.",
-                alternatives(&name, &known)
+                "No worker for it has the agent {name}{} Run {}, or install that agent on a worker.",
+                alternatives(&name, &known),
+                edit_command(id, "agent", &name, &known)
             )
         }
         Waiting::Offline(nodes) => {
@@ -72,14 +70,36 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
     }))
 }
 
-fn unknown_project(state: &impl Read, name: &str, mut known: Vec<String>) -> Result<String, Fault> {
+fn unknown_project(
+    state: &impl Read,
+    id: u64,
+    work: &Work,
+    mut known: Vec<String>,
+) -> Result<String, Fault> {
+    let name = &work.project;
     let agents = conversations::peers(state, None, usize::MAX)?;
     let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
     known.extend(folders.map(str::to_owned));
     let suggestion = suggestion(name, &known).unwrap_or_else(|| ".".to_owned());
+    let fix = if work.epoch == 0 {
+        format!("Run {}", edit_command(id, "project", name, &known))
+    } else {
+        "Cancel the task and add it again".to_owned()
+    };
     Ok(format!(
-        "No machine has {name}{suggestion} {ADD_AGAIN}, or run `nexus repo add` in that repository."
+        "No machine has {name}{suggestion} {fix}, or run `nexus repo add` in that repository."
     ))
+}
+
+/// Returns the command that replaces an unknown name: with the closest known name, if one is close
+/// and needs no quotes in a shell.
+fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
+    let is_plain = |name: &str| {
+        !name.starts_with('-') && name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it))
+    };
+    let nearest = spelling::nearest(name, known.iter().map(String::as_str));
+    let value = nearest.filter(|name| is_plain(name)).unwrap_or("NAME");
+    format!("`nexus task edit {id} --{flag} {value}`")
 }
 
 fn no_worker(project: &str, machine: Option<&str>) -> String {
