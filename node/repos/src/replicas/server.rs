@@ -14,6 +14,7 @@ use super::channel::{BlockingChannel, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
 use super::protocol::{self, Request};
 use super::{Replicas, access};
 use crate::error::RepoError;
+use crate::log::read_confirmed;
 
 /// The time for which a request waits while the limit of transfers or diffs is reached.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,8 +75,9 @@ impl Replicas {
         let is_diff = matches!(request, Request::Diff { .. });
         let permit = permit(if is_diff { &self.diffs } else { &self.served }).await?;
         if self.check_access(from, &request).await.is_err() {
-            // The other node may have applied an entry that this one has not.
-            self.context.cluster.read(|_| Ok(())).await?;
+            // The other node may have applied an entry that this one has not. A refusal is final,
+            // so it must not rest on a stale read.
+            read_confirmed(&self.context.cluster, |_| Ok(())).await?;
             self.check_access(from, &request).await?;
         }
         let (replica, work, first_copy) = match request {
