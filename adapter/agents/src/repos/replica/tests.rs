@@ -224,6 +224,28 @@ fn fsck_accepts_old_mistakes_and_rejects_dangerous_trees() {
 }
 
 #[test]
+fn import_takes_no_objects_from_another_replica() {
+    let fixture = Fixture::new();
+    let secret = fixture.commit(&fixture.first, &[("secret.txt", b"two\n")]);
+    isolated(fixture.root.path()).run(&["init", "-q", "workspace"]).unwrap();
+    let (workspace, other) = (fixture.root.path().join("workspace"), fixture.second_replica());
+    let own = commit_in(&workspace, None, &[("own.txt", b"three\n")]);
+    let (objects, borrowed) = (workspace.join(".git/objects"), fixture.replica.objects());
+    fs::write(objects.join("info/alternates"), borrowed.to_str().unwrap()).unwrap();
+
+    let error = other.import(&workspace, &secret).unwrap_err();
+    assert!(error.to_string().contains("another nexus repository"), "{error}");
+    assert!(other.import_own(&workspace, &secret).is_err());
+    other.import_own(&workspace, &own).unwrap();
+
+    fs::remove_dir(objects.join("pack")).unwrap();
+    symlink(borrowed.join("pack"), objects.join("pack")).unwrap();
+    let error = other.import_own(&workspace, &secret).unwrap_err();
+    assert!(error.to_string().contains("contains links"), "{error}");
+    assert!(!other.has(&secret).unwrap());
+}
+
+#[test]
 fn import_names_the_fix_for_a_shallow_clone() {
     let fixture = Fixture::new();
     let tip = fixture.commit(&fixture.first, &[("b.txt", b"two\n")]);

@@ -116,7 +116,7 @@ impl Workspace {
             if !included.is_empty() && !git.paths(&touched)?.is_disjoint(&included) {
                 return Ok(false);
             }
-            self.replica.import(self.folder(), commit).map(|()| true)
+            self.replica.import_own(self.folder(), commit).map(|()| true)
         };
         match import() {
             Err(error) if !error.is_transient() => {
