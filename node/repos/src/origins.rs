@@ -24,7 +24,7 @@ use crate::checks::{Checks, Commands, Trial};
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, propose, repository, target};
 use crate::replicas::Replicas;
-use crate::text::{clipped, short};
+use crate::text::{clipped, git_command, short};
 
 /// The time for which a new workspace waits for origin.
 const WORKSPACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -165,10 +165,11 @@ impl Origins {
             Relation::Diverged => self.merge(repo, tip, failed_merge).await,
             Relation::Rewritten => Ok(Some(format!(
                 "the history of origin/{branch} was rewritten (it is at {}), and nexus never \
-                 forces a branch. To keep both histories, run `git pull nexus {branch}`, merge \
-                 origin/{branch}, and push to nexus and to origin. To keep only origin's, run \
-                 `nexus repo remove` on every machine, and add the repository again",
-                short(tip)
+                 forces a branch. To keep both histories, run {}, merge origin/{branch}, and push \
+                 to nexus and to origin. To keep only origin's, run `nexus repo remove` on every \
+                 machine, and add the repository again",
+                short(tip),
+                git_command("pull", &branch)
             ))),
         }
     }
@@ -204,10 +205,11 @@ impl Origins {
             Trial::Failed(check) => format!("`{}` fails on the result", check.command),
         };
         let problem = format!(
-            "cannot merge origin/{branch} (at {}), because {cause}: in a clone, run `git pull \
-             nexus {branch}`, merge origin/{branch}, fix the result, and run `git push nexus \
-             {branch}`",
-            short(tip)
+            "cannot merge origin/{branch} (at {}), because {cause}: in a clone, run {}, merge \
+             origin/{branch}, fix the result, and run {}",
+            short(tip),
+            git_command("pull", branch),
+            git_command("push", branch)
         );
         *failed_merge = Some(FailedMerge { inputs, problem: problem.clone() });
         Ok(Some(problem))

@@ -212,8 +212,3 @@ fn check_person(by: &str) -> Result<(), ApiError> {
     }
     Err(ApiError::of_field(ErrorCode::InvalidArguments, "by", "must be a person: use person:NAME"))
 }
-
-/// Returns a command such as `git push nexus main`, with the branch quoted for a shell.
-fn git_command(verb: &str, branch: &str) -> String {
-    format!("`git {verb} nexus {}`", nexus_vendors::install::quoted(branch))
-}

@@ -1,4 +1,4 @@
-//! Shortens texts and commit ids for messages and for the log.
+//! Formats texts, commit ids and git commands for messages and for the log.
 
 /// The number of digits of a commit id in a message.
 const SHORT_DIGITS: usize = 7;
@@ -19,9 +19,20 @@ pub(crate) fn short(commit: &str) -> &str {
     commit.get(..SHORT_DIGITS).unwrap_or(commit)
 }
 
+/// Returns a command such as `git push nexus main`, with the branch quoted for a shell.
+pub(crate) fn git_command(verb: &str, branch: &str) -> String {
+    format!("`git {verb} nexus {}`", nexus_vendors::install::quoted(branch))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn git_command_quotes_an_odd_branch() {
+        assert_eq!(git_command("pull", "release/1.2"), "`git pull nexus release/1.2`");
+        assert_eq!(git_command("pull", "a;b"), "`git pull nexus 'a;b'`");
+    }
 
     #[test]
     fn long_text_keeps_its_start_and_end() {

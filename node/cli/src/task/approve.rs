@@ -7,6 +7,7 @@ use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::tasks::{SHORT_COMMIT_CHARS, short_commit, step_text};
 use nexus_node_format::time::local_times;
+use nexus_vendors::install::quoted;
 
 use super::{TaskRef, show};
 use crate::out::Out;
@@ -121,7 +122,7 @@ fn approved(done: &BoardOutput, out: &mut Out) {
     let hint = match code {
         _ if task.stage() == Stage::Merging => format!("`nexus task show {id}` shows its progress"),
         Code { landed: Some(_), target: Some(target), .. } => {
-            format!("to get it, run `git pull nexus {target}`")
+            format!("to get it, run `git pull nexus {}`", quoted(target))
         }
         _ if code.pull_request.is_some() || !code.has_changes() => return,
         Code { branch: Some(branch), .. } => format!("to get it, run `git fetch nexus {branch}`"),

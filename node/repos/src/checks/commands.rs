@@ -7,6 +7,8 @@ use nexus_agents::repos::{ProjectFile, Replica};
 use nexus_domain::command::repos::{Check, RepoSettings};
 use nexus_domain::repos::Target;
 
+use crate::text::git_command;
+
 /// The default timeout of each command.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The maximum size of the project file.
@@ -37,7 +39,10 @@ impl Commands {
     ) -> Result<Result<Self, String>, GitError> {
         let (file, branch) = (read_file(replica, &target.head.commit)?, &target.branch);
         Ok(Self::resolve(&target.settings, file).map_err(|why| {
-            format!("{why}; fix the file on branch {branch}, and run `git push nexus {branch}`")
+            format!(
+                "{why}; fix the file on branch {branch}, and run {}",
+                git_command("push", branch)
+            )
         }))
     }
 

@@ -17,9 +17,10 @@ use nexus_node_core::{errors, names};
 use nexus_raft::ProposeError;
 
 use super::choices::{self, AgentCheck};
-use super::{COMMAND, Entry, Registry, check_person, git_command};
+use super::{COMMAND, Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
 use crate::log::repository;
+use crate::text::git_command;
 
 /// The repository that a clone belongs to.
 #[derive(Debug)]

@@ -7,10 +7,10 @@ use nexus_contract::repos::PushRequest;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::tasks;
 
-use super::{Entry, Registry, git_command};
+use super::{Entry, Registry};
 use crate::error::{RepoError, blocking};
 use crate::log::propose;
-use crate::text::short;
+use crate::text::{git_command, short};
 
 /// A branch that can be pushed.
 #[derive(Debug, PartialEq, Eq)]
