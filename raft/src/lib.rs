@@ -53,7 +53,9 @@ pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, St
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
-pub use recovery::backup::{Backup, BackupError, OpenBackup, open_backup, remove_attachments};
+pub use recovery::backup::{
+    Backup, BackupError, OpenBackup, attachment_names, open_backup, remove_attachments,
+};
 pub use recovery::rebuild::{
     ATTACHMENTS_FOLDER, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered,
     Unconfirmed, install_rebuilt, recover, restore, summarize_folder,

@@ -3,6 +3,7 @@
 //! Replication already protects against a lost machine. These protect against mistakes that
 //! replicate, such as deleting or overwriting something.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use nexus_node_config::folder::{BACKUPS, backup_name};
 use nexus_node_core::Context;
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::{attach_repositories, replica_bytes};
-use nexus_raft::{Backup, Fresh, remove_attachments};
+use nexus_raft::{Backup, Fresh, attachment_names, remove_attachments};
 use tokio_util::sync::CancellationToken;
 
 /// The interval between backups.
@@ -77,7 +78,7 @@ impl DailyBackups {
         let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
         let write = move || {
             save(&backup, &path)?;
-            prune(&folder, keep)
+            prune(&folder, keep, |path| attachment_names(path).unwrap_or_default())
         };
         self.context.jobs.blocking("daily backup", write).await??;
         tracing::info!(applied, "daily backup written");
@@ -160,18 +161,27 @@ fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
 }
 
 /// Deletes the oldest backups that exceed the count or the size limit. Over that limit, older
-/// backups lose their repositories first, since the newest backup has the same history.
-fn prune(folder: &Path, keep: u32) -> anyhow::Result<()> {
+/// backups lose their repositories first, since a newer backup has the same history. The size limit
+/// does not apply to a backup with a repository that all newer ones lack.
+fn prune(
+    folder: &Path,
+    keep: u32,
+    repositories_in: impl Fn(&Path) -> Vec<String>,
+) -> anyhow::Result<()> {
     let saved = list(folder)?;
     let older = saved.iter().rev().skip(1).map(|saved| saved.bytes);
     let is_over_limit = older.fold(0, u64::saturating_add) > OLDER_BYTES_MAX;
     let (mut count, mut older_bytes) = (0, 0_u64);
+    let mut in_newer = BTreeSet::new();
     for BackupFile { bytes, path, .. } in saved.into_iter().rev() {
-        if count > 0 {
+        let repositories = repositories_in(&path);
+        let is_limited = count > 0 && repositories.iter().all(|id| in_newer.contains(id));
+        in_newer.extend(repositories);
+        if is_limited {
             let left = is_over_limit.then(|| remove_attachments(&path).ok()).flatten();
             older_bytes = older_bytes.saturating_add(left.unwrap_or(bytes));
         }
-        if count >= keep || older_bytes > OLDER_BYTES_MAX {
+        if count >= keep || (is_limited && older_bytes > OLDER_BYTES_MAX) {
             fs::remove_file(path)?;
         }
         count = count.saturating_add(1);
@@ -202,6 +212,19 @@ mod tests {
     }
 
     #[test]
+    fn size_limit_spares_the_last_backup_of_a_repository() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |number: u64| folder.path().join(backup_name(number * 1000, Some(number)));
+        for number in 1..=3 {
+            File::create(path(number)).unwrap().set_len(OLDER_BYTES_MAX + 1).unwrap();
+        }
+        let repositories =
+            |file: &Path| if file == path(3) { Vec::new() } else { vec!["shop".to_owned()] };
+        prune(folder.path(), 7, repositories).unwrap();
+        assert_eq!([1, 2, 3].map(|number| path(number).exists()), [false, true, true]);
+    }
+
+    #[test]
     fn prune_keeps_the_newest_backups() {
         let folder = tempfile::tempdir().unwrap();
         let day = 24 * 60 * 60 * 1000;
@@ -209,7 +232,7 @@ mod tests {
             File::create(folder.path().join(backup_name(number * day, Some(number)))).unwrap();
         }
         fs::write(folder.path().join("mine.tar"), "").unwrap();
-        prune(folder.path(), 3).unwrap();
+        prune(folder.path(), 3, |_| Vec::new()).unwrap();
         let saved = list(folder.path()).unwrap();
         assert_eq!(saved.iter().map(|saved| saved.applied).collect::<Vec<_>>(), [3, 4, 5]);
         assert!(folder.path().join("mine.tar").exists(), "other files are kept");
@@ -217,7 +240,7 @@ mod tests {
         assert!(saved[2].is_old(6 * day));
         let big = File::create(&saved[1].path).unwrap();
         big.set_len(OLDER_BYTES_MAX + 1).unwrap();
-        prune(folder.path(), 3).unwrap();
+        prune(folder.path(), 3, |_| Vec::new()).unwrap();
         assert_eq!(list(folder.path()).unwrap().len(), 1, "older backups exceed the size limit");
         assert_eq!(list(&folder.path().join("none")).unwrap(), []);
     }

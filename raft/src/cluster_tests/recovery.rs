@@ -14,7 +14,8 @@ use tempfile::TempDir;
 use super::{Node, TIMEOUT, config, wait_for};
 use crate::{
     ATTACHMENTS_FOLDER, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start,
-    inspect, recover, remove_attachments, restore, summarize_folder, wait_until_closed,
+    attachment_names, inspect, recover, remove_attachments, restore, summarize_folder,
+    wait_until_closed,
 };
 
 fn destination(folder: &Path) -> RebuildTarget {
@@ -151,7 +152,9 @@ async fn attachments_are_verified_and_can_be_removed() {
     fs::write(&file, whole).unwrap();
     restored(&file, &with).await.unwrap();
     assert_eq!(fs::read(with.path().join(ATTACHMENTS_FOLDER).join("shop")).unwrap(), [7; 10_000]);
+    assert_eq!(attachment_names(&file).unwrap(), ["shop"]);
     assert_eq!(remove_attachments(&file).unwrap(), plain_bytes);
+    assert!(attachment_names(&file).unwrap().is_empty());
     assert_eq!(fs::metadata(&file).unwrap().len(), plain_bytes);
     restored(&file, &without).await.unwrap();
     assert!(!without.path().join(ATTACHMENTS_FOLDER).exists());

@@ -179,6 +179,23 @@ fn state_bytes(manifest_bytes: u64, manifest: &Manifest) -> u64 {
     files.fold(entry_bytes(manifest_bytes), u64::saturating_add)
 }
 
+/// Returns the names of a backup file's attachments, without checking their contents.
+///
+/// # Errors
+/// Fails if the file is not a backup, or cannot be read.
+pub fn attachment_names(path: &Path) -> Result<Vec<String>, BackupError> {
+    let unusable = |source| BackupError::Io { path: path.into(), source };
+    let mut archive = Archive::new(File::open(path).map_err(unusable)?);
+    let entries = archive.entries_with_seek().map_err(unusable)?;
+    let mut unpacking = Unpacking { path, entries, read: 0, total: 0, progress: &|_, _| {} };
+    for file in unpacking.manifest()?.files {
+        if !matches!(unpacking.entries.next(), Some(Ok(_))) {
+            return Err(unpacking.cut_short(&file.name));
+        }
+    }
+    Ok(unpacking.attachment_list()?.into_iter().map(|file| file.name).collect())
+}
+
 /// Cuts the attachments off a backup file, and returns its new size. The rest stays a valid backup.
 ///
 /// # Errors
