@@ -58,6 +58,29 @@ pub fn repository(folder: &Path) -> Result<Option<PathBuf>, GitError> {
     Ok(has(&checkout.git, "HEAD")?.then_some(checkout.root))
 }
 
+/// Returns whether a repository's files need git-crypt, which finds no key in a linked worktree.
+/// A locked repository does not: its files stay encrypted.
+///
+/// # Errors
+/// If git cannot be run, or refuses the repository.
+pub fn needs_git_crypt(repository: &Path) -> Result<bool, GitError> {
+    let Some(Checkout { root, config, git, .. }) = Checkout::find(repository)? else {
+        return Ok(false);
+    };
+    // The owner's own command in the global config may know where the key is.
+    let custom = config.custom_filters();
+    let mut failing = config.filters();
+    failing.retain(|name| {
+        name.starts_with("git-crypt")
+            && (!custom.contains(name) || git.blocked_filters().contains(name))
+    });
+    if failing.is_empty() {
+        return Ok(false);
+    }
+    let filtered = git.filters_of(git.index()?.keys())?;
+    Ok(filtered.iter().any(|(path, name)| failing.contains(name) && root.join(path).exists()))
+}
+
 impl Worktree {
     /// Creates the worktree from the repository's HEAD, and applies the results of earlier tasks.
     /// An existing worktree is reused as it is. Returns the names of the results that could not be
@@ -349,6 +372,21 @@ mod tests {
         fn git(&self) -> Git {
             Git::unconfined(&self.folder)
         }
+    }
+
+    #[test]
+    fn git_crypt_is_needed_only_for_unlocked_files() {
+        let root = tempfile::tempdir().unwrap();
+        let (shop, git) = (root.path(), Git::unconfined(root.path()));
+        git.run(&["init"]).unwrap();
+        fs::write(shop.join(".gitattributes"), "*.key filter=git-crypt\n").unwrap();
+        fs::write(shop.join("api.key"), "secret").unwrap();
+        git.run(&["add", "--all"]).unwrap();
+        assert!(!needs_git_crypt(shop).unwrap(), "the repository is locked");
+        git.run(&["config", "filter.git-crypt.smudge", "git-crypt smudge"]).unwrap();
+        assert!(needs_git_crypt(shop).unwrap());
+        fs::write(shop.join(".gitattributes"), "*.pem filter=git-crypt\n").unwrap();
+        assert!(!needs_git_crypt(shop).unwrap(), "no file is encrypted");
     }
 
     #[test]

@@ -181,6 +181,7 @@ impl WorkerSettings {
         };
         if most > 0 {
             self.check_usable(&agent, free)?;
+            self.check_not_encrypted(&root).await?;
         }
         let offer = command::Offer {
             project: names::composed(&root.file_name().unwrap_or_default().to_string_lossy()),
@@ -194,6 +195,21 @@ impl WorkerSettings {
             self.check_replaces_nothing(&offer)?;
         }
         Ok(offer)
+    }
+
+    /// Refuses a repository in which git-crypt would make every task fail.
+    async fn check_not_encrypted(&self, root: &Path) -> Result<(), ApiError> {
+        let folder = root.to_owned();
+        let check = move || nexus_agents::worktrees::needs_git_crypt(&folder);
+        if !blocking(&self.context.jobs, check).await.map_err(ApiError::invalid)? {
+            return Ok(());
+        }
+        let text = format!(
+            "{} uses git-crypt, which finds no key in a task's worktree: use `nexus repo add` \
+             instead, or offer a locked clone",
+            root.display()
+        );
+        Err(ApiError::invalid(text).with_field("folder"))
     }
 
     fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
