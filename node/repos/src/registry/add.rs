@@ -19,7 +19,7 @@ use nexus_raft::ProposeError;
 use super::choices::{self, AgentCheck};
 use super::{COMMAND, Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
-use crate::log::repository;
+use crate::log::{propose, repository};
 use crate::text::git_command;
 
 /// The repository that a clone belongs to.
@@ -65,6 +65,7 @@ impl Registry {
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
         let current = target.map_or_else(RepoSettings::default, |target| target.settings);
+        let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
         let add = AddRepo {
             repo: identity.id.clone(),
             name: identity.name,
@@ -78,6 +79,10 @@ impl Registry {
             skips_approvals: agents.skips_approvals,
         };
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
+        if let Some(pause) = pause {
+            // The owner may have raised the limit. If this fails, the pause still ends on time.
+            propose(cluster, RepoCommand::Unpause { agent: pause.agent.clone() }).await.ok();
+        }
 
         let entry = self.connect(&identity.id, &clone, remote).await.map_err(|error| {
             error.wrap(format!(
