@@ -28,7 +28,8 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
         Waiting::NoSuchAgent { known } => {
             let name = placement.agent.unwrap_or_default();
             format!(
-                "No worker for it has the agent {name}{} Run {}, or install that agent on a worker.",
+                "No worker for it has the agent {name}{} Run {}, or install that agent on a \
+                 worker.",
                 alternatives(&name, &known),
                 edit_command(id, "agent", &name, &known)
             )
