@@ -539,9 +539,13 @@ pub async fn wait_upgraded(node: &Node) {
     let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
     wait::until("the newest state version", TIMEOUT, async || {
         let asked = serde_json::json!({"action": "cluster.upgrade"});
-        let found = node.http().call_as(&Caller::Anonymous, "list_events", asked, None).await;
-        let found = found.unwrap_or_default();
-        found.to_string().contains(&format!(" to {version}")).then_some(()).ok_or(found)
+        let found = if node.http.is_reachable {
+            let found = node.http.call_as(&Caller::Anonymous, "list_events", asked, None).await;
+            found.unwrap_or_default().to_string()
+        } else {
+            node.nexus(&["call", "list_events", &asked.to_string()]).await.stdout
+        };
+        found.contains(&format!(" to {version}")).then_some(()).ok_or(found)
     })
     .await;
 }

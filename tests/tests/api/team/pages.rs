@@ -36,8 +36,8 @@ async fn events_of_a_new_cluster_have_no_upgrades_or_internals() {
     let session = sign_in(&node).await;
     let page = session.get("/events").await.1;
     assert!(page.contains("Cluster created") && page.contains("Joined a meeting"), "{page}");
-    for hidden in ["state version", "voters", "async"] {
+    for hidden in ["from version", "voters", "async"] {
         assert!(!page.contains(hidden), "{hidden}: {page}");
     }
-    assert_has(&session.get("/events?action=cluster.upgrade").await.1, "state version 1 to 2");
+    assert_has(&session.get("/events?action=cluster.upgrade").await.1, "from version 1 to 2");
 }

@@ -22,11 +22,17 @@ use crate::agents::{clients, wait_for_status};
 fn started(of: Program, folder: &Path) -> Value {
     let dies = json!({"touch": folder.join("begun"), "wait_file": folder.join("killed")});
     json!([
-        step(of.shell("echo cart >> cart.txt"), json!({"after": "Task 1: .*Attempt 1.*has a cart"})),
+        step(
+            of.shell("echo cart >> cart.txt"),
+            json!({"after": "Task 1: .*Attempt 1.*has a cart"})
+        ),
         step(json!({"text": "there is a cart"}), dies),
         step(of.shell("echo wheels >> cart.txt"), json!({"after": "Attempt 2.*has no wheels"})),
         {"text": "it has wheels", "wait_file": folder.join("returned")},
-        step(of.shell("cat cart.txt till.txt >> shop.txt"), json!({"after": "Task 3: .*Attempt 1"})),
+        step(
+            of.shell("cat cart.txt till.txt >> shop.txt"),
+            json!({"after": "Task 3: .*Attempt 1"})
+        ),
         {"text": "the shop is open"},
     ])
 }
