@@ -91,11 +91,7 @@ const GUESSES: [(&[&str], &str); 13] = [
     (&["machines", "nodes"], "did you mean `nexus status`?"),
     (&["vote", "votes"], "did you mean `nexus decide`?"),
     (&["task delete"], "did you mean `nexus task cancel ID`?"),
-    (
-        &["task edit", "task update", "task rename"],
-        "a task's title, description and criteria cannot be changed: cancel it with `nexus task \
-         cancel ID`, and add a new one",
-    ),
+    (&["task update", "task rename"], "did you mean `nexus task edit ID`?"),
     (
         &["doc edit"],
         "save the text with `nexus doc show ID > FILE`, edit it, and run `nexus doc write`",
