@@ -119,6 +119,20 @@ async fn placement_is_stored_and_needs_a_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn task_with_an_unknown_agent_or_machine_waits() {
+    let node = Node::bootstrap("desk").await;
+    for field in ["agent", "machine"] {
+        for name in ["99", "..", "a#b"] {
+            let created = add(&node, json!({field: name})).await;
+            assert_eq!(created["task"]["board"]["placement"], json!({field: name}));
+            let message = text(&created["message"]);
+            assert!(message.contains(" is not assigned yet. "), "{message}");
+            assert!(message.ends_with(&text(&created["task"]["board"]["waiting"])), "{message}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn dependency_that_is_already_done_is_pointed_out() {
     let node = Node::bootstrap("desk").await;
     add(&node, json!({})).await;

@@ -17,6 +17,9 @@ const NEW_IDS: [(&str, &str); 5] = [
     ("rename_project", "newId"),
     ("sync_global_doc", "docId"),
 ];
+/// Names that are stored without a lookup, because the agent or machine may be added later. No
+/// well-formed one is refused: `task_with_an_unknown_agent_or_machine_waits` covers them.
+const STORED_NAMES: [(&str, &str); 2] = [("create_task", "agent"), ("create_task", "machine")];
 /// Ids of objects with states, some of which reject writes.
 const STATEFUL_IDS: [&str; 2] = ["meetingId", "taskId"];
 /// Tools that write, and are allowed in any state.
@@ -66,11 +69,13 @@ fn missing_at(table: &Table, place: &Place) -> Vec<String> {
         kinds.push(("above", has(&|value, _| value.as_f64().is_some_and(|is| is > most))));
     }
     if place.is_id() {
-        kinds.extend(
-            FORBIDDEN_IN_IDS.map(|letters| (letters, has_text(&|text| text.contains(letters)))),
-        );
-        kinds.push(("the folder above", has_text(&|text| text == "..")));
-        if !NEW_IDS.contains(&(tool, path.as_str())) {
+        let is_stored = STORED_NAMES.contains(&(tool, path.as_str()));
+        let refused = FORBIDDEN_IN_IDS.into_iter().filter(|letters| !is_stored || *letters != "#");
+        kinds.extend(refused.map(|letters| (letters, has_text(&|text| text.contains(letters)))));
+        if !is_stored {
+            kinds.push(("the folder above", has_text(&|text| text == "..")));
+        }
+        if !is_stored && !NEW_IDS.contains(&(tool, path.as_str())) {
             kinds.push(("unknown", has(&|_, row| row.code == ErrorCode::NotFound)));
         }
         let changes = !table.spec.hints.read_only && !IN_ANY_STATE.contains(&tool);

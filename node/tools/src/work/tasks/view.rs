@@ -71,6 +71,7 @@ pub fn describe(task: &Task) -> String {
         Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
         Stage::Ready => match owner {
             Some(owner) => format!("is ready for {owner}"),
+            None if work.waiting.is_some() => "is not assigned yet".to_owned(),
             None if task.board.is_some() => "is ready".to_owned(),
             None => "is ready to be claimed".to_owned(),
         },
