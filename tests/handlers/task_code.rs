@@ -171,6 +171,7 @@ async fn model_is_told_when_the_diff_does_not_fit_its_result() {
     let shown = node.http().post("/api/tools/call", &body).await.unwrap()["result"].take();
     assert!(text(&shown["message"]).contains("run `nexus task show 1 --diff`"), "{shown}");
     assert_eq!(shown["evidence"]["diff_incomplete"], true);
+    assert!(text(&shown["message"]).contains("The diff here is incomplete."), "{shown}");
     assert_eq!(shown["next"], Value::Null, "everything else fits");
     assert_eq!(shown["task"]["board"]["criteria"], json!(["it sums"]));
 }

@@ -10,6 +10,8 @@ use crate::time::local_text;
 
 /// The length of an abbreviated commit id.
 pub const SHORT_COMMIT_CHARS: usize = 7;
+/// The sentence in a task's message that only suits a reader who is shown the diff.
+pub const INCOMPLETE_DIFF_NOTE: &str = " The diff here is incomplete.";
 /// The maximum number of files that an overlap names.
 const OVERLAP_FILES_MAX: usize = 5;
 

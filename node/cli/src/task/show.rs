@@ -4,7 +4,7 @@ use nexus_contract::board::{Action, BoardOutput, Code, Stage, Work};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
-    check_text, overlap_files, owner_text, placement_text, step_text, summary_heading,
+    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_text, summary_heading,
     unchecked_warning,
 };
 use nexus_node_format::time::{local_text, local_times};
@@ -41,9 +41,10 @@ pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
     }
 }
 
-/// Returns a tool's message without the epoch, which only agents need.
+/// Returns a tool's message without the parts that only agents need: the epoch, and the note on an
+/// incomplete diff, which the command line does not print.
 pub(super) fn summary(message: &str, task: Option<&Task>) -> String {
-    let message = local_times(message);
+    let message = local_times(&message.replace(INCOMPLETE_DIFF_NOTE, ""));
     let Some(work) = task.and_then(|task| task.board.as_ref()) else { return message };
     message.replacen(&format!(", epoch {}", work.epoch), "", 1)
 }
@@ -168,4 +169,15 @@ fn check_lines(work: &Work) -> String {
         lines.extend(check.output.lines().skip(skipped).map(|line| format!("  {line}")));
     }
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn summary_does_not_mention_a_diff_that_is_not_shown() {
+        let message = format!("Task 6 is done.{INCOMPLETE_DIFF_NOTE} To see all changes, run it.");
+        assert_eq!(summary(&message, None), "Task 6 is done. To see all changes, run it.");
+    }
 }

@@ -10,6 +10,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::tasks;
 use nexus_node_coding::Agents;
 use nexus_node_core::Context;
+use nexus_node_format::tasks::INCOMPLETE_DIFF_NOTE;
 
 use super::{parse_task_id, task_not_found};
 
@@ -74,7 +75,7 @@ pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize
         work.code.as_ref().filter(|code| code.has_changes()).and_then(|it| it.branch.as_ref());
     let fetch = branch.map(|branch| format!(", or `git fetch nexus {branch}` in a clone"));
     let note = format!(
-        " The diff here is incomplete: to review all changes, run `nexus task show {} --diff`{}.",
+        " To see all changes, run `nexus task show {} --diff`{}.",
         task.id,
         fetch.unwrap_or_default()
     );
@@ -90,7 +91,11 @@ pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize
         is_incomplete = true;
     }
     if is_incomplete {
-        details.evidence.get_or_insert_default().diff_incomplete = true;
+        let evidence = details.evidence.get_or_insert_default();
+        evidence.diff_incomplete = true;
+        if !evidence.diff.is_empty() {
+            details.message.push_str(INCOMPLETE_DIFF_NOTE);
+        }
         details.message.push_str(&note);
     }
 }
