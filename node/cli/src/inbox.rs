@@ -116,6 +116,8 @@ fn show_task(task: &Task, out: &mut Out) {
         format!(", then nexus task claim {id}")
     } else if stage == Stage::PendingApproval {
         format!(", then nexus task confirm {id}")
+    } else if stage == Stage::Escalated {
+        format!(", then nexus task reassign {id} to retry, or nexus task cancel {id}")
     } else {
         String::new()
     };

@@ -103,13 +103,16 @@ enum Verb {
     /// Request changes to a submitted task
     #[command(alias = "return")]
     RequestChanges(TaskRef),
-    /// Reassign a task
+    /// Reassign or retry a task
     #[command(alias = "assign")]
     Reassign {
         /// The task's id
         id: String,
-        /// The new owner [default: none, so that anyone can claim it]
+        /// The new owner [default: assign it automatically again, such as to a new agent]
         owner: Option<String>,
+        /// Give the next owner these instructions
+        #[arg(long, value_name = "TEXT")]
+        comment: Option<String>,
         /// Set a new token budget
         #[arg(long, value_name = "N")]
         max_tokens: Option<u64>,
@@ -285,7 +288,12 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             diff: text_or_stdin(diff)?,
             ..with_comment(Action::HandIn, task)
         },
-        Verb::Reassign { id, owner, max_tokens } => {
+        Verb::Reassign { id, owner, comment, max_tokens } => {
+            if comment.is_some() {
+                // First, because the assignment's brief quotes the comments.
+                let input = BoardInput { text: comment, ..of(Action::Comment, id.clone()) };
+                caller.person.call::<Board>(&caller.local, &input).await?;
+            }
             BoardInput { owner, max_tokens, ..of(Action::Assign, id) }
         }
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },

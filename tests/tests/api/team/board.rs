@@ -90,6 +90,19 @@ async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let late = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_has(&one.try_call("board", late).await.unwrap_err(), "it is assigned to two");
     assert_has(&anna(&node, &["inbox"]).await, "needs a person");
+
+    let retry = "run `nexus task reassign 1`";
+    assert_has(&anna(&node, &["task", "show", "1"]).await, retry);
+    assert_has(&node.nexus(&["task", "request-changes", "1", "oil it"]).await.stderr, retry);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn comment_of_a_reassignment_reaches_the_next_owner() {
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    anna(&node, &["task", "add", "Fix it", "-c", "it shuts"]).await;
+    anna(&node, &["task", "reassign", "1", "one", "--comment", "keep both"]).await;
+    assert_has(&one.messages().await.concat(), "keep both");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -48,6 +48,7 @@ async fn failed_check_goes_back_three_times_and_then_to_a_person() {
     assert_eq!((task.steps("check failed").len(), task.steps("handed in").len()), (4, 0));
     let check = &task.code()["check"];
     assert_eq!((&check["passed"], &check["exit_code"]), (&json!(false), &json!(3)));
+    assert_has(&team.available().nexus(&["task", "show", &id]).await, ". Last failure: `echo");
     assert_has(&team.available().nexus(&["task", "show", &id]).await, "version 4 is broken");
     assert_eq!(head(&team).await, start);
 }

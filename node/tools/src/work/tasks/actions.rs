@@ -5,7 +5,7 @@
 //! concurrent actions either way.
 
 use nexus_contract::tasks::ASSIGNEE;
-use nexus_contract::{ApiError, ErrorCode, Violation};
+use nexus_contract::{ApiError, ErrorCode, Hint, Violation};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move};
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
@@ -15,7 +15,7 @@ use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context};
 use nexus_node_format::names::shown_name;
 
-use super::{LISTING, checked_metadata, from_metadata};
+use super::{LISTING, checked_metadata, from_metadata, waiting};
 
 /// An action that a caller requests.
 pub(super) struct Request {
@@ -69,6 +69,18 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
     let by = shown_name(by, by_name);
     let text = format!("task {task} {}, last changed by {by}; {advice}", stage.words());
     ApiError::new(ErrorCode::Conflict, text)
+}
+
+/// Adds the way to retry to the refusal of a change request for an escalated task.
+pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiError) -> ApiError {
+    if request.what != Move::Return || error.code != ErrorCode::Conflict {
+        return error;
+    }
+    let known = context.cluster.read_local(|view| tasks::task(view, request.task));
+    if known.ok().flatten().is_none_or(|task| task.stage() != Stage::Escalated) {
+        return error;
+    }
+    error.with_hint(Hint::text(format!("to retry, {}", waiting::retry(&request.task.to_string()))))
 }
 
 /// Returns whether a request has a comment that its task cannot store.

@@ -108,7 +108,9 @@ pub(crate) async fn board(
         return show(context, call, task).await;
     };
     let committed = context.propose(call, command).await;
-    let committed = committed.map_err(|failed| actions::explain_error(&request, failed))?;
+    let committed = committed.map_err(|failed| {
+        actions::with_retry_hint(context, &request, actions::explain_error(&request, failed))
+    })?;
     if matches!(request.what, Move::Submit(_))
         && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
     {

@@ -15,6 +15,8 @@ use crate::messaging::gates::{QUOTED_MAX, quote};
 
 /// The maximum length of each message in a digest.
 const DIGEST_CHARS_MAX: usize = 200;
+/// The maximum length of the failure that is quoted in the reason for an escalation.
+const FAILURE_CHARS_MAX: usize = 300;
 
 /// Converts the criteria, assignment and review of a task.
 pub(crate) fn work(
@@ -51,13 +53,46 @@ pub(crate) fn work(
         waiting: waiting::reason(state, task, row)?,
         epoch: row.epoch,
         until: row.until_tick.map(moment).transpose()?,
-        trouble: row.attention_reason.clone(),
+        trouble: trouble(state, task.id, row)?,
         reason: row.reason.clone(),
         promise: row.promise.as_ref().map(|row| promise(state, row)).transpose()?,
         tokens: row.tokens(),
         max_tokens: row.tokens_max,
         seconds: row.worked_ticks.div_ceil(1_000),
     })
+}
+
+/// Returns why a task needs a person, with the failure that led to it.
+fn trouble(state: &impl Read, task: u64, row: &tasks::Work) -> Result<Option<String>, Fault> {
+    let Some(reason) = &row.attention_reason else { return Ok(None) };
+    if row.stage != tasks::Stage::Escalated {
+        return Ok(Some(reason.clone()));
+    }
+    let mut steps = tasks::steps(state, task)
+        .skip_while(|step| step.as_ref().is_ok_and(|step| step.kind != StepKind::Escalated));
+    let escalated_at = steps.next().transpose()?.map(|step| step.at);
+    // A failure and the escalation that it causes are recorded at the same time.
+    let failure = steps.next().transpose()?.filter(|step| {
+        matches!(step.kind, StepKind::Refused | StepKind::CheckFailed | StepKind::Conflicted)
+            && Some(step.at) == escalated_at
+    });
+    let Some(failure) = failure else { return Ok(Some(reason.clone())) };
+    let line = full_text(&failure).split_whitespace().collect::<Vec<_>>().join(" ");
+    let start: String = line.chars().take(FAILURE_CHARS_MAX).collect();
+    let cut = if start.len() < line.len() { "…" } else { "" };
+    Ok(Some(format!("{reason}. Last failure: {}{cut}", start.trim_end_matches('.'))))
+}
+
+/// Returns the text of a step. If its check timed out, that includes the time and the fix.
+fn full_text(step: &tasks::Step) -> String {
+    match step.check.as_ref().filter(|check| check.timed_out) {
+        Some(check) => format!(
+            "{} after {} s (`nexus repo add --check-timeout 1h` sets another limit)",
+            step.text,
+            check.millis / 1_000
+        ),
+        None => step.text.clone(),
+    }
 }
 
 /// Describes a task's stage, and what it waits for.
@@ -85,7 +120,7 @@ pub fn describe(task: &Task) -> String {
             let position = work.code.as_ref().and_then(|code| code.queue_position);
             format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))
         }
-        Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
+        Stage::Escalated => "needs a person".to_owned(),
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
     };
@@ -93,7 +128,9 @@ pub fn describe(task: &Task) -> String {
     let landing = work.code.as_ref().map(|code| describe_landing(stage, code)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
-    format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}")
+    let retry = (stage == Stage::Escalated).then(|| format!(" To retry, {}.", waiting::retry(id)));
+    let retry = retry.unwrap_or_default();
+    format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{retry}")
 }
 
 /// Says where the commit of an approved task is, or will be.
@@ -154,7 +191,9 @@ pub(super) fn token_limit_note(state: &impl Read, tasks: &[Task]) -> Result<Stri
 pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
-        let tasks::Step { at, by, kind, text, evidence, file, line, .. } = step?;
+        let step = step?;
+        let text = full_text(&step);
+        let tasks::Step { at, by, kind, evidence, file, line, .. } = step;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),

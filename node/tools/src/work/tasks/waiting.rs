@@ -71,6 +71,11 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
     }))
 }
 
+/// Returns the clause that says how to retry an escalated task.
+pub(super) fn retry(id: &str) -> String {
+    format!("run `nexus task reassign {id}`; its `--comment` gives the agent instructions")
+}
+
 fn unknown_project(
     state: &impl Read,
     id: u64,
