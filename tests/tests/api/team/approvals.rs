@@ -15,6 +15,7 @@ async fn agent_that_needs_approval_is_named_and_marked() {
     anna(&node, &["meeting", "join", "plan"]).await;
     let draft = json!({"meetingId": started["meetingId"], "message": "Friday.", "draft": true});
     one.call("send_message", draft).await;
+    anna(&node, &["task", "add", "Plan it", "-c", "it has a date", "--owner", "one"]).await;
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
 
@@ -34,6 +35,7 @@ async fn agent_that_needs_approval_is_named_and_marked() {
         .await;
         let request = "one on desk asks to use the nexus tool end_meeting:\n  summary: later\n";
         assert_has(&anna(&node, &["inbox"]).await, request);
+        assert_has(&anna(&node, &["task", "show", "1"]).await, "Its agent needs approval");
         let shown = node.nexus(&["meeting", "show", "plan"]).await.success();
         assert_has(&shown.stderr, "one needs approval to continue");
         assert_has(&session.get("/").await.1, "the nexus tool end_meeting");

@@ -3,12 +3,12 @@
 use nexus_contract::spelling;
 use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
-use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
+use nexus_domain::{Fault, NodeId, Read, agents, cluster, conversations, repos};
 use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
 pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
-    let Some(waiting) = tasks::waiting_for(state, task)? else { return Ok(None) };
+    let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
         Waiting::Confirmation => {
@@ -69,6 +69,16 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
             format!("nexus is retrying after an error: {}.", why.trim_end_matches('.'))
         }
     }))
+}
+
+/// Returns a sentence if the task's agent waits for an approval. It leaves out the request, which
+/// only those who may answer it can see.
+fn approval(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+    let owner = work.owner.as_deref().filter(|_| work.stage == Stage::InProgress);
+    let Some((agent, session)) = owner.and_then(|id| id.split_once(':')) else { return Ok(None) };
+    let is_asking =
+        agents::waiting(state)?.iter().any(|it| it.agent == agent && it.session == session);
+    Ok(is_asking.then(|| "Its agent needs approval to continue: see `nexus inbox`.".to_owned()))
 }
 
 /// Returns the clause that says how to retry an escalated task.
