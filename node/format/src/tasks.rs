@@ -59,7 +59,14 @@ pub fn unchecked_warning(work: &Work) -> Option<String> {
     let code = work.code.as_ref().filter(|code| code.has_changes())?;
     let commit = code.commit.as_ref().filter(|_| work.stage == Stage::Review)?;
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
-    (!is_checked).then(|| format!("nexus ran no check on commit {}.", short_commit(commit)))
+    let why = if code.target.is_none() {
+        "only a repository from `nexus repo add` has a check"
+    } else if work.started_on.is_some() {
+        "the repository had no check command"
+    } else {
+        "a pushed commit is checked only after approval, in the merge queue"
+    };
+    (!is_checked).then(|| format!("nexus ran no check on commit {}: {why}.", short_commit(commit)))
 }
 
 /// Lists the files of an overlap, or the first few of them.
@@ -145,9 +152,20 @@ mod tests {
         assert_eq!(warning(Some(check("bb", Some(0)))), None);
         assert_eq!(
             warning(Some(check("aa", Some(0)))).unwrap(),
-            "nexus ran no check on commit bb."
+            "nexus ran no check on commit bb: only a repository from `nexus repo add` has a check."
         );
         assert!(warning(None).is_some());
+    }
+
+    #[test]
+    fn warning_says_why_no_check_ran() {
+        let warning = |started_on| {
+            let (commit, target) = (Some("bb".to_owned()), Some("main".to_owned()));
+            let code = Some(Code { commit, target, ..Code::default() });
+            unchecked_warning(&Work { stage: Stage::Review, code, started_on, ..Work::default() })
+        };
+        assert!(warning(None).unwrap().ends_with("after approval, in the merge queue."));
+        assert!(warning(Some("desk".to_owned())).unwrap().ends_with("had no check command."));
     }
 
     #[test]
