@@ -70,6 +70,36 @@ async fn change_request_includes_the_comments_since_the_submission() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn change_request_needs_a_text_or_comments() {
+    let (node, owner) = assigned_task().await;
+    let submit = json!({"action": "hand_in", "taskId": "1", "files": ["cart.rs"]});
+    call(&node, &owner, "board", submit).await;
+    let request = json!({"action": "return", "taskId": "1"});
+    let pat = Caller::Other("person:pat".to_owned());
+    let (_, why) = refused(&node, &pat, "board", request.clone()).await;
+    assert!(why.contains("must say what is missing"), "{why}");
+
+    let comment = json!({"action": "comment", "taskId": "1", "text": "this overflows"});
+    person_call(&node, "board", comment).await;
+    person_call(&node, "board", request).await;
+    let message = last_message(&node, &owner).await;
+    assert!(message.contains("Changes requested: see the comments"), "{message}");
+    assert!(message.contains("this overflows"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn comment_on_a_file_that_was_not_submitted_gets_a_warning() {
+    let (node, owner) = assigned_task().await;
+    let submit = json!({"action": "hand_in", "taskId": "1", "files": ["cart.rs"]});
+    call(&node, &owner, "board", submit).await;
+    for (file, has_warning) in [("cart.rs", false), ("crat.rs", true)] {
+        let comment = json!({"action": "comment", "taskId": "1", "text": "why?", "file": file});
+        let message = text(&person_call(&node, "board", comment).await["message"]);
+        assert_eq!(message.contains("not among the submitted files"), has_warning, "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn task_without_criteria_takes_only_a_title_and_a_description() {
     let (node, by) = (Node::bootstrap("sole").await, codex("one"));
     call(&node, &by, "create_task", json!({"title": "Buy a domain"})).await;

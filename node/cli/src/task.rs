@@ -102,7 +102,12 @@ enum Verb {
     Approve(approve::ApproveArgs),
     /// Request changes to a submitted task
     #[command(alias = "return")]
-    RequestChanges(TaskRef),
+    RequestChanges {
+        /// The task's id
+        id: String,
+        /// The changes that you want; required unless the submission has comments
+        text: Vec<String>,
+    },
     /// Reassign or retry a task
     #[command(alias = "assign")]
     Reassign {
@@ -277,7 +282,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Confirm(task) => with_comment(Action::Confirm, task),
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
-        Verb::RequestChanges(task) => with_comment(Action::Return, task),
+        Verb::RequestChanges { id, text } => with_comment(Action::Return, TaskRef { id, text }),
         Verb::Decline(task) => with_comment(Action::Decline, task),
         Verb::Cancel(task) => with_comment(Action::Cancel, task),
         Verb::Reopen(task) => with_comment(Action::Reopen, task),

@@ -96,12 +96,19 @@ pub(crate) async fn board(
     if matches!(input.action, Action::Edit | Action::Comment) {
         return edits::run(context, call, task, input).await;
     }
-    let (epoch, text) = (input.epoch, input.text.clone().unwrap_or_default());
+    let (epoch, mut text) = (input.epoch, input.text.clone().unwrap_or_default());
     let Some(what) = to_move(context, call, input)? else {
         return show(context, call, task).await;
     };
     if matches!(what, Move::Submit(_) | Move::Release) {
         worker.report_cost(task).await;
+    }
+    if what == Move::Return
+        && text.trim().is_empty()
+        && context.read(|view| tasks::comments_for_owner(view, task)).await?.value.is_some()
+    {
+        // The state machine requires a text, and the owner gets the comments with it.
+        text.push_str("see the comments");
     }
     let request = Request { task, epoch, text, what };
     let Some(command) = actions::command(context, call, &request).await? else {

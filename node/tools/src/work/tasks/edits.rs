@@ -7,7 +7,7 @@ use nexus_domain::command::board::{Comment, Edit, Placement};
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskCommand};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Command, Fault};
+use nexus_domain::{Command, Fault, Read, limits};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
@@ -22,6 +22,7 @@ pub(super) async fn run(
     input: BoardInput,
 ) -> ToolResult {
     let did = if input.action == Action::Edit { "Edited" } else { "Commented on" };
+    let file = input.file.clone().filter(|_| input.action == Action::Comment);
     let known = context.read(|view| tasks::task(view, task)).await?.value;
     let command = match known.filter(|known| known.work.is_none()) {
         Some(to_do) => to_do_command(&to_do, input)?,
@@ -38,8 +39,22 @@ pub(super) async fn run(
         return Err(errors::visible_later(&text, call.request_id, "get_task"));
     }
     let changed = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
-    let message = format!("{did} task {task}.");
+    let mut message = format!("{did} task {task}.");
+    // The comment is stored, so a failed read must not fail the call.
+    if let Some(file) = file
+        && context.cluster.read_local(|view| is_unsubmitted(view, task, &file)).unwrap_or(false)
+    {
+        message += &format!(" {file} is not among the submitted files: check the path.");
+    }
     after.marks.stamp(&BoardOutput { message, task: Some(changed), ..BoardOutput::default() })
+}
+
+/// Returns whether a task's latest submission lists all of its files, and not this one.
+fn is_unsubmitted(state: &impl Read, task: u64, file: &str) -> Result<bool, Fault> {
+    let evidence = tasks::last_submission(state, task)?.and_then(|step| step.evidence);
+    let files = evidence.unwrap_or_default().files;
+    let is_complete = (1..limits::team::FILES_MAX).contains(&files.len());
+    Ok(is_complete && files.iter().all(|known| known != file))
 }
 
 fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardCommand, ApiError> {
