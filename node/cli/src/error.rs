@@ -59,7 +59,7 @@ impl Invocation {
 
     /// Returns the text of the `error:` line.
     pub fn message(&self, error: &ApiError) -> String {
-        use ErrorCode::{BadRequest, Internal, NodeUnreachable, Other};
+        use ErrorCode::{BadRequest, Conflict, Internal, NodeUnreachable, Other};
         let text = if self.is_tool_call {
             error.describe_call()
         } else {
@@ -67,8 +67,10 @@ impl Invocation {
         };
         if error.is(Reason::NotAllowed) {
             format!("permission denied: {text}")
-        } else if matches!(error.code, Internal | BadRequest | NodeUnreachable | Other) {
-            // These codes add nothing to the message.
+        } else if matches!(error.code, Internal | BadRequest | NodeUnreachable | Other)
+            || (error.code == Conflict && !self.is_tool_call)
+        {
+            // These codes add nothing to the message, and `conflict` suggests a merge conflict.
             text
         } else {
             format!("{text} ({})", error.code)

@@ -75,7 +75,7 @@ enum Verb {
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
     },
-    /// Allow a task to start, if it is high-risk or an agent created it for a worker machine
+    /// Let a task start. High-risk tasks need this, and so do agents' tasks that need a new agent
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]

@@ -232,7 +232,7 @@ fn errors_are_rendered_with_commands_and_flags() {
     error: no answer came in time (unknown_outcome)
     hint: check whether it was done before you run the command again
     error: no majority of the machines is reachable (no_quorum)
-    error: desk runs an older nexus (conflict)
+    error: desk runs an older nexus
     hint: run `nexus upgrade` on desk
     error: Rate limit exceeded: retry after 3s (rate_limited)
     ");
