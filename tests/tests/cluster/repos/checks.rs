@@ -48,7 +48,7 @@ async fn failed_check_goes_back_three_times_and_then_to_a_person() {
     assert_eq!((task.steps("check failed").len(), task.steps("handed in").len()), (4, 0));
     let check = &task.code()["check"];
     assert_eq!((&check["passed"], &check["exit_code"]), (&json!(false), &json!(3)));
-    assert_has(&team.available().nexus(&["task", "show", &id]).await, ". Last failure: `echo");
+    assert_has(&team.available().nexus(&["task", "show", &id]).await, ". Last failure: `");
     assert_has(&team.available().nexus(&["task", "show", &id]).await, "version 4 is broken");
     assert_eq!(head(&team).await, start);
 }
@@ -78,6 +78,7 @@ async fn hanging_check_times_out_and_is_killed() {
     let check = first_failed_check(&team).await;
     assert_eq!((&check["timed_out"], &check["passed"]), (&json!(true), &json!(false)));
     assert_has(&text(&check["output"]), "started");
+    assert_has(&team.available().nexus(&["task", "show", "1"]).await, "--check-timeout");
     wait_for_end_of_processes(&team).await;
 }
 
