@@ -135,7 +135,8 @@ fn approved(done: &BoardOutput, out: &mut Out) {
 /// Prints why a task left the merge queue without landing.
 fn came_back(id: &str, found: &BoardOutput, out: &mut Out) {
     let step = found.steps.iter().rfind(|step| RETURN_STEPS.contains(&step.did.as_str()));
-    let cause = step.map(|step| format!(": {} {}", shown_name(&step.by.id, &step.by.name), step_text(step)));
+    let cause = step
+        .map(|step| format!(": {} {}", shown_name(&step.by.id, &step.by.name), step_text(step)));
     out.error(&format!("task {id} did not land{}", cause.unwrap_or_default()));
     out.note(&show::summary(&found.message, found.task.as_ref()));
     out.hint(&format!("`nexus task show {id}` shows the details"));

@@ -4,8 +4,8 @@ use nexus_contract::board::{Action, BoardOutput, Code, Stage, Work};
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
-    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_text, summary_heading,
-    unchecked_warning,
+    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_text,
+    summary_heading, unchecked_warning,
 };
 use nexus_node_format::time::{local_text, local_times};
 
