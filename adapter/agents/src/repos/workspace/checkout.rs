@@ -66,7 +66,7 @@ impl Workspace {
         let git = self.private.git();
         git.run(&["read-tree", "--reset", "-u", commit])?;
         git.run(&["clean", "-ffdq"])?;
-        let notes = self.add_local_content(commit, commit)?;
+        let notes = self.add_local_content(commit)?;
         self.move_head(&self.private.required(Record::Branch)?, commit)?;
         self.private.write(Record::Base, commit.as_bytes())?;
         Ok(notes)
@@ -92,7 +92,7 @@ impl Workspace {
         let mut notes = self.make_empty_folder()?;
         self.configure(commit)?;
         self.private.git().run(&["read-tree", "--reset", "-u", commit])?;
-        notes.extend(self.add_local_content(base, commit)?);
+        notes.extend(self.add_local_content(commit)?);
         self.move_head(branch, &history.head)?;
         if let Some(merge) = &history.merge {
             self.agent().set_merge(merge)?;
@@ -131,10 +131,10 @@ impl Workspace {
     }
 
     /// Adds the content that a checkout of `commit` lacks.
-    fn add_local_content(&self, base: &str, commit: &str) -> Result<Vec<String>, GitError> {
+    fn add_local_content(&self, commit: &str) -> Result<Vec<String>, GitError> {
         let mut notes = Vec::from_iter(lfs::fill(&self.private, &self.owner, commit)?);
         notes.extend(submodules::update(&self.private, &self.owner, true)?);
-        notes.extend(self.copy_included(base)?);
+        notes.extend(self.copy_included()?);
         Ok(notes)
     }
 

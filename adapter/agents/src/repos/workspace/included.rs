@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::private_git::Record;
+use super::private_git::{PrivateGit, Record};
 use super::{Workspace, files, removal, staging};
 use crate::git::{Git, GitError, at, joined, listed};
 use crate::preserve::is_folder;
@@ -17,8 +17,8 @@ const PATTERNS_BYTES_MAX: u64 = 1 << 20;
 impl Workspace {
     /// Copies the files, and deletes earlier copies that the owner has since removed. Returns a
     /// sentence on the files that were left out.
-    pub(super) fn copy_included(&self, base: &str) -> Result<Option<String>, GitError> {
-        let (mut wanted, earlier) = (self.find_included(base)?, self.included()?);
+    pub(super) fn copy_included(&self) -> Result<Option<String>, GitError> {
+        let (mut wanted, earlier) = (self.find_included()?, self.included()?);
         if wanted.is_empty() && earlier.is_empty() {
             return Ok(None);
         }
@@ -49,19 +49,54 @@ impl Workspace {
         self.private.paths(Record::Included)
     }
 
-    /// Lists the owner's ignored files that match the owner's patterns, or else those of `base`.
-    fn find_included(&self, base: &str) -> Result<BTreeSet<PathBuf>, GitError> {
-        let patterns = match files::read(&self.owner.root().join(PATTERNS), PATTERNS_BYTES_MAX) {
-            None => self.replica.read_file(base, PATTERNS, PATTERNS_BYTES_MAX)?,
-            own => own,
+    /// Lists the owner's ignored files that match the target branch's patterns or the owner's.
+    ///
+    /// The workspace's own commit has no say, because an agent may have written it.
+    fn find_included(&self) -> Result<BTreeSet<PathBuf>, GitError> {
+        let tip = self.target()?.map(|(_, tip)| tip);
+        let shared = match &tip {
+            Some(tip) => self.replica.read_file(tip, PATTERNS, PATTERNS_BYTES_MAX)?,
+            None => None,
         };
-        let Some(patterns) = patterns else { return Ok(BTreeSet::new()) };
-        files::write(&self.private.directory, "nexus-patterns", &patterns)?;
+        let own = files::read(&self.owner.root().join(PATTERNS), PATTERNS_BYTES_MAX);
+        // The last match wins, so the owner can leave a file out with `!`.
+        let lists: Vec<Vec<u8>> = shared.into_iter().chain(own).collect();
+        if lists.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        files::write(&self.private.directory, "nexus-patterns", &lists.join(&b'\n'))?;
         let option =
             format!("--exclude-from={}", self.private.directory.join("nexus-patterns").display());
         let git = Git::unconfined(self.owner.root());
         let matching = git.paths(&["ls-files", "-z", "--others", "--ignored", &option])?;
-        staging::ignored(&git, matching.iter().filter(|name| !staging::is_repository(name)))
+        let matching: Vec<&PathBuf> =
+            matching.iter().filter(|name| !staging::is_repository(name)).collect();
+        let mut found = staging::ignored(&git, matching.iter().copied())?;
+        // The owner's checkout may be older than the commit that ignores a file.
+        let rest: Vec<&PathBuf> =
+            matching.into_iter().filter(|name| !found.contains(*name)).collect();
+        if let Some(tip) = tip.filter(|_| !rest.is_empty()) {
+            found.extend(self.ignored_at(&tip, &rest)?);
+        }
+        Ok(found)
+    }
+
+    /// Returns the paths that the `.gitignore` files of a commit ignore.
+    fn ignored_at(&self, commit: &str, names: &[&PathBuf]) -> Result<BTreeSet<PathBuf>, GitError> {
+        let directory = self.private.directory.clone();
+        let scratch = PrivateGit { folder: directory.join("nexus-ignores"), directory };
+        files::remove(&scratch.folder)?;
+        fs::create_dir(&scratch.folder).map_err(at(&scratch.folder))?;
+        let parents = names.iter().flat_map(|name| name.ancestors().skip(1));
+        let lists: BTreeSet<PathBuf> = parents.map(|parent| parent.join(".gitignore")).collect();
+        for list in lists.iter().filter_map(|list| list.to_str()) {
+            if let Some(rules) = self.replica.read_file(commit, list, PATTERNS_BYTES_MAX)?
+                && files::create_parents(&scratch.folder, Path::new(list))?
+            {
+                files::write(&scratch.folder, list, &rules)?;
+            }
+        }
+        staging::ignored(&scratch.git(), names.iter().copied())
     }
 
     /// Copies one file; returns false if a link or a folder is in its way.

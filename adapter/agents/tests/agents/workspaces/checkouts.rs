@@ -70,6 +70,35 @@ fn included_files_never_leave_the_workspace() {
 }
 
 #[test]
+fn target_branch_includes_files_before_the_owner_has_pulled_it() {
+    let shop = Shop::new();
+    write(&shop.clone.join("config/.gitignore"), "*.key\n");
+    let base = shop.advance(".worktreeinclude", "*.key\ndraft");
+    git(&shop.clone, &["reset", "-q", "--hard", &shop.base]);
+    write(&shop.clone.join(".worktreeinclude"), ".env\n!private.key\n");
+    for name in [".env", "config/test.key", "config/private.key", "draft"] {
+        write(&shop.clone.join(name), "secret");
+    }
+    let workspace = shop.create(&base);
+    let has = |name: &str| workspace.folder().join(name).exists();
+    assert!(has(".env") && has("config/test.key"));
+    assert!(!has("config/private.key") && !has("draft"));
+}
+
+#[test]
+fn unreviewed_commit_cannot_include_files() {
+    let shop = Shop::new();
+    let unreviewed = shop.advance(".worktreeinclude", ".env\n");
+    shop.in_replica(&["update-ref", "refs/heads/main", &shop.base]);
+    git(&shop.clone, &["reset", "-q", "--hard", &shop.base]);
+    write(&shop.clone.join(".env"), "secret");
+    let check = shop.workspace("check");
+    check.reset(&unreviewed).unwrap();
+    assert!(!check.folder().join(".env").exists());
+    assert!(!shop.create(&unreviewed).folder().join(".env").exists());
+}
+
+#[test]
 fn included_files_are_not_written_through_links() {
     let shop = Shop::new();
     let outside = shop.root.join("outside");
