@@ -146,6 +146,24 @@ async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Fa
     Ok(())
 }
 
+/// Waits until origin has a repository's head, if it lands tasks with `--land push`.
+pub(crate) async fn wait_for_push(
+    name: &str,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let node = transfer::patient(&caller.local.node()?);
+    let path = format!("{}/wait-for-origin", path_of(name));
+    let (body, mut is_announced) = (serde_json::json!({}), false);
+    while !node.post::<_, bool>(&path, &body).await.map_err(hint_restart_if_outdated)? {
+        if !is_announced {
+            out.note("Waiting for a worker to push to origin …");
+            is_announced = true;
+        }
+    }
+    Ok(())
+}
+
 /// Returns the path of a repository, given its name or id.
 fn path_of(repository: &str) -> String {
     format!("{PATH_REPOS}/{}", percent_encoded(repository))

@@ -65,6 +65,15 @@ pub(super) async fn push(
     Ok(Json(Done::new("The branch has moved.")))
 }
 
+/// `POST /api/repos/{name}/wait-for-origin`.
+pub(super) async fn wait_for_origin(
+    State(shared): State<Arc<Shared>>,
+    name: Name,
+) -> Result<Json<bool>, ErrorResponse> {
+    let name = parse_name(name)?;
+    Ok(Json(Box::pin(shared.node.agents.repos.registry.wait_for_push(&name)).await?))
+}
+
 /// `POST /api/repos/{name}/clone`.
 pub(super) async fn prepare_clone(
     State(shared): State<Arc<Shared>>,

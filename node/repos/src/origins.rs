@@ -19,6 +19,7 @@ use nexus_domain::repos::Target;
 use nexus_node_core::Context;
 use nexus_rt::lock;
 use relation::Relation;
+pub(crate) use upkeep::is_push_due;
 
 use crate::checks::{Checks, Commands, Trial};
 use crate::error::{RepoError, blocking};

@@ -1,11 +1,12 @@
 //! Adds, lists and removes repositories, and serves plain git: fetches, pushes and clones.
 //!
-//! `add`, `list`, `remove` and `push` each have one operation, and `choices` merges a request with
-//! the current settings. Every operation can be repeated after it was interrupted.
+//! `add`, `list`, `origin`, `remove` and `push` each have one operation, and `choices` merges a
+//! request with the current settings. Every operation can be repeated after it was interrupted.
 
 mod add;
 mod choices;
 mod list;
+mod origin;
 mod push;
 mod remove;
 

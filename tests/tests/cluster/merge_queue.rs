@@ -199,3 +199,17 @@ async fn pull_request_gets_a_new_branch_if_the_usual_one_has_other_work() {
     assert_eq!(tip(&shop.origin, "nexus/task-1").await, other);
     assert_eq!(shop.files().await, "");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approve_waits_for_the_push_and_fails_with_its_problem() {
+    let shop = Shop::new(&["--land", "push"]).await;
+    let first = shop.submit("1", "a", "").await;
+    shop.task(&["approve", "1", "--wait"], "bob").await;
+    assert_eq!(tip(&shop.origin, "main").await, first);
+
+    write_script(&shop.origin.join("hooks/pre-receive"), "#!/bin/sh\necho frozen\nexit 1\n");
+    shop.submit("2", "b", "").await;
+    let failed = shop.node.nexus(&["task", "approve", "2", "--wait", "--as", "bob"]).await;
+    assert!(!failed.status.success() && failed.stderr.contains("frozen"), "{failed}");
+    assert_eq!(shop.files().await, "a\nb\n");
+}

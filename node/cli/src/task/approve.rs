@@ -62,6 +62,12 @@ pub(super) async fn run(
     }
     let (found, result) = caller.person.call::<Board>(&caller.local, &of(Action::Show)).await?;
     let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
+    let code = found.task.as_ref().and_then(|task| task.board.as_ref()?.code.as_ref());
+    if let Some(code) = code.filter(|code| is_done && code.landed.is_some()) {
+        crate::repo::wait_for_push(&code.repository, caller, out).await.inspect_err(|_| {
+            out.note(&format!("Task {id} is done, and has landed on the cluster's branch."));
+        })?;
+    }
     if out.is_json() {
         out.value(&result);
     } else if is_done {

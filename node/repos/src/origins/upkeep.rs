@@ -134,7 +134,8 @@ impl Origins {
     }
 }
 
-fn is_push_due(target: &Target) -> bool {
+/// Returns whether the head has yet to be pushed to origin.
+pub(crate) fn is_push_due(target: &Target) -> bool {
     target.settings.land == LandMode::Push
         && target.origin_tip.as_ref() != Some(&target.head.commit)
 }

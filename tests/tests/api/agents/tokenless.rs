@@ -57,6 +57,7 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
         "/api/repos/shop/clone",
         "/api/repos/shop/push",
         "/api/repos/shop/sync",
+        "/api/repos/shop/wait-for-origin",
         "/api/coding/send",
         "/api/coding/approvals",
         "/api/coding/grants",

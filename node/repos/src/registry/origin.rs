@@ -1,0 +1,41 @@
+//! Waits for the push of a repository's head to origin.
+
+use std::time::Duration;
+
+use nexus_contract::ApiError;
+use nexus_domain::Event;
+
+use super::Registry;
+use crate::error::RepoError;
+use crate::log::{target, wait_for_event};
+use crate::origins::is_push_due;
+
+/// The longest wait of one request. A problem counts only after it, because the push that is under
+/// way may end an earlier problem.
+const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Registry {
+    /// Waits a few seconds for origin to get the current head. Returns false if the push is still
+    /// due, and true at once if the repository is not pushed to origin.
+    ///
+    /// # Errors
+    /// If a problem of the repository prevents the push, or no quorum answers.
+    pub async fn wait_for_push(&self, name: &str) -> Result<bool, ApiError> {
+        let entry = self.current_entry(name).await?;
+        let (cluster, head) = (&self.context.cluster, &entry.target.head.commit);
+        let mut hints = cluster.hints();
+        let deadline = tokio::time::Instant::now() + PUSH_TIMEOUT;
+        loop {
+            let now = target(cluster, &entry.id)?;
+            if !is_push_due(&now) || now.origin_tip.as_ref() == Some(head) {
+                return Ok(true);
+            }
+            let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. }));
+            if tokio::time::timeout_at(deadline, changed).await.is_err() {
+                let Some(problem) = now.problem else { return Ok(false) };
+                let text = format!("{} has not reached origin: {problem}", now.branch);
+                return Err(RepoError::Conflict(text).into());
+            }
+        }
+    }
+}
