@@ -213,3 +213,23 @@ async fn approve_waits_for_the_push_and_fails_with_its_problem() {
     assert!(!failed.status.success() && failed.stderr.contains("frozen"), "{failed}");
     assert_eq!(shop.files().await, "a\nb\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn land_mode_changes_only_with_an_origin_and_an_empty_queue() {
+    let shop = Shop::new(&["--check", "sleep 60"]).await;
+    let folder = shop.clone.to_str().unwrap();
+    let push = ["repo", "add", folder, "--land", "push", "--as", "anna"];
+    git(&shop.clone, &["remote", "rename", "origin", "other"]).await;
+    let refused = shop.node.nexus(&push).await;
+    assert!(refused.stderr.contains("needs a remote named origin"), "{refused}");
+    git(&shop.clone, &["remote", "rename", "other", "origin"]).await;
+
+    shop.submit("1", "a", "").await;
+    shop.approve("1", "merging").await;
+    let refused = shop.node.nexus(&push).await;
+    assert!(refused.stderr.contains("task 1 is in the merge queue"), "{refused}");
+    add(&shop.node, &shop.clone, &["--land", "merge"]).await;
+    shop.task(&["cancel", "1", "nobody needs it"], "anna").await;
+    let changed = shop.node.nexus(&push).await.success();
+    assert!(changed.to_string().contains("also pushes earlier merges"), "{changed}");
+}

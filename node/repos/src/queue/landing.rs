@@ -119,8 +119,8 @@ impl<'a> Lander<'a> {
             }
         }
         Err(RepoError::Invalid(format!(
-            "origin rejected the task's branch ({reason}): allow pushes to nexus/*, or choose \
-             another mode with `nexus repo add --land`"
+            "origin rejected the task's branch ({reason}): allow pushes to nexus/*, or cancel \
+             the queued tasks and choose another mode with `nexus repo add --land`"
         )))
     }
 

@@ -8,9 +8,9 @@ use std::path::Path;
 use nexus_agents::GitError;
 use nexus_agents::repos::remote::Remote;
 use nexus_agents::repos::{OwnerClone, ProjectFile, Replica};
-use nexus_contract::repos::{AddRequest, Added};
+use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::repos::{AddRepo, RepoCommand, RepoSettings};
+use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::{Rejection, VERSION_REPOSITORIES, system, tasks};
 use nexus_node_core::{errors, names};
@@ -20,7 +20,7 @@ use super::choices::{self, AgentCheck};
 use super::{COMMAND, Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
 use crate::log::{propose, repository};
-use crate::text::git_command;
+use crate::text::{git_command, short};
 
 /// The repository that a clone belongs to.
 #[derive(Debug)]
@@ -64,7 +64,12 @@ impl Registry {
         let remote = self.install_remote(&identity.id).await?;
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
-        let current = target.map_or_else(RepoSettings::default, |target| target.settings);
+        let current = target.as_ref().map(|target| target.settings.clone()).unwrap_or_default();
+        let settings = choices::settings(&request, &current);
+        let land = settings.as_ref().map(|new| new.land).filter(|land| *land != current.land);
+        if land.is_some() {
+            check_queue_is_empty(target.as_ref())?;
+        }
         let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
         let add = AddRepo {
             repo: identity.id.clone(),
@@ -72,7 +77,7 @@ impl Registry {
             folder,
             branch: identity.branch,
             head: identity.head,
-            settings: choices::settings(&request, &current),
+            settings,
             agent: agents.agent,
             other_agents: agents.others,
             max_agents: agents.count_max,
@@ -94,7 +99,8 @@ impl Registry {
         let compare = move || compare_branch(&clone, &replica, &target);
         // The repository is added even if the advice cannot be given.
         let advice = blocking(&self.context.jobs, compare).await.unwrap_or_default();
-        let notes = moved.into_iter().chain(advice).collect();
+        let published = (land == Some(LandMode::Push)).then(|| publication_note(&entry.target));
+        let notes = moved.into_iter().chain(published).chain(advice).collect();
         Ok(Added { repository: self.view(entry).await?, notes })
     }
 
@@ -116,6 +122,16 @@ impl Registry {
         let inspect = move || {
             let clone = OwnerClone::open(Path::new(&request.folder))?;
             clone.check_complete()?;
+            if let Some(land @ (contract::LandMode::Push | contract::LandMode::Pr)) = request.land
+                && !clone.has_origin()?
+            {
+                return Ok(Err(RepoError::Invalid(format!(
+                    "--land {} needs a remote named origin, and {} has none: add one with `git \
+                     remote add origin URL`",
+                    land.id(),
+                    clone.root().display()
+                ))));
+            }
             Ok(identity_of(&clone, &request, &all).map(|identity| (clone, identity)))
         };
         Ok(blocking(&self.context.jobs, inspect).await??)
@@ -160,6 +176,25 @@ impl Registry {
         self.replicas.sync(id).await?;
         self.current_entry(id).await
     }
+}
+
+/// Refuses a change of `--land` while tasks are queued: they were approved under the current mode.
+fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
+    target.and_then(|target| target.queue.first()).map_or(Ok(()), |task| {
+        Err(RepoError::Conflict(format!(
+            "cannot change --land while task {task} is in the merge queue: wait until the queue \
+             is empty, or cancel its tasks"
+        )))
+    })
+}
+
+/// Returns the note for a switch to `--land push`.
+fn publication_note(Target { branch, head, .. }: &Target) -> String {
+    format!(
+        "nexus also pushes earlier merges and commits that origin lacks: all of nexus/{branch}, \
+         which is at {}",
+        short(&head.commit)
+    )
 }
 
 /// Finds the repository by the clone's remote `nexus`, or else by its history.

@@ -1,5 +1,6 @@
 //! Describes repositories, with the problems that this machine can see.
 
+use nexus_agents::repos::OwnerClone;
 use nexus_agents::repos::remote::Remote;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, RepoView};
@@ -13,6 +14,7 @@ use nexus_node_core::{Call, errors};
 use super::{COMMAND, Entry, Registry};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
+use crate::log::mergers;
 
 impl Registry {
     /// Returns the cluster's repositories.
@@ -37,6 +39,7 @@ impl Registry {
             return Ok(view);
         }
         view.problems.extend(self.clone_problem(&entry).await);
+        view.problems.extend(self.landing_problem(&entry).await);
         match self.local_commands(&entry).await {
             Ok(Some(Commands { setup, check, timeout })) => {
                 (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
@@ -55,6 +58,19 @@ impl Registry {
             return Ok(None);
         }
         self.checks.commands_at(&entry.id, &entry.target).await.map(Some)
+    }
+
+    /// Returns the reason why this machine cannot land tasks on origin, if it may have to.
+    async fn landing_problem(&self, entry: &Entry) -> Option<Problem> {
+        let (cluster, land) = (&self.context.cluster, entry.target.settings.land);
+        if !matches!(land, LandMode::Push | LandMode::PullRequest)
+            || !cluster.read_local(|view| mergers(view, &entry.id)).ok()?.contains(&cluster.node())
+        {
+            return None;
+        }
+        let clone = self.replicas.owner_clone(&entry.id).await.ok()?;
+        let inspect = move || Ok(missing_for(land, clone.has_origin()?, OwnerClone::has_gh()));
+        blocking(&self.context.jobs, inspect).await.ok()?
     }
 
     async fn clone_problem(&self, entry: &Entry) -> Option<Problem> {
@@ -80,6 +96,24 @@ impl Registry {
         };
         Some(Problem { text, fix: Some(fix) })
     }
+}
+
+/// Returns the problem of a machine that lands tasks on origin, if it lacks something for that.
+fn missing_for(land: LandMode, has_origin: bool, has_gh: bool) -> Option<Problem> {
+    let (text, fix) = if !has_origin {
+        (
+            "this machine cannot push to origin, because its clone has no such remote",
+            "run `git remote add origin URL` in the clone",
+        )
+    } else if land == LandMode::PullRequest && !has_gh {
+        (
+            "this machine cannot open pull requests, because `gh` is not in its node's PATH",
+            "install the GitHub CLI, and run `gh auth login`",
+        )
+    } else {
+        return None;
+    };
+    Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
 }
 
 /// Describes a repository from the log alone.
@@ -125,4 +159,17 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
             .chain(abandoned)
             .collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pushes_need_an_origin_and_pull_requests_also_need_gh() {
+        assert!(missing_for(LandMode::Push, false, true).unwrap().text.contains("origin"));
+        assert!(missing_for(LandMode::PullRequest, true, false).unwrap().text.contains("`gh`"));
+        assert_eq!(missing_for(LandMode::Push, true, false), None);
+        assert_eq!(missing_for(LandMode::PullRequest, true, true), None);
+    }
 }

@@ -44,6 +44,20 @@ pub enum PushOutcome {
 }
 
 impl OwnerClone {
+    /// Returns whether the clone has a remote named origin.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn has_origin(&self) -> Result<bool, GitError> {
+        Ok(self.remote_setting("origin", "url")?.is_some())
+    }
+
+    /// Returns whether `gh`, which opens pull requests, is in this process's `PATH`.
+    pub fn has_gh() -> bool {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&path).any(|folder| folder.join("gh").is_file())
+    }
+
     /// Fetches a branch of origin into the replica, and returns its commit; `None` if there is no
     /// origin or no such branch.
     ///
@@ -54,7 +68,7 @@ impl OwnerClone {
         replica: &Replica,
         branch: &str,
     ) -> Result<Option<String>, GitError> {
-        if self.remote_setting("origin", "url")?.is_none() {
+        if !self.has_origin()? {
             return Ok(None);
         }
         let (source, fetched) = (self.branch_reference(branch)?, format!("{FETCHED}/{branch}"));
