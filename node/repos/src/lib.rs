@@ -24,7 +24,7 @@ mod text;
 
 pub use checks::{Checks, Commands};
 pub use error::{RepoError, blocking};
-pub use log::{propose, repository, wait_for_event};
+pub use log::{on_this_machine, propose, repository, wait_for_event};
 pub use origins::Origins;
 pub use queue::MergeQueue;
 pub use registry::{AgentCheck, Registry};

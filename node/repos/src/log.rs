@@ -3,6 +3,7 @@
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
+use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -31,6 +32,14 @@ pub fn repository(cluster: &Cluster, repo: &str) -> Result<Repository, RepoError
             "repository {repo} is not in the cluster: add it with `nexus repo add`"
         ))
     })
+}
+
+/// Adds this machine's name to an error that people will read on other machines.
+pub fn on_this_machine(cluster: &Cluster, error: &str) -> String {
+    cluster.read_local(|view| Machines::load(view)).map_or_else(
+        |_| error.to_owned(),
+        |machines| format!("on {}, {error}", machines.name(cluster.node())),
+    )
 }
 
 /// Waits for a matching event, and drops the events behind it: the caller reads the state next.

@@ -9,6 +9,7 @@ use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::repos::Report;
 use nexus_domain::conversations::node_state;
 use nexus_domain::{Fault, NodeId, Read, repos};
+use nexus_node_repos::on_this_machine;
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep};
 
@@ -72,7 +73,9 @@ impl Steps {
         while self.assignments.is_current(assignment) {
             let why = match Box::pin(step()).await {
                 // An older cluster has no way to show the reason for waiting.
-                Err(TaskError::Transient(why)) if self.assignments.has_repositories() => why,
+                Err(TaskError::Transient(why)) if self.assignments.has_repositories() => {
+                    on_this_machine(&self.cluster, &why)
+                }
                 result => {
                     if shown.is_some() && self.assignments.is_current(assignment) {
                         // The next step repeats a failed write.

@@ -13,7 +13,7 @@ use nexus_rt::{Backoff, lock};
 use super::MergeQueue;
 use super::landing::Lander;
 use crate::error::RepoError;
-use crate::log::{mergers, propose, target, wait_for_event, wait_for_new_target};
+use crate::log::{mergers, on_this_machine, propose, target, wait_for_event, wait_for_new_target};
 
 /// The first delay before a failed attempt is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -105,7 +105,7 @@ impl Job {
             }
             failures = failures.saturating_add(1);
             tracing::debug!(task = self.task, %error, "merge failed");
-            let why = error.to_string();
+            let why = on_this_machine(cluster, &error.to_string());
             let report = if failures == FAILURES_MAX && self.may_pass_on(queue) {
                 Report::Interrupted { why }
             } else if failures >= 2 * FAILURES_MAX && !lander.has_merged() && is_refusal(&error) {

@@ -5,8 +5,9 @@ use nexus_agents::repos::remote::Remote;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, RepoView};
 use nexus_domain::command::repos::LandMode;
-use nexus_domain::repos::{Holder, Target};
-use nexus_domain::{Fault, NodeId, Read, tasks};
+use nexus_domain::repos::{self, Holder, Target};
+use nexus_domain::tasks::{self, Stage, Work};
+use nexus_domain::{Fault, NodeId, Read};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, errors};
@@ -116,6 +117,21 @@ fn missing_for(land: LandMode, has_origin: bool, has_gh: bool) -> Option<Problem
     Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
 }
 
+/// Returns the errors after which tasks are being retried. The log has no other sign that another
+/// machine's clone is broken.
+fn blocked_tasks(state: &impl Read, repo: &str) -> Result<Vec<Problem>, Fault> {
+    let mut problems = Vec::new();
+    for task in repos::tasks_of(state, repo) {
+        let task = task?;
+        let is_active = |work: &Work| matches!(work.stage, Stage::InProgress | Stage::Merging);
+        if let Some(why) = task.work.filter(is_active).and_then(|work| work.code?.blocked) {
+            let text = format!("task {} is being retried after an error: {why}", task.id);
+            problems.push(Problem { text, fix: None });
+        }
+    }
+    Ok(problems)
+}
+
 /// Describes a repository from the log alone.
 fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
     let (names, configs) = (Machines::load(state)?, tasks::worker_configs(state)?);
@@ -157,6 +173,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
             .map(|text| Problem { text, fix: None })
             .into_iter()
             .chain(abandoned)
+            .chain(blocked_tasks(state, &entry.id)?)
             .collect(),
     })
 }

@@ -108,6 +108,8 @@ async fn deleted_clone_is_reported_and_its_task_continues_in_a_new_one() {
 
     let id = team.add_task("Copy the cart", "cp cart.txt copy.txt", &["--on", "lap"]).await;
     team.wait_for(&id, "the reason", |task| task.waiting().contains("deleted or moved")).await;
+    let problems = team.machines[DESK].repository().await["problems"].to_string();
+    assert_has(&problems, &format!("task {id} is being retried after an error: on lap, "));
     lap.git_in(lap.home(), &["clone", team.origin().to_str().unwrap(), PROJECT]).await;
     lap.add_repository(&[]).await;
     assert_no_failure(&team.land(&id).await);
