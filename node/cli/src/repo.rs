@@ -45,7 +45,7 @@ enum Verb {
     /// List the repositories
     #[command(alias = "ls")]
     List,
-    /// Stop keeping a repository on this machine. Your clone stays
+    /// Stop keeping a repository on this machine. Your clone stays, without the remote `nexus`
     #[command(alias = "rm")]
     Remove {
         /// The repository's name

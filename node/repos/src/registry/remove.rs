@@ -23,6 +23,9 @@ use crate::log::repository;
 
 /// The folder of the copies that were set aside, relative to the data folder.
 const KEPT_FOLDER: &str = "removed-repos";
+/// The note on the owner's clone.
+const REMOTE_REMOVED: &str = "the remote `nexus` was removed from your clone: if a branch tracked \
+                              it, choose another upstream with `git branch --set-upstream-to`";
 
 /// A commit that the log names.
 struct Needed<'a> {
@@ -86,7 +89,15 @@ impl Registry {
             has_offers,
             workspaces: self.context.data.join(tasks::WORKTREES),
         };
-        let (kept_in, notes) = blocking(&self.context.jobs, move || Ok(cleanup.run())).await?;
+        let clean_up = move || {
+            let had_remote = cleanup.has_remote();
+            let (kept_in, mut notes) = cleanup.run();
+            if had_remote && !cleanup.has_remote() {
+                notes.push(REMOTE_REMOVED.to_owned());
+            }
+            Ok((kept_in, notes))
+        };
+        let (kept_in, notes) = blocking(&self.context.jobs, clean_up).await?;
         Ok(Removed { name: entry.name, machines, kept_in, notes })
     }
 
@@ -179,6 +190,10 @@ struct Cleanup {
 }
 
 impl Cleanup {
+    fn has_remote(&self) -> bool {
+        self.clone.as_ref().is_some_and(|clone| matches!(clone.remote_url(), Ok(Some(_))))
+    }
+
     /// Returns the folder in which commits were kept, and notes on what was left as it is.
     fn run(&self) -> (Option<String>, Vec<String>) {
         let mut notes = Vec::new();

@@ -46,6 +46,7 @@ async fn machine_with_the_only_copy_cannot_leave_until_another_has_it() {
     })
     .await;
     assert_eq!(removed.stdout, "Removed shop from this machine. It stays on lap.\n");
+    assert_says(&removed, "the remote `nexus` was removed");
     assert_refused(&desk.repo(&["remove", "shop"]).await, "run the command on lap");
     let copy = lap.home.path().join("copy");
     assert_says(&lap.repo(&["clone", "shop", path(&copy)]).await, &head[..7]);
