@@ -16,7 +16,8 @@ use crate::{Failure, hint_restart_if_outdated};
 
 const ACCESS_WARNING: &str = "every machine in the cluster can read this repository and push to it";
 const WORKER_WARNING: &str = "Every person in the cluster can make an agent run commands here";
-const COPY_WARNING: &str = "While no machine starts agents for it, this one checks and lands tasks";
+const COPY_WARNING: &str =
+    "If the repository has no worker, this machine runs its checks and merges";
 const SANDBOX_WARNING: &str =
     "Setup, check and commit hooks run code that agents have changed, without a sandbox";
 
@@ -65,8 +66,8 @@ pub(super) struct AddArgs {
     /// Stop the setup or the check after this time, such as 10m [default: 30m]
     #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
     check_timeout: Option<u64>,
-    /// Merge approved tasks, also push them to origin, open pull requests, or only keep their
-    /// branches [default: merge]
+    /// Land approved tasks this way: merge (into the cluster's branch), push (also to origin), pr
+    /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
     land: Option<LandMode>,
 }

@@ -71,7 +71,7 @@ pub(super) fn validate_file(
         return Ok(None);
     }
     Ok(Some(Check {
-        command: format!("validate {}", ProjectFile::NAME),
+        command: format!("nexus's built-in check of {}", ProjectFile::NAME),
         commit: commit.to_owned(),
         exit_code: Some(1),
         output: why,

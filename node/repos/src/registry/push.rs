@@ -38,7 +38,13 @@ impl Registry {
             Destination::Head => self.head_command(&entry, request.from.as_deref(), to).await?,
             Destination::Task(task) => self.result_command(&entry, task, to).await?,
         };
-        propose(&self.context.cluster, command).await?;
+        match propose(&self.context.cluster, command).await {
+            Err(RepoError::Conflict(text)) => {
+                let why = reworded(&text, &destination, &entry.target.branch);
+                return Err(RepoError::Conflict(why).into());
+            }
+            result => result?,
+        }
         if let Err(error) = self.replicas.sync(&entry.id).await {
             tracing::warn!(%error, "a push was accepted, but the replica does not show it yet");
         }
@@ -120,6 +126,20 @@ impl Registry {
     }
 }
 
+/// Turns the log's refusal of a push, which starts with a field or a task, into a sentence.
+fn reworded(refusal: &str, destination: &Destination, branch: &str) -> String {
+    match destination {
+        Destination::Head if refusal.starts_with("head: has moved") => {
+            let pull = git_command("pull", branch);
+            format!("{branch} has moved in the meantime: run {pull}, and push again")
+        }
+        Destination::Head => refusal.to_owned(),
+        Destination::Task(task) => refusal
+            .strip_prefix(&format!("task {task}: "))
+            .map_or_else(|| refusal.to_owned(), |rest| format!("task {task} {rest}")),
+    }
+}
+
 /// Returns the branch and the commit of a push, or the reason why no such push is accepted.
 fn destination<'a>(
     request: &'a PushRequest,
@@ -153,6 +173,14 @@ mod tests {
     fn parse(name: &str, to: Option<&str>) -> Result<Destination, String> {
         let request = PushRequest { name: name.into(), from: None, to: to.map(str::to_owned) };
         destination(&request, "release/1").map(|(destination, _)| destination)
+    }
+
+    #[test]
+    fn refusals_of_the_log_become_sentences() {
+        let moved = "head: has moved to 2222222; fetch main and try again";
+        let expected = "main has moved in the meantime: run `git pull nexus main`, and push again";
+        assert_eq!(reworded(moved, &Destination::Head, "main"), expected);
+        assert_eq!(reworded("task 4: is done", &Destination::Task(4), "main"), "task 4 is done");
     }
 
     #[test]

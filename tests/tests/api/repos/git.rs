@@ -107,6 +107,7 @@ async fn branch_of_a_claimed_task_can_be_pushed_and_fetched() {
     let result = commit(&desk.shop, "cart.txt", "empty").await;
     let push = ["push", "--force", "nexus", "HEAD:refs/heads/task/1"];
     assert_refused(&try_git(&desk.shop, &push).await, "task in progress");
+    assert_refused(&try_git(&desk.shop, &push).await, "task 1 is ");
     assert_succeeded(&desk.node.nexus(&["task", "claim", "1", "--as", "ben"]).await);
     git(&desk.shop, &push).await;
 
