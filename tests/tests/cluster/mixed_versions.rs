@@ -81,7 +81,7 @@ async fn older_node_prevents_repositories_but_not_offers() {
         let diff = new.nexus(&["task", "show", &id, "--diff"]).await;
         assert!(diff.contains(&format!("+README.md{seen}\n")), "{diff}");
         old.nexus(&["task", "accept", &id]).await;
-        worker.nexus(&["task", "offer", PROJECT, "--max-agents", "0"]).await;
+        worker.nexus(&["task", "offer", PROJECT, "--most", "0"]).await;
         earlier.push(id);
     }
 }

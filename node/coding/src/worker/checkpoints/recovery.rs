@@ -184,10 +184,16 @@ impl Checkpoints {
         if resumed.has_session {
             return locked.update(|record| record.outdated_session = None).await.map(drop);
         }
-        match self.sessions.summarize(session, snapshot).await {
-            Ok(summary) => resumed.summary = summary,
-            Err(error) => tracing::warn!("cannot summarize the session {owner}: {error}"),
-        }
+        let last_steps = self.sessions.summarize(session, snapshot).await.unwrap_or_else(|error| {
+            tracing::warn!("cannot summarize the session {owner}: {error}");
+            None
+        });
+        // A transcript has no messages until its agent has written some text.
+        let changed = code.checkpoint.as_ref().map(|checkpoint| checkpoint.changed.join(", "));
+        let changed = changed.filter(|names| !names.is_empty());
+        let changed = changed.map(|names| format!("Changed files: {names}"));
+        let parts: Vec<_> = changed.into_iter().chain(last_steps).collect();
+        resumed.summary = (!parts.is_empty()).then(|| parts.join("\n"));
         Ok(())
     }
 
