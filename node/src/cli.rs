@@ -67,7 +67,7 @@ enum Verb {
     /// Create, assign and review tasks
     #[command(alias = "tasks")]
     Task(task::TaskArgs),
-    /// Share git repositories, and land their tasks
+    /// Share git repositories, and merge their tasks
     #[command(alias = "repos")]
     Repo(repo::RepoArgs),
     /// List, join, leave and close chat rooms

@@ -38,14 +38,14 @@ pub struct InviteArgs {
     #[arg(long)]
     mine: bool,
     /// Let the machine become a voter as soon as it has caught up, instead of after ten minutes.
-    /// Clusters of one or two machines have one voter. Larger clusters have three
+    /// Voters confirm writes: a cluster of up to two machines has one, a larger cluster has three
     #[arg(long, conflicts_with = "learner")]
     voter: bool,
     /// Keep a copy of the data on the machine, but never make it a voter
     #[arg(long)]
     learner: bool,
-    /// Choose the role by name. The role witness is the same as voter, and is meant for a small
-    /// machine that stays on to complete the majority
+    /// Choose the role by name. `witness` is another name for `voter`: use it for a small,
+    /// always-on third machine
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["voter", "learner"])]
     role: Option<RoleArg>,
     /// Let the code expire after this time, such as 15m, 2h or 7d

@@ -23,7 +23,7 @@ Approved tasks are checked and merged. Plain git works with the remote `nexus`.
 Examples:
   nexus repo add --check \"cargo test\"   add the repository in this folder
   nexus repo clone shop                 get it on another machine
-  git pull nexus main                   get the tasks that have landed
+  git pull nexus main                   get the merged tasks
   git fetch nexus task/12               get the work of one task
   git push nexus main                   share your own commits";
 

@@ -75,7 +75,8 @@ enum Verb {
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
     },
-    /// Let a task start. High-risk tasks need this, and so do agents' tasks that need a new agent
+    /// Let a task start. Required for high-risk tasks, and before a worker runs a task that an
+    /// agent created
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
@@ -197,7 +198,7 @@ struct AddArgs {
     /// Run it only on this machine
     #[arg(long, value_name = "MACHINE", requires = "criterion")]
     on: Option<String>,
-    /// Assign it only to members of this room. If none is free, a worker may start an agent
+    /// Assign it to a free member of this room, or else to a new agent on a worker
     #[arg(long, requires = "criterion")]
     room: Option<String>,
     /// Wait for `nexus task confirm` before work begins
@@ -228,13 +229,13 @@ struct EditArgs {
     /// Set the project, until work begins; "" clears it
     #[arg(long, value_name = "NAME", group = "change")]
     project: Option<String>,
-    /// Set the agent, unless one runs; "" clears it
+    /// Set the agent, while no agent is running; "" clears it
     #[arg(long, group = "change")]
     agent: Option<String>,
-    /// Set the model, likewise
+    /// Set the model, while no agent is running; "" clears it
     #[arg(long, group = "change")]
     model: Option<String>,
-    /// Set the machine, likewise
+    /// Set the machine, while no agent is running; "" clears it
     #[arg(long, value_name = "MACHINE", group = "change")]
     on: Option<String>,
     /// Reassign it after this time without progress

@@ -67,8 +67,8 @@ pub(crate) struct RecoverArgs {
     /// Perform the recovery instead of only describing it
     #[arg(long)]
     yes: bool,
-    /// Discard the latest writes that this machine does not know to have reached a majority. This
-    /// can lose acknowledged writes
+    /// Discard the latest writes that this machine never saw confirmed. This can lose acknowledged
+    /// writes
     #[arg(long = "drop-unconfirmed", alias = "drop-tail")]
     drop_tail: bool,
     #[command(flatten)]

@@ -22,7 +22,7 @@ Permissions:
   stop      Stop runs that others started
   full      With send: run agents without approval prompts
   steer     All of the above, plus answer approval requests and move sessions
-  approve   Answer this machine's access requests from another machine, with --on
+  approve   Let WHO approve requests for access to this machine, with --on
 
 The new permissions replace those that WHO had. With --for, the old ones return afterwards.
 If a machine without permissions tries to use an agent here, the Inbox shows an access request.

@@ -43,7 +43,7 @@ pub(super) struct AddArgs {
     // The global --as has the id `name`, and would receive the value of a field called that.
     #[arg(long = "name", value_name = "NAME")]
     repository: Option<String>,
-    /// Land tasks on this branch [default: `branch` in .nexus.toml, or the default branch]
+    /// Merge tasks into this branch [default: `branch` in .nexus.toml, or the default branch]
     #[arg(long)]
     branch: Option<String>,
     /// Start this agent: claude, codex, or a name from `nexus agents add` [default: an installed
@@ -60,13 +60,13 @@ pub(super) struct AddArgs {
     /// Run this shell command in each new workspace; "" for none
     #[arg(long, value_name = "CMD")]
     setup: Option<String>,
-    /// Require this shell command to pass before a review and before landing; "" for none
+    /// Require this shell command to pass before a review and before a merge; "" for none
     #[arg(long, value_name = "CMD")]
     check: Option<String>,
     /// Stop the setup or the check after this time, such as 10m [default: 30m]
     #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
     check_timeout: Option<u64>,
-    /// Land approved tasks this way: merge (into the cluster's branch), push (also to origin), pr
+    /// Handle approved tasks this way: merge (into the cluster's branch), push (also to origin), pr
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
     land: Option<LandMode>,

@@ -27,7 +27,7 @@ pub(super) struct ApproveArgs {
     /// Fail unless the submitted commit is this one, which you reviewed
     #[arg(long, value_parser = commit_prefix)]
     commit: Option<String>,
-    /// Wait until it has landed; fail if it comes back from the merge queue
+    /// Wait until it is merged; fail if it comes back from the merge queue
     #[arg(long)]
     wait: bool,
 }
