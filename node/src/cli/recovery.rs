@@ -283,7 +283,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         return Ok(Exit::Done);
     }
     out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
-    print_next_steps(out, &up, &made.members);
+    let others = made.members.iter().filter(|name| **name != locked.name);
+    print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
     print_repositories(out, &NewRepository::all(&made, path));
     Ok(Exit::Done)
 }
@@ -413,7 +414,10 @@ fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
 fn print_repositories(out: &mut Out, repositories: &[NewRepository]) {
     for NewRepository { name, has_commits } in repositories {
         if *has_commits {
-            out.hint(&format!("then run `nexus repo add` in a clone of {name}, to use it again"));
+            out.hint(&format!(
+                "then run `nexus repo add` in a clone of {name}, to use it again. Repeat any \
+                 --agent, --max-agents and --full that you had set"
+            ));
         } else {
             out.warning(&format!(
                 "this machine lacks the commits of repository {name}: let a machine that had it \
@@ -429,7 +433,7 @@ fn print_next_steps(out: &mut Out, up: &str, others: &[String]) {
     if !others.is_empty() {
         out.hint(&format!(
             "then add the other machines ({}): run `nexus invite` here, and `nexus up --join CODE \
-             --discard` on each of them",
+             --discard` on each of them. For your own machines, add --mine to both commands",
             others.join(", ")
         ));
     }
