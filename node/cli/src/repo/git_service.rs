@@ -21,6 +21,8 @@ use crate::{Exit, Failure};
 
 /// The maximum number of refs in one push. Each is a request to the cluster.
 const REFS_MAX: usize = 32;
+/// The free space below which a disk counts as full.
+const FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// Arguments of `nexus git-service`.
 #[derive(Debug, clap::Args)]
@@ -55,7 +57,7 @@ pub async fn run(args: GitServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
         Service::ReceivePack => {
             sync(&node, &remote, out)
                 .await
-                .map_err(|error| explain(error, "nothing was pushed"))?;
+                .map_err(|error| explain(error, &remote, "nothing was pushed"))?;
             remote.exec_receive_pack()
         }
         Service::ProcReceive => return move_refs(&node, &remote, out).await,
@@ -66,7 +68,7 @@ pub async fn run(args: GitServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Brings the replica up to date, as far as that is possible.
 async fn prepare_fetch(node: &LocalNode, remote: &Remote, out: &mut Out) {
     if let Err(error) = sync(node, remote, out).await {
-        let error = explain(error, "using this machine's copy, which may be outdated");
+        let error = explain(error, remote, "using this machine's copy, which may be outdated");
         out.warning(&error.to_string());
     }
     // git starts this command in the clone that fetches.
@@ -82,13 +84,25 @@ async fn sync(node: &LocalNode, remote: &Remote, out: &mut Out) -> Result<(), Cl
 }
 
 /// Adds the consequence of a failed sync to its error.
-fn explain(mut error: ClientError, consequence: &str) -> ApiError {
+fn explain(mut error: ClientError, remote: &Remote, consequence: &str) -> ApiError {
     match &mut error {
-        ClientError::Refused(refusal) => return refusal.wrap(format!("{refusal}; {consequence}")),
+        ClientError::Refused(refusal) => {
+            return refusal.wrap(format!("{refusal}; {consequence}{}", full_disk_note(remote)));
+        }
         // A sync changes nothing in the cluster.
         ClientError::NotReachable { maybe_executed, .. } => *maybe_executed = false,
     }
     error.into_api_error_with(consequence, None)
+}
+
+/// Returns a sentence to append to an error if the replica's disk is full. git omits that cause
+/// when it cannot write a ref.
+fn full_disk_note(remote: &Remote) -> &'static str {
+    // Some network file systems report only zeros.
+    let is_full = rustix::fs::statvfs(remote.folder()).is_ok_and(|disk| {
+        disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < FREE_BYTES_MIN
+    });
+    if is_full { ". The disk of the data folder is full: free some space" } else { "" }
 }
 
 /// Hands each pushed ref to the node, and tells git the outcomes.
@@ -124,5 +138,7 @@ async fn move_ref(
     let body = PushRequest { name: name.to_owned(), from: from.clone(), to: to.clone() };
     let request = async { transfer::patient(node).post::<_, Done>(&path, &body).await };
     let result = transfer::follow(node, out, request).await;
-    result.map(drop).map_err(|error| error.into_api_error(None).to_string())
+    result
+        .map(drop)
+        .map_err(|error| format!("{}{}", error.into_api_error(None), full_disk_note(remote)))
 }

@@ -90,6 +90,10 @@ impl Registry {
                 format!("the remote `nexus` of {} is missing or points elsewhere", folder?),
                 "run `nexus repo add` in that folder".to_owned(),
             ),
+            Err(RepoError::Git(error)) if error.is_disk_full() => (
+                format!("the disk is full: {}", RepoError::Git(error)),
+                "free space on this machine's disk".to_owned(),
+            ),
             Err(error) => (
                 error.to_string(),
                 format!("run `nexus repo add` in a clone, or `nexus repo clone {}`", entry.name),
