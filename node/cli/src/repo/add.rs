@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_adapter::LocalNode;
+use nexus_agents::repos::OwnerClone;
 use nexus_contract::repos::{AddRequest, Added, LandMode, PATH_REPOS, RepoMachine, RepoView};
 use nexus_node_config::value;
 use nexus_rt::terminal::revealed;
@@ -92,6 +93,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         land: args.land,
     };
     let added = send(&caller.local.node()?, &request, out).await?;
+    warn_of_missing_submodules(Path::new(&request.folder), out);
     if out.is_json() {
         out.value(&added);
         return Ok(());
@@ -118,6 +120,36 @@ pub(super) fn absolute(folder: &Path) -> Result<String, Failure> {
     folder.to_str().map(str::to_owned).ok_or_else(|| {
         Failure::Usage(format!("the path {} is not UTF-8: use another folder", folder.display()))
     })
+}
+
+/// Warns if a clone has submodules that are not checked out: workspaces copy them from the clone.
+pub(super) fn warn_of_missing_submodules(folder: &Path, out: &mut Out) {
+    let Ok(clone) = OwnerClone::open(folder) else { return };
+    let missing = missing_submodules(clone.root());
+    if !missing.is_empty() {
+        out.warning(&format!(
+            "tasks on this machine will lack the submodules that are not checked out ({}): run \
+             `git submodule update --init --recursive` in {}",
+            missing.join(", "),
+            clone.root().display()
+        ));
+    }
+}
+
+/// Returns the paths in `.gitmodules` whose folders have no checkout.
+fn missing_submodules(root: &Path) -> Vec<String> {
+    let file = root.join(".gitmodules");
+    // A symbolic link could lead to a device that never ends.
+    if file.is_symlink() {
+        return Vec::new();
+    }
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    text.lines()
+        .filter_map(|line| line.split_once('='))
+        .filter(|(key, _)| key.trim() == "path")
+        .map(|(_, path)| path.trim().trim_matches('"').to_owned())
+        .filter(|path| root.join(path).is_dir() && !root.join(path).join(".git").exists())
+        .collect()
 }
 
 /// Prints what this machine does for the repository, and what that permits.
@@ -175,6 +207,19 @@ fn describe_landing(RepoView { land, branch, .. }: &RepoView) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn submodule_without_a_checkout_is_missing() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        assert_eq!(missing_submodules(root), Vec::<String>::new());
+        let section = |name: &str| format!("[submodule \"{name}\"]\n\tpath = {name}\n");
+        let text = ["empty", "present", "removed"].map(section).concat();
+        std::fs::write(root.join(".gitmodules"), text).unwrap();
+        std::fs::create_dir_all(root.join("empty")).unwrap();
+        std::fs::create_dir_all(root.join("present/.git")).unwrap();
+        assert_eq!(missing_submodules(root), ["empty"]);
+    }
 
     #[test]
     fn commands_are_shown_with_their_invisible_characters() {

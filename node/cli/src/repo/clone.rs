@@ -56,6 +56,7 @@ pub(super) async fn run(
             ));
         })?
     };
+    add::warn_of_missing_submodules(Path::new(&folder), out);
     if out.is_json() {
         out.value(&added);
         return Ok(());
