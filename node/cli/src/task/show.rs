@@ -1,6 +1,7 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Code, Stage, Work};
+use nexus_contract::board::{Action, BoardOutput, Code, Participant, Stage, Work};
+use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
@@ -61,11 +62,25 @@ fn row(task: &Task) -> Vec<String> {
     let tokens = task.board.as_ref().and_then(|work| work.tokens).map(|tokens| tokens.to_string());
     [task.id.clone(), task.stage().label().to_owned(), task.display_title()]
         .into_iter()
-        .chain(
-            [owner_text(task), tokens, task.board.as_ref().map(note)]
-                .map(Option::unwrap_or_default),
-        )
+        .chain([owner(task), tokens, task.board.as_ref().map(note)].map(Option::unwrap_or_default))
         .collect()
+}
+
+/// Returns the owner of a task, with the machine if it is known.
+fn owner(task: &Task) -> Option<String> {
+    match &task.board {
+        Some(Work { started_on: None, owner: Some(who), .. }) => {
+            Some(participant_name(who).to_owned())
+        }
+        Some(_) | None => owner_text(task),
+    }
+}
+
+/// Returns the name of a person or an agent; the agent's kind, such as `codex`, if it has none.
+fn participant_name(who: &Participant) -> &str {
+    let is_unnamed = who.name == who.id && !who.id.starts_with(PERSON);
+    let kind = who.id.split_once(':').filter(|_| is_unnamed).map(|(kind, _session)| kind);
+    shown_name(&who.id, kind.unwrap_or(who.name.as_str()))
 }
 
 /// Returns a task's overlaps, and what it waits for.
@@ -110,7 +125,7 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     out.line(&task.display_title());
     out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
-        let by = shown_name(&step.by.id, &step.by.name);
+        let by = participant_name(&step.by);
         format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
     });
     let overlaps =
@@ -174,6 +189,15 @@ fn check_lines(work: &Work) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unnamed_agent_is_shown_by_its_kind() {
+        let who = |id: &str, name: &str| Participant { id: id.to_owned(), name: name.to_owned() };
+        assert_eq!(participant_name(&who("codex:01a2", "codex:01a2")), "codex");
+        assert_eq!(participant_name(&who("codex:01a2", "codex@shop")), "codex@shop");
+        assert_eq!(participant_name(&who("person:dana", "dana")), "dana");
+        assert_eq!(participant_name(&who("nexus:1", "nexus:1")), "nexus:1");
+    }
 
     #[test]
     fn summary_does_not_mention_a_diff_that_is_not_shown() {
