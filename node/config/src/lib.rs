@@ -50,9 +50,8 @@ pub struct Flags {
     /// Address of the API and the web UI, where port 0 picks a free port [default: 127.0.0.1:5688]
     #[arg(long, value_name = "ADDR:PORT", value_parser = value::http)]
     pub http: Option<SocketAddr>,
-    /// UDP address to bind and advertise to other machines, which opens this machine to the LAN
-    /// without an invite [default: loopback until an invite or a join, then port 5689 on all
-    /// interfaces]
+    /// UDP address for other machines. The port opens at once, but joining still needs an invite
+    /// [default: loopback until an invite or a join, then port 5689 on all interfaces]
     #[arg(long, value_name = "ADDR:PORT", value_parser = value::cluster)]
     pub cluster: Option<SocketAddr>,
     /// Join a cluster with an invite code from `nexus invite`
