@@ -6,7 +6,7 @@ use nexus_tests::command;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 
-/// Copies the binary into a folder. `digit` replaces its minor version.
+/// Copies the binary into a folder. `digit` replaces its major version.
 fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
     std::fs::create_dir(folder).unwrap();
     let to = folder.join("nexus");
@@ -17,7 +17,7 @@ fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
     let places: Vec<usize> =
         bytes.windows(4).enumerate().filter(|(_, part)| *part == number).map(|it| it.0).collect();
     for place in places {
-        bytes[place + 2] = digit.unwrap_or(bytes[place + 2]);
+        bytes[place] = digit.unwrap_or(bytes[place]);
     }
     std::fs::write(&to, bytes).unwrap();
     // macOS kills a binary that does not match its signature.
