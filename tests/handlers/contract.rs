@@ -176,6 +176,7 @@ impl<'a> Scenario<'a> {
                     } else if is_of_tasks {
                         text = text.replace(&format!("Task {from} "), &format!("Task {to} "));
                         text = text.replace(&format!("task {from}."), &format!("task {to}."));
+                        text = text.replace(&format!("edit {from} "), &format!("edit {to} "));
                     }
                 }
                 json!(text)
