@@ -29,7 +29,7 @@ const FREE_BYTES_MIN: u64 = 1 << 20;
 pub struct GitServiceArgs {
     /// The data folder
     data: PathBuf,
-    /// The part of git to stand in for
+    /// The git service to run
     service: Service,
     /// The bare repository in the data folder
     replica: PathBuf,

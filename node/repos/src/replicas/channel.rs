@@ -49,7 +49,7 @@ struct Failure {
     is_transient: bool,
 }
 
-/// Spreads a node's outgoing data over time. It holds the time at which the next piece may go.
+/// Rate-limits a node's outgoing data. It holds the earliest time for sending the next chunk.
 #[derive(Debug, Default)]
 pub(super) struct Pacer(Mutex<Option<Instant>>);
 

@@ -15,7 +15,7 @@ impl OwnerClone {
         Git::unconfined(self.root()).line(&["rev-parse", "--verify", "--quiet", "HEAD^{commit}"])
     }
 
-    /// Returns the URL of the remote `nexus`, whoever has added it.
+    /// Returns the URL of the remote `nexus`, even if the user added it.
     ///
     /// # Errors
     /// If git cannot be run.

@@ -24,7 +24,7 @@ impl Shop {
         let root = temporary.path().canonicalize().unwrap();
         let clone = repository(&root.join("shop"));
         let hooks = clone.join(".git/hooks");
-        // These override the global config of whoever runs the tests.
+        // These override the global config of the user who runs the tests.
         for (name, value) in [
             ("user.name", "Owner"),
             ("user.email", "owner@example.com"),
