@@ -1,0 +1,1 @@
+//! Notifications for people: on the desktop, to webhooks and to commands.

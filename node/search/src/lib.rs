@@ -1,0 +1,1 @@
+//! The local search index over tasks, chat, documents and sessions.
