@@ -167,5 +167,9 @@ pub const VERSION_ASSET_NAMES: u32 = 8;
 /// reworded notifications.
 pub const VERSION_REPOSITORIES: u32 = 9;
 
+/// The state version that adds notification targets, task events in the activity log, and checks
+/// of submitted commits before their review.
+pub const VERSION_NOTIFICATIONS: u32 = 10;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_REPOSITORIES;
+pub const SUPPORTED: u32 = VERSION_NOTIFICATIONS;
