@@ -1,4 +1,4 @@
-//! The items that wait for a person, apart from direct messages.
+//! The items that wait for a person.
 
 use serde::{Deserialize, Serialize};
 
@@ -38,4 +38,54 @@ impl Pending {
         let Self { approvals, access_requests, drafts, tasks, decisions, .. } = self;
         approvals.len() + access_requests.len() + drafts.len() + tasks.len() + decisions.len()
     }
+}
+
+/// The kind of an [`Item`], the most urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ItemKind {
+    /// An agent waits for permission to use a tool.
+    Approval,
+    /// An agent waits for an answer.
+    Question,
+    /// A task cannot continue without a person.
+    Escalation,
+    /// A task waits for confirmation before work begins.
+    Confirmation,
+    /// Another machine requests access to this machine's agents.
+    AccessRequest,
+    /// A submitted task waits for its review.
+    Review,
+    /// A vote is open, or has to be settled.
+    Vote,
+    /// A meeting's draft waits for an opinion.
+    Draft,
+    /// A direct message or a mention is unread.
+    Message,
+    /// A task is assigned to the person.
+    Assignment,
+}
+
+/// A row of the Inbox, and the subject of a notification. It has nothing that only the machine of
+/// an agent knows, such as the command to approve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Item {
+    /// The id, which is the same on every node, and new each time that the subject needs the person
+    /// again. It has at most 80 ASCII letters, digits and dashes.
+    pub key: String,
+    /// The kind.
+    pub kind: ItemKind,
+    /// True for a high-risk task.
+    pub is_risky: bool,
+    /// The subject on one line: a tool, a title, a question, or the beginning of a message.
+    pub title: String,
+    /// The id of the agent or person that it comes from, or a kind of agent; may be empty.
+    pub from_id: String,
+    /// The name to show for them; may be empty.
+    pub from: String,
+    /// The time since which it waits (RFC 3339); empty if unknown.
+    pub at: String,
+    /// The path of its page in the web UI.
+    pub link: String,
 }
