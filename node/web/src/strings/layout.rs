@@ -1,0 +1,56 @@
+//! Texts of the navigation, the command palette and the scripts.
+
+catalogue! {
+    inbox = "Inbox", "收件箱";
+    agents = "Agents", "智能体";
+    tasks = "Tasks", "任务";
+    chat = "Chat", "聊天";
+    docs = "Docs", "文档";
+    more = "More", "更多";
+    activity = "Activity", "动态";
+    projects = "Projects", "项目";
+    repositories = "Repositories", "仓库";
+    machines = "Machines", "机器";
+    permissions = "Permissions", "权限";
+    usage = "Usage", "用量";
+    notifications = "Notifications", "通知";
+    search = "Search", "搜索";
+    sections = "Sections", "导航";
+    skip = "Skip to the content", "跳到正文";
+    on_machine(machine) = "on {machine}", "位于 {machine}";
+    read_only = "Changes cannot be saved right now. Messages are queued and sent later.",
+        "目前无法保存更改。消息会排队，稍后发送。";
+    stale = "This page may be out of date. Last update:", "此页面可能已过时。上次更新：";
+    disconnected = "Not connected. Reconnecting…", "连接已断开，正在重连…";
+
+    palette = "Command palette", "命令面板";
+    palette_prompt = "Search, or type a command…", "搜索或输入命令…";
+    search_everything = "Search everything", "搜索全部内容";
+    shortcuts = "Keyboard shortcuts", "键盘快捷键";
+    key_palette = "Search and commands", "搜索和命令";
+    key_move = "Next or previous item", "下一项或上一项";
+    key_open = "Open the item", "打开所选项";
+    key_create = "Create or write", "新建或撰写";
+    key_go = "Go to Inbox, Agents, Tasks, Chat, Docs", "前往收件箱、智能体、任务、聊天、文档";
+    key_answer = "Allow, allow for this session, deny", "允许、本次会话内允许、拒绝";
+    key_reply = "Reply, mark as read", "回复、标为已读";
+    key_submit = "Submit a form", "提交表单";
+    key_escape = "Leave a field or close", "退出输入框或关闭";
+
+    link_expired = "This link has expired or was already used.", "此链接已过期或已被使用。";
+    signed_out(machine) = "Sign in to nexus on {machine}", "登录 {machine} 上的 nexus";
+    sign_in = "You are not signed in. Run this on that machine:", "你尚未登录。请在该机器上运行：";
+    sign_in_phone = "For a phone:", "如需在手机上登录：";
+
+    copied = "Copied", "已复制";
+    just_now = "just now", "刚刚";
+    form_gone = "The form is no longer on this page. You had typed:", "该表单已不在此页面上。你输入的内容：";
+    updated = "nexus was updated. Reload the page after you have sent what you typed.",
+        "nexus 已更新。请先发送已输入的内容，再刷新页面。";
+    session_ended = "This browser is signed out. To sign in again, run: nexus open",
+        "此浏览器已退出登录。要重新登录，请运行：nexus open";
+    failed = "That did not work: reload the page.", "操作失败：请刷新页面。";
+    unanswered = "nexus does not answer. What you typed is still here: send it again in a moment.",
+        "nexus 没有响应。你输入的内容仍在，请稍后重新发送。";
+    more_waiting = "More items are waiting in your Inbox", "收件箱中还有更多待办事项";
+}

@@ -1,0 +1,16 @@
+//! Texts of the shared components, and words that many pages use.
+
+catalogue! {
+    cancel = "Cancel", "取消";
+    close = "Close", "关闭";
+    save = "Save", "保存";
+    send = "Send", "发送";
+    copy = "Copy", "复制";
+    more_actions = "More actions", "更多操作";
+    send_keys = "Enter to send, Shift+Enter for a new line", "Enter 发送，Shift+Enter 换行";
+    more_characters(count) = "Show {count} more character", "Show {count} more characters",
+        "显示其余 {count} 个字符";
+    start_agent = "Start an agent", "启动智能体";
+    add_repository = "Add a repository", "添加仓库";
+    new_task = "New task", "新建任务";
+}
