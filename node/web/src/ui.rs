@@ -1,174 +1,129 @@
-//! Components that many pages share: times, names, message texts and form fields.
+//! The components that pages are built from. Their styles are in `node/page/styles/components.css`,
+//! which also lists the classes that pages use directly.
 
-use maud::{Markup, html};
-use nexus_contract::board::Participant;
-use nexus_contract::conversations::Status;
-use nexus_node_format::names::shown_name;
+mod forms;
+mod people;
+mod text;
 
-use crate::address::link;
+pub(crate) use forms::{
+    Composer, button, dialog, hidden, line_field, menu, name_field, select_field, text_field,
+};
+pub(crate) use icondata_lu as lucide;
+use maud::{Markup, PreEscaped, html};
+pub(crate) use people::{actor, avatar, name, profile_link};
+pub(crate) use text::{command, isolated, output, text};
 
-/// Punctuation that is not part of a URL at its end.
-const TRAILING_PUNCTUATION: &[char] =
-    &['.', ',', ';', ':', '!', '?', ')', ']', '}', '\'', '"', '*', '`', '>'];
-
-/// The length above which a text is collapsed.
-const COLLAPSE_CHARS: usize = 4_000;
-/// The size of a collapsed text's visible part.
-const PREVIEW_BYTES: usize = 2_000;
-
-/// Returns whether a text is a timestamp.
-pub(crate) fn is_time(text: &str) -> bool {
-    text.parse::<jiff::Timestamp>().is_ok()
+/// The meaning of a status. Each has one colour everywhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tone {
+    /// Grey: idle, ended, or not started.
+    Neutral,
+    /// Blue: work is in progress.
+    Active,
+    /// Amber: a person has to act.
+    Attention,
+    /// Green: done, passed or healthy.
+    Success,
+    /// Red: failed or risky.
+    Danger,
 }
 
-/// Formats a count with its noun in singular or plural.
-pub(crate) fn count(number: u64, what: &str) -> String {
-    if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
+impl Tone {
+    /// Returns the class that sets the colours `--tone` and `--tone-soft`.
+    pub(crate) fn class(self) -> &'static str {
+        match self {
+            Self::Neutral => "neutral",
+            Self::Active => "active",
+            Self::Attention => "attention",
+            Self::Success => "success",
+            Self::Danger => "danger",
+        }
+    }
 }
 
-/// Shows a time in this machine's time zone.
+/// Renders a Lucide icon, such as `lucide::LuInbox`. Screen readers skip it.
+pub(crate) fn icon(icon: icondata_core::Icon) -> Markup {
+    html! { svg.icon viewBox="0 0 24 24" aria-hidden="true" { (PreEscaped(icon.data)) } }
+}
+
+/// Renders a status.
+pub(crate) fn badge(tone: Tone, label: &str) -> Markup {
+    html! { span.badge.(tone.class()) { (label) } }
+}
+
+/// Renders a fact with an icon, such as a branch or a machine.
+pub(crate) fn chip(symbol: icondata_core::Icon, label: &str) -> Markup {
+    html! { span.chip { (icon(symbol)) (text(label)) } }
+}
+
+/// Renders a key of the keyboard.
+pub(crate) fn key(name: &str) -> Markup {
+    html! { kbd aria-hidden="true" { (name) } }
+}
+
+/// Renders a timestamp in this machine's time zone. `times.js` makes it relative and local.
 pub(crate) fn time(at: &str) -> Markup {
     let Ok(stamp) = at.parse::<jiff::Timestamp>() else { return html! { (at) } };
     let local = stamp.to_zoned_datetime(jiff::tz::TimeZone::system());
-    let (short, long) = (local.strftime("%b %-d, %H:%M"), local.strftime("%Y-%m-%d %H:%M:%S %Z"));
-    html! { time datetime=(at) title=(long.to_string()) { (short.to_string()) } }
+    html! { time datetime=(at) { (local.strftime("%Y-%m-%d %H:%M").to_string()) } }
 }
 
-/// Renders a name: as a link for a conversation or person, otherwise as text.
-pub(crate) fn name(id: &str, name: &str) -> Markup {
-    let shown = shown_name(id, name);
+/// Renders an empty state. `actions` are the buttons or commands for the next step.
+pub(crate) fn empty(
+    symbol: icondata_core::Icon,
+    title: &str,
+    explanation: &str,
+    actions: &Markup,
+) -> Markup {
     html! {
-        @if id.contains(':') {
-            a.who href=(link(&["conversations", id])) { bdi { (shown) } }
-        } @else {
-            span.who { bdi { (shown) } }
+        div.empty {
+            span.empty-icon { (icon(symbol)) }
+            h2 { (title) }
+            p { (explanation) }
+            div.actions { (actions) }
         }
     }
 }
 
-/// Renders a participant of a task or a decision.
-pub(crate) fn actor(one: &Participant) -> Markup {
-    name(&one.id, &one.name)
-}
-
-/// Shows a field for several lines that may stay empty.
-pub(crate) fn lines_field(name: &str, label: &str) -> Markup {
-    html! { label { span { (label) } textarea name=(name) rows="3" dir="auto" {} } }
-}
-
-/// Renders plain text with its URLs as links. A long text is collapsed.
-pub(crate) fn user_text(text: &str) -> Markup {
-    let cut =
-        text.char_indices().nth(COLLAPSE_CHARS).map(|_| text.floor_char_boundary(PREVIEW_BYTES));
-    let (shown, rest) = text.split_at(cut.unwrap_or(text.len()));
-    html! {
-        (lines(shown))
-        @if !rest.is_empty() {
-            details {
-                summary { "… and " (rest.chars().count()) " more characters" }
-                (lines(rest))
-            }
-        }
-    }
-}
-
-fn lines(text: &str) -> Markup {
-    html! {
-        div.said dir="auto" {
-            @for (is_link, part) in split_links(text) {
-                @if is_link { a href=(part) rel="noreferrer" { (part) } } @else { (part) }
-            }
-        }
-    }
-}
-
-/// Splits a text into URLs and the text between them.
-fn split_links(text: &str) -> Vec<(bool, &str)> {
-    let mut parts = Vec::new();
-    let mut rest = text;
-    let is_link = |text: &str| text.starts_with("https://") || text.starts_with("http://");
-    let found = |rest: &str| {
-        let mut begun = rest.match_indices("http").map(|(at, _)| at);
-        begun.find(|at| rest.get(*at..).is_some_and(is_link))
+/// Renders a highlighted message, such as a warning.
+pub(crate) fn callout(tone: Tone, body: &Markup) -> Markup {
+    let symbol = match tone {
+        Tone::Neutral | Tone::Active => lucide::LuInfo,
+        Tone::Attention => lucide::LuTriangleAlert,
+        Tone::Success => lucide::LuCircleCheck,
+        Tone::Danger => lucide::LuCircleAlert,
     };
-    while let Some(at) = found(rest) {
-        let (before, from) = rest.split_at(at);
-        let is_end =
-            |character: char| character.is_whitespace() || "<>\"|\\^`{}".contains(character);
-        let (link, _) = from.split_at(from.find(is_end).unwrap_or(from.len()));
-        let link = link.trim_end_matches(TRAILING_PUNCTUATION);
-        let (link, after) = from.split_at(link.len().max("http:".len()));
-        let is_whole = link.split_once("://").is_some_and(|(_, place)| !place.is_empty());
-        parts.extend([(false, before), (is_whole, link)]);
-        rest = after;
-    }
-    parts.push((false, rest));
-    parts.retain(|(_, part)| !part.is_empty());
-    parts
+    html! { div.callout.(tone.class()) { (icon(symbol)) div { (body) } } }
 }
 
-/// Renders the status badge of a conversation.
-pub(crate) fn status(status: Status) -> Markup {
-    let (class, word) = match status {
-        Status::Working => ("good", "working"),
-        Status::Listening => ("good", "listening"),
-        Status::Idle => ("fair", "idle"),
-        Status::Asleep => ("away", "asleep"),
-        Status::Offline => ("away", "offline"),
-    };
-    badge(class, word)
-}
-
-/// Renders a status badge in the colour of `class`.
-pub(crate) fn badge(class: &str, word: &str) -> Markup {
-    html! { span.mark.(class) { (word) } }
-}
-
-/// Shows a field for a long text, sent with the button or Ctrl-Enter.
-pub(crate) fn text_field(name: &str, label: &str, value: &str) -> Markup {
+/// Renders tabs or filters. Each has a value, a link and a title; `current` is a value.
+pub(crate) fn tabs(label: &str, current: &str, all: &[(&str, String, &str)]) -> Markup {
     html! {
-        label {
-            span { (label) }
-            textarea name=(name) rows="3" required dir="auto" { (value) }
-        }
-    }
-}
-
-/// Shows a field for one line.
-pub(crate) fn line_field(name: &str, label: &str, is_required: bool) -> Markup {
-    html! {
-        label {
-            span { (label) }
-            input name=(name) required[is_required] dir="auto" autocomplete="off";
-        }
-    }
-}
-
-/// Renders a name field that suggests `names`.
-pub(crate) fn name_field(name: &str, label: &str, names: &[&str]) -> Markup {
-    html! {
-        label {
-            span { (label) }
-            input name=(name) list="names" dir="auto" autocomplete="off";
-        }
-        datalist #names { @for name in names { option value=(name) {} } }
-    }
-}
-
-/// Renders a form with a single button.
-pub(crate) fn button(to: &str, action: &str, label: &str) -> Markup {
-    html! {
-        form method="post" action=(to) { button name="do" value=(action) { (label) } }
-    }
-}
-
-/// Renders the filter links of a list, marking the current one.
-pub(crate) fn filter_links(label: &str, current: &str, all: &[(&str, String, &str)]) -> Markup {
-    html! {
-        nav.choices aria-label=(label) {
+        nav.tabs aria-label=(label) {
             @for (value, path, title) in all {
                 a href=(path) aria-current=[(*value == current).then_some("true")] { (title) }
             }
+        }
+    }
+}
+
+/// The moment at which a [`part`] is loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Load {
+    /// When it comes near the screen, which includes opening a `details` element around it.
+    Visible,
+    /// When its link is clicked.
+    Click,
+}
+
+/// Renders a placeholder for the body of the view at `url`, which `parts.js` loads.
+///
+/// A loaded part stays through live updates, and is loaded again when its `url` changes. Without
+/// scripts, the link opens the view as a page.
+pub(crate) fn part(id: &str, url: &str, label: &str, load: Load) -> Markup {
+    html! {
+        div.part id=(id) data-part=(url) data-automatic[load == Load::Visible] {
+            a.button.quiet.part-link href=(url) { (label) }
         }
     }
 }
@@ -178,29 +133,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_http_urls_become_links() {
-        let links = |text| {
-            let parts = split_links(text);
-            let whole: String = parts.iter().map(|(_, part)| *part).collect();
-            assert_eq!(whole, text);
-            parts.into_iter().filter(|(is_link, _)| *is_link).map(|(_, it)| it).collect::<Vec<_>>()
-        };
-        assert_eq!(
-            links("see https://a.example/b?c=d#e, or (http://f)."),
-            ["https://a.example/b?c=d#e", "http://f"]
-        );
-        for none in ["", "javascript:alert(1)", "https://", "a https:// b", "http", "ftp://x"] {
-            assert!(links(none).is_empty(), "{none}");
-        }
-        assert_eq!(links("\"https://a/<b>\""), ["https://a/"]);
-    }
-
-    #[test]
     fn text_is_escaped() {
         let bad = "<script>alert(\"1\")</script> & \u{202e}drow";
-        for shown in [user_text(bad), name("claude:<b>", bad), badge("good", bad), time(bad)] {
+        let chip = chip(lucide::LuInbox, bad);
+        for shown in [text(bad), output(bad), name("claude:<b>", bad), avatar("x", bad), chip] {
             let shown = shown.into_string();
             assert!(!shown.contains("<script") && !shown.contains("<b>"), "{shown}");
+            assert!(!shown.contains('\u{202e}'), "{shown}");
         }
     }
 

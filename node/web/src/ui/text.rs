@@ -1,0 +1,63 @@
+//! Plain text from users, agents and programs. Markdown is rendered in `markdown.rs`.
+
+use maud::{Markup, html};
+use nexus_rt::terminal::escaped;
+
+use super::{icon, lucide};
+use crate::strings::ui as strings;
+
+/// The size of the visible part of a long output.
+const PREVIEW_BYTES: usize = 16_000;
+
+/// Renders a name, a title or a path. Control characters are shown as escapes, and the text cannot
+/// change the direction of its surroundings.
+pub(crate) fn text(text: &str) -> Markup {
+    html! { bdi { (escaped(text).as_ref()) } }
+}
+
+/// Does the same as [`text`] for a value in a sentence of the catalogue, or in an attribute.
+pub(crate) fn isolated(text: &str) -> String {
+    let text = escaped(text);
+    if text.is_ascii() { text.into_owned() } else { format!("\u{2068}{text}\u{2069}") }
+}
+
+/// Renders the output of a program, without terminal colours. The rest of a long one is folded.
+pub(crate) fn output(text: &str) -> Markup {
+    let plain = anstream::adapter::strip_str(text).to_string().replace("\r\n", "\n");
+    let plain = escaped(&plain);
+    let (shown, rest) = plain.split_at(plain.floor_char_boundary(PREVIEW_BYTES));
+    html! {
+        pre.output tabindex="0" dir="ltr" { (shown) }
+        @if !rest.is_empty() {
+            details.fold {
+                summary { (strings::more_characters(rest.chars().count())) }
+                pre.output tabindex="0" dir="ltr" { (rest) }
+            }
+        }
+    }
+}
+
+/// Renders a command for the reader to run, with a copy button.
+pub(crate) fn command(command: &str) -> Markup {
+    html! {
+        div.command {
+            code dir="ltr" { (escaped(command).as_ref()) }
+            button.icon-button type="button" data-copy=(command) aria-label=(strings::copy()) {
+                (icon(lucide::LuCopy))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_loses_colours_but_no_text() {
+        let shown = output("\u{1b}[31mFAILED\u{1b}[0m\r\nnext").into_string();
+        assert!(shown.contains(">FAILED\nnext<"), "{shown}");
+        let long = output(&"ü".repeat(PREVIEW_BYTES)).into_string();
+        assert_eq!(long.matches('ü').count(), PREVIEW_BYTES);
+    }
+}
