@@ -47,6 +47,19 @@ impl Address {
     pub(crate) fn path(&self) -> String {
         link(&self.parts())
     }
+
+    /// Returns the path with the query.
+    pub(crate) fn url(&self) -> String {
+        self.with(&[])
+    }
+
+    /// Returns the path with the query, in which `changes` are set. An empty value is left out.
+    pub(crate) fn with(&self, changes: &[(&str, &str)]) -> String {
+        let mut query: BTreeMap<&str, &str> =
+            self.query.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        query.extend(changes.iter().copied());
+        query_link(&self.parts(), &query.into_iter().collect::<Vec<_>>())
+    }
 }
 
 /// Returns a link to a page.
@@ -56,10 +69,11 @@ pub(crate) fn link(parts: &[&str]) -> String {
     if path.is_empty() { "/".to_owned() } else { path }
 }
 
-/// Returns a link to a page with a query.
+/// Returns a link to a page with a query. An empty value is left out.
 pub(crate) fn query_link(parts: &[&str], query: &[(&str, &str)]) -> String {
-    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish();
-    format!("{}?{query}", link(parts))
+    let pairs = query.iter().filter(|(_, value)| !value.is_empty());
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    if query.is_empty() { link(parts) } else { format!("{}?{query}", link(parts)) }
 }
 
 /// The fields of a submitted form.
@@ -83,6 +97,16 @@ impl Form {
         Some(self.get(name)).filter(|value| !value.trim().is_empty()).map(str::to_owned)
     }
 
+    /// Returns the field `back`: the page to show after the form has succeeded, in place of the
+    /// page that it was posted to.
+    pub(crate) fn return_path(&self) -> Option<&str> {
+        let is_local = |path: &&str| {
+            let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+            is_plain && path.starts_with('/') && !path.starts_with("//")
+        };
+        Some(self.get("back")).filter(is_local)
+    }
+
     /// Returns the request id for one of the form's tool calls.
     pub(crate) fn request_id(&self, call: &str) -> Option<String> {
         self.optional("request").map(|id| format!("{id}-{call}"))
@@ -104,7 +128,7 @@ impl Form {
     /// Returns the button that was pressed, as the action of a tool.
     pub(crate) fn action<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         serde_json::from_value(self.get("do").into())
-            .map_err(|_other| crate::actions::unknown(self.get("do")))
+            .map_err(|_other| crate::pages::unknown_action(self.get("do")))
     }
 
     /// Returns whether a checkbox is checked.
@@ -132,6 +156,14 @@ mod tests {
         let uri: Uri = query_link(&["events"], &[("action", "a&b=c d")]).parse().unwrap();
         assert_eq!(Address::of(&uri).get("action"), Some("a&b=c d"));
         assert_eq!(Address::of(&uri).path(), "/events");
+    }
+
+    #[test]
+    fn form_returns_only_to_a_local_path() {
+        assert_eq!(Form::parse(b"back=%2Ftasks%3Fa%3Db").return_path(), Some("/tasks?a=b"));
+        for other in ["", "tasks", "//host", "/%5Chost", "https://host", "/a%0Ab"] {
+            assert_eq!(Form::parse(format!("back={other}").as_bytes()).return_path(), None);
+        }
     }
 
     #[test]

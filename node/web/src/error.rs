@@ -3,101 +3,61 @@
 
 use maud::{Markup, html};
 use nexus_contract::{ApiError, Hint, Listing};
+use nexus_rt::terminal::escaped;
 
-use crate::address::{Address, link};
+use crate::address::Address;
+use crate::strings::errors as strings;
+use crate::{pages, ui};
 
 /// Renders an error that occurred on the page at `address`.
 pub(crate) fn render(error: &ApiError, address: &Address) -> Markup {
-    let text = error.describe(|field| label(&address.parts(), field).map(str::to_owned));
+    let text = error.describe(|field| pages::field_label(address, field).map(str::to_owned));
     html! {
-        p.bad { (capitalized(&text)) }
-        @if let Some(hint) = error.hint().and_then(hint) { p.quiet { (hint) } }
+        p.error { (escaped(&capitalized(&text)).as_ref()) }
+        @if let Some(hint) = error.hint().and_then(hint) { p.muted { (hint) } }
     }
 }
 
-/// Returns the label of the form control from which a page fills a tool's argument.
-fn label(page: &[&str], field: &str) -> Option<&'static str> {
-    Some(match (page, field) {
-        (["tasks"], "title") => "Title",
-        (["tasks"], "text") => "Details",
-        (["tasks"], "criteria") => "Acceptance criteria",
-        (["tasks"], "owner") => "Assignee",
-        (["tasks"], "approver") => "Approver",
-        (["tasks"], "project") => "Project",
-        (["tasks"], "source_meeting_id" | "room") => "Room",
-        (["tasks"], "depends_on") => "Depends on",
-        (["tasks"], "max_tokens" | "tokens") => "Token limit",
-        (["tasks", _], "owner") => "Assignee",
-        (["tasks", _], "output" | "result_uri" | "error_message") => "Result",
-        (["tasks", _], "max_tokens" | "tokens") => "New token limit",
-        (["chat" | "meetings", ..], "message") | (["conversations", _], "text") => "Message",
-        (["meetings"], "topic") => "Topic",
-        (["meetings", _], "summary") => "Outcome",
-        (["meetings", _], "note") => "Reason",
-        (["meetings", _], "to") => "Agent or person",
-        (["decisions"], "question") => "Question",
-        (["decisions"], "options") => "Options",
-        (["decisions"], "room") => "Room",
-        (["decisions"], "within") => "Time to vote",
-        (["decisions"], "percent") => "Percent who must agree",
-        (["documents"], "docId") => "Id",
-        (["documents", ..], "title") => "Title",
-        (["documents", ..], "content") => "Text",
-        (["agents"], "seconds") => "Duration",
-        (["agents"], "folders") => "Only in these folders",
-        _ => return None,
-    })
-}
-
 fn hint(hint: &Hint) -> Option<Markup> {
+    let permissions = html! { a href="/permissions" { (strings::permissions()) } };
     Some(match hint {
-        Hint::List { of } => {
-            let (section, text) = listing(*of)?;
-            html! { a href=(link(&[section])) { (text) } }
-        }
-        Hint::Repeat { .. } => html! { "Check whether it was done before you try again." },
-        Hint::CheckList { of } => {
-            let (section, text) = listing(*of)?;
-            html! { "Check whether it was done. " a href=(link(&[section])) { (text) } }
-        }
-        Hint::ReadLater { .. } => html! { "The change was made. Reload the page in a moment." },
-        Hint::Resume { .. } => html! { "Try again." },
+        Hint::List { of } => listing(*of)?,
+        Hint::Repeat { .. } => html! { (strings::check_before_retry()) },
+        Hint::CheckList { of } => html! { (strings::check_before_retry()) " " (listing(*of)?) },
+        Hint::ReadLater { .. } => html! { (strings::reload_later()) },
+        Hint::Resume { .. } => html! { (strings::try_again()) },
         Hint::Upgrade { machine } => html! {
-            "Run " code { "nexus upgrade" } " on " (machine) ". "
-            a href=(link(&["machines"])) { "All machines" }
+            (strings::upgrade(ui::isolated(machine))) " " (listing(Listing::Machines)?)
         },
-        Hint::GrantSteer { to } => html! {
-            "On that machine, open Agents and allow " (to) " to steer."
+        Hint::GrantSteer { to } | Hint::ChangeGrant { to } => html! {
+            (strings::grant(ui::isolated(to))) " " (permissions)
         },
-        Hint::ChangeGrant { to } => html! {
-            "On that machine, open Agents and change the permissions of " (to) "."
-        },
-        Hint::MeetingActive | Hint::MeetingArchived => html! { "Reload the page." },
-        Hint::ReopenMeeting => html! { "Reopen the meeting, or start another." },
-        Hint::EndMeeting => html! { "End the meeting first." },
-        Hint::JoinMeeting => html! { "Join the meeting first." },
-        Hint::JoinRoom { .. } => html! {
-            "To create it, use New room in " a href=(link(&["chat"])) { "Chat" } "."
-        },
-        Hint::Text { text } => html! { (capitalized(text)) },
+        Hint::MeetingActive | Hint::MeetingArchived => html! { (strings::reload()) },
+        Hint::ReopenMeeting => html! { (strings::reopen_meeting()) },
+        Hint::EndMeeting => html! { (strings::end_meeting()) },
+        Hint::JoinMeeting => html! { (strings::join_meeting()) },
+        Hint::JoinRoom { .. } => html! { a href="/chat#new-room" { (strings::create_room()) } },
+        Hint::Text { text } => html! { (escaped(&capitalized(text)).as_ref()) },
     })
 }
 
-/// Returns the section that has a list, and the text of the link to it.
-fn listing(of: Listing) -> Option<(&'static str, &'static str)> {
-    Some(match of {
-        Listing::Tasks | Listing::BoardTasks => ("tasks", "All tasks"),
-        Listing::Peers | Listing::AllPeers | Listing::ReceivedMessages | Listing::SentMessages => {
-            ("conversations", "All agents and people")
+/// Renders a link to the page that has a list.
+fn listing(of: Listing) -> Option<Markup> {
+    let (path, text) = match of {
+        Listing::Tasks | Listing::BoardTasks => ("/tasks", strings::all_tasks()),
+        Listing::Peers | Listing::AllPeers => ("/agents", strings::all_agents()),
+        Listing::Rooms | Listing::ReceivedMessages | Listing::SentMessages => {
+            ("/chat", strings::all_chats())
         }
-        Listing::Decisions | Listing::Lessons => ("decisions", "All votes and principles"),
-        Listing::Rooms => ("chat", "All rooms"),
-        Listing::Meetings | Listing::Proposals => ("meetings", "All meetings"),
-        Listing::Documents => ("documents", "All documents"),
-        Listing::Projects | Listing::Assets => ("projects", "All projects"),
-        Listing::Invites | Listing::Machines => ("machines", "All machines and invites"),
+        Listing::Decisions => ("/chat?view=votes", strings::all_votes()),
+        Listing::Lessons => ("/documents?view=principles", strings::all_principles()),
+        Listing::Meetings | Listing::Proposals => ("/chat?view=meetings", strings::all_meetings()),
+        Listing::Documents => ("/documents", strings::all_documents()),
+        Listing::Projects | Listing::Assets => ("/projects", strings::all_projects()),
+        Listing::Invites | Listing::Machines => ("/machines", strings::all_machines()),
         Listing::Reminders => return None,
-    })
+    };
+    Some(html! { a href=(path) { (text) } })
 }
 
 fn capitalized(text: &str) -> String {
@@ -119,20 +79,21 @@ mod tests {
         let rendered = sample_errors().map(|error| render(&error, &address).into_string());
         let lines = rendered.join("\n").replace("</p><p", "</p>\n  <p");
         insta::assert_snapshot!(lines.replace(" <a", "\n    <a"), @r#"
-        <p class="bad">Task 7 does not exist</p>
-          <p class="quiet"><a href="/tasks">All tasks</a></p>
-        <p class="bad">Depends on: board task 9 does not exist</p>
-          <p class="quiet"><a href="/tasks">All tasks</a></p>
-        <p class="bad">Acceptance criteria: is empty; Title: is missing</p>
-        <p class="bad">You may not steer the agents of desk</p>
-          <p class="quiet">On that machine, open Agents and allow laptop to steer.</p>
-        <p class="bad">No answer came in time</p>
-          <p class="quiet">Check whether it was done before you try again.</p>
-        <p class="bad">No majority of the machines is reachable</p>
-        <p class="bad">Desk runs an older nexus</p>
-          <p class="quiet">Run <code>nexus upgrade</code> on desk.
+        <p class="error">Task 7 does not exist</p>
+          <p class="muted"><a href="/tasks">All tasks</a></p>
+        <p class="error">Depends on: board task 9 does not exist</p>
+          <p class="muted"><a href="/tasks">All tasks</a></p>
+        <p class="error">Acceptance criteria: is empty; Title: is missing</p>
+        <p class="error">You may not steer the agents of desk</p>
+          <p class="muted">On that machine, change the permissions of laptop.
+            <a href="/permissions">Permissions</a></p>
+        <p class="error">No answer came in time</p>
+          <p class="muted">Check whether it was done before you try again.</p>
+        <p class="error">No majority of the machines is reachable</p>
+        <p class="error">Desk runs an older nexus</p>
+          <p class="muted">Run “nexus upgrade” on desk.
             <a href="/machines">All machines</a></p>
-        <p class="bad">Rate limit exceeded: retry after 3s</p>
+        <p class="error">Rate limit exceeded: retry after 3s</p>
         "#);
     }
 }

@@ -1,4 +1,4 @@
-//! The stylesheet, scripts and icon, which are embedded in the binary.
+//! The stylesheet, scripts and icons, which are embedded in the binary.
 
 use std::sync::LazyLock;
 
@@ -8,12 +8,53 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use sha2::{Digest as _, Sha256};
 
+const SVG: &str = "image/svg+xml";
+const ICON: &str = include_str!("../../page/icon.svg");
+
+/// The stylesheet: the shared styles, then those of each section.
+const STYLES: &str = concat!(
+    include_str!("../../page/styles/tokens.css"),
+    include_str!("../../page/styles/base.css"),
+    include_str!("../../page/styles/layout.css"),
+    include_str!("../../page/styles/components.css"),
+    include_str!("../../page/styles/markdown.css"),
+    include_str!("../../page/styles/inbox.css"),
+    include_str!("../../page/styles/agents.css"),
+    include_str!("../../page/styles/tasks.css"),
+    include_str!("../../page/styles/review.css"),
+    include_str!("../../page/styles/chat.css"),
+    include_str!("../../page/styles/search.css"),
+    include_str!("../../page/styles/more.css"),
+);
+
+/// Returns the entry of a script in `node/page`.
+macro_rules! script {
+    ($name:literal) => {
+        ($name, "text/javascript; charset=utf-8", include_str!(concat!("../../page/", $name)))
+    };
+}
+
 /// The files: name, content type and contents.
-const ALL: [(&str, &str, &str); 4] = [
-    ("session.js", "text/javascript; charset=utf-8", include_str!("../../page/session.js")),
-    ("page.css", "text/css; charset=utf-8", include_str!("../../page/page.css")),
-    ("page.js", "text/javascript; charset=utf-8", include_str!("../../page/page.js")),
-    ("icon.svg", "image/svg+xml", include_str!("../../page/icon.svg")),
+const ALL: &[(&str, &str, &str)] = &[
+    ("page.css", "text/css; charset=utf-8", STYLES),
+    ("icon.svg", SVG, ICON),
+    script!("alerts.js"),
+    script!("board.js"),
+    script!("composer.js"),
+    script!("connection.js"),
+    script!("controls.js"),
+    script!("dom.js"),
+    script!("forms.js"),
+    script!("keys.js"),
+    script!("main.js"),
+    script!("morph.js"),
+    script!("notices.js"),
+    script!("page.js"),
+    script!("palette.js"),
+    script!("parts.js"),
+    script!("review.js"),
+    script!("session.js"),
+    script!("times.js"),
 ];
 
 /// Files can be cached forever, because their URL changes with their contents.
@@ -31,15 +72,32 @@ pub(crate) fn build() -> &'static str {
     &BUILD
 }
 
-/// Returns the address of a file.
+/// Returns the address of a file. The hash is a folder, so that it also applies to imports.
 pub(crate) fn address(name: &str) -> String {
-    format!("/{}/{name}?{}", crate::FILES, build())
+    format!("/{}/{}/{name}", crate::FILES, build())
 }
 
-/// `GET /page/{name}`.
-pub(crate) async fn get(Path(name): Path<String>) -> Response {
-    let found = ALL.iter().find(|(known, _, _)| *known == name);
-    let Some((_, kind, text)) = found else { return StatusCode::NOT_FOUND.into_response() };
-    let headers = [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
-    (headers, *text).into_response()
+/// `GET /page/{build}/{name}`, or without the build.
+pub(crate) async fn get(Path(path): Path<String>) -> Response {
+    let name = path.split_once('/').map_or(path.as_str(), |(_build, name)| name);
+    let headers = |kind| [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
+    if let Some((_, kind, text)) = ALL.iter().find(|(known, _, _)| *known == name) {
+        return (headers(kind), *text).into_response();
+    }
+    let count = name.strip_prefix("count-").and_then(|rest| rest.strip_suffix(".svg"));
+    match count.and_then(|count| count.parse().ok()) {
+        Some(count) => (headers(SVG), icon_with_count(count)).into_response(),
+        None => StatusCode::NOT_FOUND.into_response(),
+    }
+}
+
+/// Returns the icon of a tab with the number of Inbox items on it.
+fn icon_with_count(count: u32) -> String {
+    let (label, size) = if count > 9 { ("9+".to_owned(), 14) } else { (count.to_string(), 18) };
+    let badge = format!(
+        "<circle cx=\"21\" cy=\"21\" r=\"11\" fill=\"#d92d20\"/><text x=\"21\" y=\"27\" \
+         font-family=\"sans-serif\" font-size=\"{size}\" font-weight=\"700\" fill=\"#fff\" \
+         text-anchor=\"middle\">{label}</text></svg>"
+    );
+    ICON.replace("</svg>", &badge)
 }

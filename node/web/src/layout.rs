@@ -1,4 +1,4 @@
-//! The layout around every page: head, navigation and notices.
+//! The layout around every page: head, navigation, header and notices.
 
 use axum::http::HeaderValue;
 use axum::http::header::{
@@ -8,34 +8,22 @@ use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use nexus_contract::ApiError;
+use nexus_rt::terminal::escaped;
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::address::link;
+use crate::strings::{Language, errors, layout as strings, ui as words};
+use crate::ui::{self, Tone, lucide};
+use crate::view::{View, Width};
 use crate::visit::Visit;
-use crate::{SECTIONS, files, ui};
+use crate::{files, navigation};
 
 /// Nothing is loaded from elsewhere, and no text can become a script.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-                      connect-src 'self'; form-action 'self'; base-uri 'none'; \
-                      frame-ancestors 'none'";
+                      connect-src 'self'; manifest-src 'self'; form-action 'self'; \
+                      base-uri 'none'; frame-ancestors 'none'";
 
-/// The contents of a page, without the layout.
-#[derive(Debug)]
-pub(crate) struct View {
-    /// The title.
-    pub(crate) title: String,
-    /// The contents, with the heading.
-    pub(crate) body: Markup,
-}
-
-impl View {
-    /// Creates a view.
-    pub(crate) fn new(title: impl Into<String>, body: Markup) -> Self {
-        Self { title: title.into(), body }
-    }
-}
-
-/// A complete HTML document, as a response.
+/// An HTML document or a part of one, as a response.
 #[derive(Debug)]
 pub(crate) struct Document(Markup);
 
@@ -54,77 +42,107 @@ impl IntoResponse for Document {
     }
 }
 
+/// Returns the body of a view alone.
+pub(crate) fn part(view: View) -> Document {
+    Document(view.body)
+}
+
 /// Returns a complete page, with an optional notice.
 pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) -> Document {
-    let title = view.title.clone();
     let content = content(visit, &view).await;
-    let notice = html! {
+    let body = html! {
+        div #live data-version=(version(&content)) data-build=(files::build())
+            data-person=(visit.person) data-strings=(script_strings()) { (PreEscaped(content)) }
         div #notice role="status" {
             @if let Some(notice) = notice {
-                div.card { (notice) button.close type="button" { "Close" } }
+                div.toast {
+                    div { (notice) }
+                    button.close type="button" { (words::close()) }
+                }
             }
         }
+        p #disconnected role="status" {
+            (ui::icon(lucide::LuWifiOff)) (strings::disconnected())
+        }
+        (navigation::palette())
+        (navigation::shortcuts())
     };
-    document(
-        &title,
-        "signed-in",
-        &html! {
-            div #live data-version=(version(&content)) data-build=(files::build())
-            data-person=(visit.person) {
-                (PreEscaped(content))
-            }
-            (notice)
-        },
-    )
+    document(&escaped(&view.title), "signed-in", &body)
+}
+
+/// Returns the texts that scripts show, as JSON.
+fn script_strings() -> String {
+    let texts = json!({
+        "close": words::close(),
+        "copied": strings::copied(),
+        "failed": strings::failed(),
+        "formGone": strings::form_gone(),
+        "justNow": strings::just_now(),
+        "moreWaiting": strings::more_waiting(),
+        "sessionEnded": strings::session_ended(),
+        "unanswered": strings::unanswered(),
+        "updated": strings::updated(),
+    });
+    texts.to_string()
 }
 
 /// Renders the part of a page that updates live.
 pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
     let inbox_count = visit.inbox().await.count();
-    let here = visit.address.parts().first().copied().unwrap_or_default();
+    let width = match view.width {
+        Width::Column => "column",
+        Width::Full => "full",
+    };
     html! {
-        header {
-            a.skip href="#main" { "Skip to the content" }
-            a.brand href="/" { "nexus" }
-            nav aria-label="Sections" {
-                @for (section, title) in SECTIONS {
-                    @let path = if section.is_empty() { "/".to_owned() } else { link(&[section]) };
-                    a href=(path) aria-current=[(section == here).then_some("page")] {
-                        (title)
-                        @if section.is_empty() && inbox_count > 0 {
-                            " " span.count { (inbox_count) }
-                        }
-                    }
-                }
-            }
-            p.me { "You are " b { bdi { (visit.name()) } } ", on " (visit.node().name()) "." }
-        }
-        main #main tabindex="-1" data-title=(view.title) {
-            (warnings(visit))
-            (view.body)
+        (navigation::sidebar(visit, inbox_count))
+        main #main tabindex="-1" data-title=(escaped(&view.title).as_ref()) {
+            (header(view))
+            div #warnings { (warnings(visit)) }
+            div #content.page-body.(width) { (view.body) }
         }
     }
     .into_string()
 }
 
+/// Renders the header, which stays at the top of the screen.
+fn header(view: &View) -> Markup {
+    html! {
+        div #page-head {
+            div.page-title {
+                @if let Some((title, path)) = &view.parent {
+                    a.parent href=(path) {
+                        (ui::icon(lucide::LuChevronLeft)) span { (ui::text(title)) }
+                    }
+                }
+                @if let Some(symbol) = &view.symbol { (symbol) }
+                h1 { (ui::text(&view.title)) }
+                @if let Some(status) = &view.status { div #page-status { (status) } }
+                div #page-actions.actions {
+                    @if view.parent.is_none() {
+                        a.icon-button.phone-only href="/search" data-palette
+                            aria-label=(strings::search()) { (ui::icon(lucide::LuSearch)) }
+                    }
+                    @if let Some(actions) = &view.actions { (actions) }
+                }
+            }
+            @if let Some(toolbar) = &view.toolbar { div #toolbar { (toolbar) } }
+        }
+    }
+}
+
 /// Renders warnings about a missing quorum or stale data.
 fn warnings(visit: &Visit<'_>) -> Markup {
-    let reason = visit.node().readiness_error();
-    let stale = visit.stale();
     html! {
-        @if let Some(reason) = reason {
-            div.card.bad role="alert" {
-                p { b { "Changes cannot be saved right now. Messages are queued and sent later." } }
-                p { (reason.to_string()) }
+        @if let Some(reason) = visit.node().readiness_error() {
+            div role="alert" {
+                (ui::callout(Tone::Danger, &html! {
+                    p { b { (strings::read_only()) } }
+                    p { (reason.to_string()) }
+                }))
             }
         }
-        @if let Some(as_of) = stale {
-            p.card.fair {
-                "This page may be out of date. Last update"
-                @if ui::is_time(&as_of) { " at " (ui::time(&as_of)) }
-                @else { ": " (as_of) }
-                "."
-            }
+        @if let Some(as_of) = visit.stale() {
+            (ui::callout(Tone::Attention, &html! { (strings::stale()) " " (ui::time(&as_of)) }))
         }
     }
 }
@@ -132,45 +150,47 @@ fn warnings(visit: &Visit<'_>) -> Markup {
 /// Returns an error page.
 pub(crate) async fn error_page(visit: &Visit<'_>, error: &ApiError) -> Document {
     let body = html! {
-        h1 { "That did not work" }
-        (crate::error::render(error, visit.address))
-        p { a href="/" { "Back to the Inbox" } }
+        div.empty {
+            span.empty-icon { (ui::icon(lucide::LuCircleAlert)) }
+            (crate::error::render(error, visit.address))
+            div.actions { a.button.primary href="/" { (errors::back_to_inbox()) } }
+        }
     };
-    page(visit, View::new("That did not work", body), None).await
+    page(visit, View::new(errors::title(), body), None).await
 }
 
 /// Returns the page for a browser that is not signed in.
 pub(crate) fn signed_out(node: &str, had_link: bool) -> Document {
-    document(
-        "nexus",
-        if had_link { "used-link" } else { "unknown" },
-        &html! {
-            main #main.stranger {
-                h1 { "nexus" }
-                @if had_link { p { b { "This link has expired or was already used." } } }
-            p { "You are not signed in to nexus on " b { (node) } "." }
-                p { "To sign in, run this on that machine:" }
-                pre { "nexus open" }
-                p.quiet { "Or, for a phone: " code { "nexus open --phone" } }
-            }
-        },
-    )
+    let body = html! {
+        main #main.signed-out {
+            img src=(files::address("icon.svg")) alt="";
+            h1 { (strings::signed_out(ui::isolated(node))) }
+            @if had_link { (ui::callout(Tone::Attention, &html! { (strings::link_expired()) })) }
+            p { (strings::sign_in()) }
+            pre.output { "nexus open" }
+            p.muted { (strings::sign_in_phone()) " " code { "nexus open --phone" } }
+        }
+    };
+    document("nexus", if had_link { "used-link" } else { "unknown" }, &body)
 }
 
 /// Returns a whole page. `state` tells `session.js` whether the request had a session.
 fn document(title: &str, state: &str, body: &Markup) -> Document {
     Document(html! {
         (DOCTYPE)
-        html lang="en" {
+        html lang=(Language::current().tag()) {
             head {
                 meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="viewport" content="width=device-width, initial-scale=1, \
+                    viewport-fit=cover, interactive-widget=resizes-content";
                 meta name="color-scheme" content="light dark";
                 title { (title) " · nexus" }
                 link rel="icon" href=(files::address("icon.svg"));
                 link rel="stylesheet" href=(files::address("page.css"));
                 script src=(files::address("session.js")) data-state=(state) {}
-                script src=(files::address("page.js")) defer {}
+                @if state == "signed-in" {
+                    script type="module" src=(files::address("main.js")) {}
+                }
             }
             body { (body) }
         }

@@ -1,46 +1,45 @@
 //! The web UI, and the HTTP server that serves it together with the API.
 //!
-//! Pages are rendered on the server and work without JavaScript. Requested as an event stream, a
-//! page sends itself again whenever it changes, and `node/page/page.js` replaces the content. Pages
-//! read and write through the tools, as the signed-in person. maud escapes all text, and nothing
-//! is loaded from other hosts.
+//! Pages are rendered on the server and work without JavaScript. All tabs of a browser share one
+//! event stream, on which a page is sent again whenever it changes (`live.rs`). Pages read and
+//! write through the tools, as the signed-in person. maud escapes all text, and nothing is loaded
+//! from other hosts.
 //!
-//! To add a page, write a module that returns a `View`, list it in `SECTIONS`, and match its path
-//! in `section`. Forms are dispatched in `actions.rs`.
+//! To add a page, write a module that returns a `View`, built from the components in `ui.rs` and
+//! the texts in `strings/`. Add it to `pages.rs`, and to `navigation.rs` if it needs an entry.
+//! Styles and scripts are in `node/page`, and listed in `files.rs`.
 
-mod actions;
 mod address;
 mod agents;
 mod chat;
-mod conversations;
-mod decisions;
 mod documents;
-mod editor;
 mod error;
-mod events;
 mod files;
-mod graph;
-mod home;
+mod highlight;
+mod inbox;
 mod layout;
 mod live;
 mod logins;
-mod machines;
 mod markdown;
-mod meetings;
+mod more;
+mod navigation;
+mod notifications;
+mod pages;
 mod phone;
 mod phone_server;
-mod principles;
-mod projects;
+mod review;
+mod search;
 pub mod server;
 mod session_path;
 mod sessions;
+mod strings;
 mod tasks;
 mod ui;
+mod view;
 mod visit;
 
 use std::sync::Arc;
 
-use actions::Outcome;
 use address::{Address, Form};
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
@@ -50,35 +49,26 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
 use futures::StreamExt as _;
-use layout::View;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
 use nexus_rt::Jobs;
+use pages::Outcome;
 use phone_server::PhoneServer;
 use sessions::{Browser, SessionStore};
 use tasks::diff::PreviewCache;
+use view::View;
 use visit::Visit;
 
-/// The sections in navigation order: first path segment, and title.
-const SECTIONS: [(&str, &str); 11] = [
-    ("", "Inbox"),
-    ("conversations", "Agents"),
-    ("agents", "Sessions"),
-    ("chat", "Chat"),
-    ("meetings", "Meetings"),
-    ("tasks", "Tasks"),
-    ("decisions", "Votes"),
-    ("documents", "Documents"),
-    ("projects", "Projects"),
-    ("machines", "Machines"),
-    ("events", "Events"),
-];
 /// The path segment of login links.
 const ENTER: &str = "enter";
 /// The path segment of the static files.
 const FILES: &str = "page";
+/// The path segment of the event stream that a browser's tabs share.
+const LIVE: &str = "live";
+/// The request header with which a script asks for the body of a view alone.
+const PART: &str = "x-nexus-part";
 
 /// The state that all handlers of the web UI share.
 #[derive(Debug)]
@@ -126,7 +116,7 @@ pub(crate) struct IsPhone(pub(crate) bool);
 /// Returns whether a path belongs to the web UI, which authenticates by cookie instead of token.
 pub(crate) fn is_page(path: &str) -> bool {
     let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    SECTIONS.iter().any(|(section, _)| *section == first) || first == ENTER || first == FILES
+    pages::SECTIONS.contains(&first) || ["", ENTER, FILES, LIVE].contains(&first)
 }
 
 /// Returns the routes of the web UI.
@@ -136,19 +126,20 @@ pub(crate) fn routes() -> Router<Arc<WebUi>> {
     let mut routes = Router::new()
         .route("/", page())
         .route(&enter_path, get(sign_in))
-        .route(&format!("/{FILES}/{{name}}"), get(files::get))
-        .route("/agents/{id}/changes", page())
+        .route(&format!("/{FILES}/{{*name}}"), get(files::get))
+        .route(&format!("/{LIVE}"), get(shared_stream))
         .route("/tasks/{id}/diff", get(task_diff))
         .route("/projects/{id}/files/{name}", get(project_file));
-    for (section, _) in SECTIONS.iter().filter(|(section, _)| !section.is_empty()) {
+    for section in pages::SECTIONS {
         routes = routes
             .route(&format!("/{section}"), page())
-            .route(&format!("/{section}/{{id}}"), page());
+            .route(&format!("/{section}/{{id}}"), page())
+            .route(&format!("/{section}/{{id}}/{{detail}}"), page());
     }
     routes
 }
 
-/// `GET` of a page, or of its changes.
+/// `GET` of a page, of its body alone, or of its changes.
 async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
     let Some(browser) = web.browsers.find(&headers) else {
         return no_session(&web, &headers, &uri);
@@ -156,46 +147,40 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     let address = Address::of(&uri);
     let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
-        return live::stream(web, browser, address, &headers);
+        return live::page_stream(&web, &browser, pages::current(address), &headers);
+    }
+    if let Some(to) = pages::moved(&address) {
+        return redirect(&format!("{}{to}", browser.prefix()));
     }
     let visit = Visit::new(&web, &browser, &address);
+    if headers.contains_key(PART) {
+        return match Box::pin(pages::view(&visit)).await {
+            Ok(view) => layout::part(view).into_response(),
+            Err(error) => {
+                let view = View::new("", error::render(&error, &address));
+                (status(&error), layout::part(view)).into_response()
+            }
+        };
+    }
     match view(&visit).await {
         Ok(view) => layout::page(&visit, view, None).await.into_response(),
         Err(error) => error_response(&visit, &error).await,
     }
 }
 
+/// `GET /live`: the changes of all tabs of a browser, and of its Inbox.
+async fn shared_stream(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
+    match web.browsers.find(&headers) {
+        Some(browser) => live::shared_stream(&web, &browser, &uri),
+        None => signed_out(&web, false),
+    }
+}
+
 /// Renders a page. The Inbox count is loaded concurrently, because each read is slow without a
 /// quorum.
 async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let (view, _inbox) = tokio::join!(section(visit), visit.inbox());
+    let (view, _inbox) = tokio::join!(Box::pin(pages::view(visit)), visit.inbox());
     view
-}
-
-async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
-    match visit.address.parts().as_slice() {
-        [] => home::view(visit).await,
-        ["agents"] => agents::list(visit).await,
-        ["agents", "usage"] => agents::usage(visit).await,
-        ["agents", target] => agents::one(visit, target).await,
-        ["agents", target, "changes"] => agents::changes(visit, target).await,
-        ["conversations"] => conversations::list(visit).await,
-        ["conversations", id] => conversations::one(visit, id).await,
-        ["chat"] => chat::view(visit, nexus_contract::chat::GLOBAL).await,
-        ["chat", room] => chat::view(visit, room).await,
-        ["decisions"] => decisions::list(visit).await,
-        ["meetings"] => meetings::list(visit).await,
-        ["meetings", id] => meetings::one(visit, id).await,
-        ["tasks"] => tasks::list(visit).await,
-        ["tasks", id] => tasks::details::page(visit, id).await,
-        ["documents"] => documents::list(visit).await,
-        ["documents", id] => documents::one(visit, id).await,
-        ["projects"] => projects::list(visit).await,
-        ["projects", id] => projects::one(visit, id).await,
-        ["machines"] => machines::view(visit).await,
-        ["events"] => events::view(visit).await,
-        _ => Err(ApiError::new(ErrorCode::NotFound, "there is no such page")),
-    }
 }
 
 /// `POST` of a form.
@@ -208,22 +193,24 @@ async fn submit(
     let Some(browser) = web.browsers.find(&headers) else {
         return no_session(&web, &headers, &uri);
     };
-    let (address, form) = (Address::of(&uri), Form::parse(&body));
+    let (address, form) = (pages::current(Address::of(&uri)), Form::parse(&body));
     let visit = Visit::new(&web, &browser, &address);
     let shown_to = form.optional("as").filter(|person| *person != browser.person);
     let outcome = match web.api.limiter.take(&browser.person, visit.client()) {
         Ok(()) if shown_to.is_some() => {
-            let text =
-                format!("this browser is now signed in as {}: reload the page", visit.name());
+            let text = strings::errors::other_person(ui::isolated(visit.name()));
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
-        Ok(()) => actions::dispatch(&visit, &form).await,
+        Ok(()) => Box::pin(pages::submit(&visit, &form)).await,
         Err(error) => Err(error),
     };
     let (status, notice) = match outcome {
-        Ok(Outcome::Redirect(to)) => return redirect(&format!("{}{to}", browser.prefix())),
+        Ok(Outcome::Redirect(to)) => {
+            let to = form.return_path().unwrap_or(&to);
+            return redirect(&format!("{}{to}", browser.prefix()));
+        }
         Ok(Outcome::Notice(notice)) => (StatusCode::OK, notice),
-        Ok(Outcome::Page(view)) => return layout::page(&visit, view, None).await.into_response(),
+        Ok(Outcome::Page(view)) => return layout::page(&visit, *view, None).await.into_response(),
         Err(error) => (status(&error), error::render(&error, &address)),
     };
     match view(&visit).await {
@@ -326,8 +313,7 @@ pub(crate) async fn not_found(
     };
     let address = Address::of(uri);
     let visit = Visit::new(web, &browser, &address);
-    let error = ApiError::new(ErrorCode::NotFound, "there is no such page");
-    Some(Box::pin(error_response(&visit, &error)).await)
+    Some(Box::pin(error_response(&visit, &pages::not_found())).await)
 }
 
 /// Responds with an error page.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, Uri};
-use axum::middleware::{Next, from_fn_with_state, map_request};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_request};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get};
 use nexus_adapter::proof;
@@ -32,6 +32,7 @@ use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::socket::ClientConnection;
 use tower_http::catch_panic::CatchPanicLayer;
 
+use crate::strings::Language;
 use crate::{WebUi, logins};
 
 /// The maximum length of a path with its query. Beyond 64 KiB, hyper itself refuses the request,
@@ -51,6 +52,7 @@ pub fn router(web: Arc<WebUi>) -> Router {
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn_with_state(Arc::clone(&web), check_request))
+        .layer(from_fn(in_language))
         .layer(CatchPanicLayer::custom(|panic: Box<dyn Any + Send>| {
             ErrorResponse(panicked(&*panic)).into_response()
         }))
@@ -76,6 +78,11 @@ async fn without_final_slash(mut request: Request) -> Request {
         *request.uri_mut() = Uri::from_parts(parts).unwrap_or_default();
     }
     request
+}
+
+/// Serves a request with the web UI's texts in the browser's language.
+async fn in_language(request: Request, next: Next) -> Response {
+    Language::of(request.headers()).scope(next.run(request)).await
 }
 
 /// Authorizes a request, admits its body, and counts it in the metrics.

@@ -6,15 +6,16 @@ use std::sync::{Arc, Mutex};
 use maud::Markup;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
+use nexus_contract::inbox::Item;
 use nexus_contract::{ApiError, ErrorCode, Tool};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
 use nexus_node_http::node::Node;
+use nexus_node_tools::inbox::Inbox;
 use serde_json::{Map, Value};
 use tokio::sync::OnceCell;
 
 use crate::address::Address;
-use crate::home::InboxItems;
 use crate::sessions::Browser;
 use crate::{WebUi, ui};
 
@@ -32,7 +33,9 @@ pub(crate) struct Visit<'a> {
     stale: Mutex<Option<String>>,
     /// The coding agent activity that the page follows, in addition to the log.
     follows: Mutex<Option<WatchTarget>>,
-    inbox: OnceCell<InboxItems>,
+    /// The keys of Inbox items that the page shows, although their links lead elsewhere.
+    shown_items: Mutex<Vec<String>>,
+    inbox: OnceCell<Inbox>,
 }
 
 impl<'a> Visit<'a> {
@@ -45,6 +48,7 @@ impl<'a> Visit<'a> {
             address,
             stale: Mutex::default(),
             follows: Mutex::default(),
+            shown_items: Mutex::default(),
             inbox: OnceCell::new(),
         }
     }
@@ -75,9 +79,30 @@ impl<'a> Visit<'a> {
         Ipv4Addr::LOCALHOST.into()
     }
 
-    /// Returns the person's Inbox items, whose count every page shows.
-    pub(crate) async fn inbox(&self) -> &InboxItems {
-        Box::pin(self.inbox.get_or_init(|| InboxItems::load(self))).await
+    /// Returns the person's Inbox, whose count every page shows. A read error leaves it empty,
+    /// since the page's own reads report the error.
+    pub(crate) async fn inbox(&self) -> &Inbox {
+        let (context, approver) = (&self.node().context, &self.node().agents.approver);
+        let load = async || Inbox::load(context, approver, self.person).await.unwrap_or_default();
+        Box::pin(self.inbox.get_or_init(load)).await
+    }
+
+    /// Notes that the page shows an Inbox item, so that its reader is not notified of it.
+    pub(crate) fn note_shown(&self, key: String) {
+        nexus_rt::lock(&self.shown_items).push(key);
+    }
+
+    /// Returns the keys of the Inbox items that the page shows.
+    pub(crate) async fn shown_items(&self) -> Vec<String> {
+        let path = self.address.path();
+        let items = self.inbox().await.items();
+        let noted = nexus_rt::lock(&self.shown_items);
+        let is_shown = |item: &Item| {
+            path == "/"
+                || item.link.split(['#', '?']).next() == Some(path.as_str())
+                || noted.contains(&item.key)
+        };
+        items.into_iter().filter(is_shown).map(|item| item.key).collect()
     }
 
     /// Renders the name for an id.

@@ -1,0 +1,164 @@
+//! The sidebar, which is the bottom bar on a phone, the command palette, and the list of shortcuts.
+
+use icondata_core::Icon;
+use maud::{Markup, html};
+
+use crate::strings::{layout as strings, ui as words};
+use crate::ui::{self, lucide};
+use crate::visit::Visit;
+
+/// An entry of the navigation.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Entry {
+    /// The first segment of its path.
+    pub(crate) section: &'static str,
+    /// Its title.
+    pub(crate) title: &'static str,
+    /// Its icon.
+    pub(crate) icon: Icon,
+}
+
+impl Entry {
+    fn new(section: &'static str, title: &'static str, icon: Icon) -> Self {
+        Self { section, title, icon }
+    }
+
+    /// Returns its path.
+    pub(crate) fn path(&self) -> String {
+        format!("/{}", self.section)
+    }
+}
+
+/// Returns the main sections, each with the key that opens it after `g`.
+fn sections() -> [(Entry, &'static str); 5] {
+    [
+        (Entry::new("", strings::inbox(), lucide::LuInbox), "i"),
+        (Entry::new("agents", strings::agents(), lucide::LuBot), "a"),
+        (Entry::new("tasks", strings::tasks(), lucide::LuSquareKanban), "t"),
+        (Entry::new("chat", strings::chat(), lucide::LuMessagesSquare), "c"),
+        (Entry::new("documents", strings::docs(), lucide::LuFileText), "d"),
+    ]
+}
+
+/// Returns the pages under "More".
+pub(crate) fn more() -> [Entry; 7] {
+    [
+        Entry::new("activity", strings::activity(), lucide::LuActivity),
+        Entry::new("projects", strings::projects(), lucide::LuFolder),
+        Entry::new("repositories", strings::repositories(), lucide::LuFolderGit2),
+        Entry::new("machines", strings::machines(), lucide::LuServer),
+        Entry::new("permissions", strings::permissions(), lucide::LuShieldCheck),
+        Entry::new("usage", strings::usage(), lucide::LuChartColumn),
+        Entry::new("notifications", strings::notifications(), lucide::LuBell),
+    ]
+}
+
+/// Renders the sidebar.
+pub(crate) fn sidebar(visit: &Visit<'_>, inbox_count: usize) -> Markup {
+    let here = visit.address.parts().first().copied().unwrap_or_default();
+    let is_in_more = here == "more" || more().iter().any(|entry| entry.section == here);
+    let current = |is_current: bool| is_current.then_some("page");
+    html! {
+        header.sidebar {
+            a.skip href="#main" { (strings::skip()) }
+            a.brand href="/" { img src=(crate::files::address("icon.svg")) alt=""; "nexus" }
+            a.search-button href="/search" data-palette {
+                (ui::icon(lucide::LuSearch)) span { (strings::search()) } (ui::key("Ctrl K"))
+            }
+            nav.sections aria-label=(strings::sections()) {
+                @for (entry, key) in sections() {
+                    a href=(entry.path()) data-go=(key)
+                        aria-current=[current(entry.section == here)] {
+                        (ui::icon(entry.icon)) span { (entry.title) }
+                        @if entry.section.is_empty() && inbox_count > 0 {
+                            " " span.count { (inbox_count) }
+                        }
+                    }
+                }
+                a.more-link.in-more[is_in_more] href="/more"
+                    aria-current=[current(here == "more")] {
+                    (ui::icon(lucide::LuEllipsis)) span { (strings::more()) }
+                }
+                @if is_in_more {
+                    div.subsections {
+                        @for entry in more() {
+                            a href=(entry.path()) aria-current=[current(entry.section == here)] {
+                                (ui::icon(entry.icon)) span { (entry.title) }
+                            }
+                        }
+                    }
+                }
+            }
+            div.me {
+                (ui::avatar(visit.person, visit.name()))
+                span {
+                    b { (ui::text(visit.name())) } " "
+                    (strings::on_machine(ui::isolated(&visit.node().name())))
+                }
+                button.icon-button type="button" popovertarget="shortcuts"
+                    aria-label=(strings::shortcuts()) { (ui::icon(lucide::LuKeyboard)) }
+            }
+        }
+    }
+}
+
+/// Renders the command palette. `palette.js` filters its commands and adds search results.
+pub(crate) fn palette() -> Markup {
+    let commands = [
+        Entry::new("tasks#new-task", words::new_task(), lucide::LuPlus),
+        Entry::new("agents#start", words::start_agent(), lucide::LuPlus),
+        Entry::new("repositories#add", words::add_repository(), lucide::LuPlus),
+    ];
+    let pages = sections().map(|(entry, _)| entry).into_iter().chain(more());
+    let search = Entry::new("search", strings::search_everything(), lucide::LuSearch);
+    let item = |entry: Entry| {
+        html! {
+            a.palette-item role="option" href=(entry.path()) {
+                (ui::icon(entry.icon)) span { (entry.title) }
+            }
+        }
+    };
+    html! {
+        dialog #palette aria-label=(strings::palette()) {
+            div.palette-input {
+                (ui::icon(lucide::LuSearch))
+                input role="combobox" aria-expanded="true" aria-controls="palette-items"
+                    aria-label=(strings::palette_prompt()) placeholder=(strings::palette_prompt())
+                    autocomplete="off" spellcheck="false" dir="auto";
+                (ui::key("Esc"))
+            }
+            div #palette-items role="listbox" aria-label=(strings::palette()) {
+                div #palette-commands role="group" {
+                    @for entry in commands.into_iter().chain(pages) { (item(entry)) }
+                }
+                div #palette-results role="group" {}
+                div #palette-search role="group" { (item(search)) }
+            }
+        }
+    }
+}
+
+/// Renders the dialog that lists the keyboard shortcuts.
+pub(crate) fn shortcuts() -> Markup {
+    let all: [(&str, &[&str]); 10] = [
+        (strings::key_palette(), &["Ctrl K", "/"]),
+        (strings::key_move(), &["j", "k"]),
+        (strings::key_open(), &["Enter"]),
+        (strings::key_create(), &["c"]),
+        (strings::key_go(), &["g i", "g a", "g t", "g c", "g d"]),
+        (strings::key_answer(), &["a", "s", "d"]),
+        (strings::key_reply(), &["r", "e"]),
+        (strings::key_submit(), &["Ctrl Enter"]),
+        (strings::key_escape(), &["Esc"]),
+        (strings::shortcuts(), &["?"]),
+    ];
+    let body = html! {
+        dl.shortcuts {
+            @for (title, keys) in all {
+                dt { (title) }
+                dd { @for key in keys { kbd { (key) } } }
+            }
+        }
+    };
+    ui::dialog("shortcuts", strings::shortcuts(), &body)
+}

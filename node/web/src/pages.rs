@@ -1,0 +1,138 @@
+//! The table of pages: the module that shows each section and handles its forms, and the current
+//! place of each old URL.
+
+use maud::Markup;
+use nexus_contract::{ApiError, ErrorCode};
+
+use crate::address::{Address, Form, link};
+use crate::strings::errors as strings;
+use crate::view::View;
+use crate::visit::Visit;
+use crate::{agents, chat, documents, inbox, more, notifications, review, search, tasks, ui};
+
+/// The first path segments of all pages. Up to two more segments may follow.
+pub(crate) const SECTIONS: [&str; 17] = [
+    "agents",
+    "tasks",
+    "chat",
+    "documents",
+    "search",
+    "more",
+    "activity",
+    "projects",
+    "repositories",
+    "machines",
+    "permissions",
+    "usage",
+    "notifications",
+    // These only redirect.
+    "conversations",
+    "meetings",
+    "decisions",
+    "events",
+];
+
+/// The response to a form.
+pub(crate) enum Outcome {
+    /// Redirect to this path, or to the one in the form's field `back`.
+    Redirect(String),
+    /// Show the same page with a notice.
+    Notice(Markup),
+    /// Show this view instead of the page.
+    Page(Box<View>),
+}
+
+/// Renders the page of a request.
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    match visit.address.parts().as_slice() {
+        [] => Box::pin(inbox::view(visit)).await,
+        ["agents", rest @ ..] => Box::pin(agents::view(visit, rest)).await,
+        ["tasks", id, "review"] => Box::pin(review::view(visit, id)).await,
+        ["tasks", rest @ ..] => Box::pin(tasks::view(visit, rest)).await,
+        ["chat", rest @ ..] => Box::pin(chat::view(visit, rest)).await,
+        ["documents", rest @ ..] => Box::pin(documents::view(visit, rest)).await,
+        ["search"] => Box::pin(search::view(visit)).await,
+        ["notifications"] => Box::pin(notifications::view(visit)).await,
+        parts => Box::pin(more::view(visit, parts)).await,
+    }
+}
+
+/// Performs the action of a form.
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    match visit.address.parts().as_slice() {
+        [] => Box::pin(inbox::submit(visit, form)).await,
+        ["agents", rest @ ..] => Box::pin(agents::submit(visit, form, rest)).await,
+        ["tasks", id, "review"] => Box::pin(review::submit(visit, form, id)).await,
+        ["tasks", rest @ ..] => Box::pin(tasks::submit(visit, form, rest)).await,
+        ["chat", rest @ ..] => Box::pin(chat::submit(visit, form, rest)).await,
+        ["documents", rest @ ..] => Box::pin(documents::submit(visit, form, rest)).await,
+        ["notifications"] => Box::pin(notifications::submit(visit, form)).await,
+        parts => Box::pin(more::submit(visit, form, parts)).await,
+    }
+}
+
+/// Returns the label of the form control from which a page fills a tool's argument.
+pub(crate) fn field_label(address: &Address, field: &str) -> Option<&'static str> {
+    match address.parts().as_slice() {
+        ["tasks", rest @ ..] => tasks::field_label(rest, field),
+        ["chat", rest @ ..] => chat::field_label(rest, field),
+        ["documents", ..] => documents::field_label(field),
+        parts => more::field_label(parts, field),
+    }
+}
+
+/// Returns the current URL of a page that earlier versions had elsewhere.
+pub(crate) fn moved(address: &Address) -> Option<String> {
+    let (path, view) = match address.parts().as_slice() {
+        ["conversations"] => (link(&["agents"]), ""),
+        ["conversations", id] => (ui::profile_link(id), ""),
+        ["meetings"] => (link(&["chat"]), "meetings"),
+        ["meetings", id] => (link(&["chat", "meetings", id]), ""),
+        ["decisions"] => (link(&["chat"]), "votes"),
+        ["events"] => (link(&["activity"]), ""),
+        ["agents", "usage"] => (link(&["usage"]), ""),
+        _ => return None,
+    };
+    let old = address.with(&[("view", view)]);
+    Some(old.split_once('?').map_or_else(|| path.clone(), |(_, query)| format!("{path}?{query}")))
+}
+
+/// Returns the address at which a page is served, so that a form of an older version still arrives.
+pub(crate) fn current(address: Address) -> Address {
+    let moved = moved(&address).and_then(|to| to.parse().ok());
+    moved.map_or(address, |uri| Address::of(&uri))
+}
+
+/// Returns the error for a path without a page.
+pub(crate) fn not_found() -> ApiError {
+    ApiError::new(ErrorCode::NotFound, strings::no_such_page())
+}
+
+/// Returns the error for a form that a page does not have.
+pub(crate) fn unknown_action(action: &str) -> ApiError {
+    let action: String = action.chars().take(32).collect();
+    ApiError::new(ErrorCode::BadRequest, strings::unknown_action(format!("{action:?}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_urls_have_moved_with_their_queries() {
+        for (old, new) in [
+            ("/conversations", "/agents"),
+            ("/conversations/claude:a", "/agents/claude:a"),
+            ("/conversations/person:ann", "/chat/with/person:ann"),
+            ("/meetings?status=ended", "/chat?status=ended&view=meetings"),
+            ("/meetings/m1?before=7", "/chat/meetings/m1?before=7"),
+            ("/decisions", "/chat?view=votes"),
+            ("/events", "/activity"),
+            ("/agents/usage?per=day", "/usage?per=day"),
+        ] {
+            let old = Address::of(&old.parse().unwrap());
+            assert_eq!(moved(&old).as_deref(), Some(new));
+            assert_eq!(moved(&current(old)), None);
+        }
+    }
+}
