@@ -8,6 +8,7 @@ pub(crate) mod bus;
 pub(crate) mod meetings;
 mod projects;
 pub(crate) mod repos;
+mod v10;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -35,7 +36,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 14] {
+pub(crate) fn all() -> [Log; 15] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -52,5 +53,6 @@ pub(crate) fn all() -> [Log; 14] {
         Log { prefix: "v8/", entries: v8::log(), shared: 0 },
         Log { prefix: "v9/", entries: v9::log(), shared: 0 },
         Log { prefix: "v9/repos-", entries: repos::log(), shared: 0 },
+        Log { prefix: "v10/", entries: v10::log(), shared: 0 },
     ]
 }

@@ -103,6 +103,7 @@ impl goldenscript::Runner for Runner {
             "cluster-7" => self.upgraded(7)?,
             "cluster-8" => self.upgraded(8)?,
             "cluster-9" => self.upgraded(9)?,
+            "cluster-10" => self.upgraded(10)?,
             "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
             "two-workers" => self.two_workers()?,
             "deliver" => self.deliver(&mut args)?,
