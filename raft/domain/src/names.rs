@@ -21,7 +21,8 @@ pub fn clean(text: &str) -> String {
 }
 
 /// Returns whether a name may have this character.
-pub(crate) fn is_allowed(character: char) -> bool {
+#[must_use]
+pub fn is_allowed(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '@' | '#' | '-')
 }
 
