@@ -7,14 +7,12 @@ mod transfer;
 
 use nexus_contract::repos::{PATH_REPOS, Problem, Removed, RepoList, RepoView};
 use nexus_node_format::join_names;
+use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
-
-/// The number of digits of a commit id that are shown.
-const SHORT_DIGITS: usize = 7;
 
 const AFTER_HELP: &str = "\
 Every machine that adds a repository keeps a copy, and can run its tasks.
@@ -104,7 +102,7 @@ fn row(repository: &RepoView) -> Vec<String> {
     vec![
         repository.name.clone(),
         repository.branch.clone(),
-        short(&repository.head).to_owned(),
+        short_commit(&repository.head).to_owned(),
         machines.collect::<Vec<_>>().join(", "),
         repository.land.id().to_owned(),
         repository.queue.len().to_string(),
@@ -167,10 +165,6 @@ pub(crate) async fn wait_for_push(
 /// Returns the path of a repository, given its name or id.
 fn path_of(repository: &str) -> String {
     format!("{PATH_REPOS}/{}", percent_encoded(repository))
-}
-
-fn short(commit: &str) -> &str {
-    commit.get(..SHORT_DIGITS).unwrap_or(commit)
 }
 
 /// Parses a repository's name. A URL's path cannot carry the refused ones.

@@ -17,6 +17,7 @@ use nexus_domain::command::repos::{LandMode, RepoCommand};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
 use nexus_node_core::Context;
+use nexus_node_format::tasks::short_commit;
 use nexus_rt::lock;
 use relation::Relation;
 pub(crate) use upkeep::is_push_due;
@@ -25,7 +26,7 @@ use crate::checks::{Checks, Commands, Trial};
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, propose, repository, target};
 use crate::replicas::Replicas;
-use crate::text::{clipped, git_command, short};
+use crate::text::{clipped, git_command};
 
 /// The time for which a new workspace waits for origin.
 const WORKSPACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -169,7 +170,7 @@ impl Origins {
                  forces a branch. To keep both histories, run {}, merge origin/{branch}, and push \
                  to nexus and to origin. To keep only origin's, run `nexus repo remove` on every \
                  machine, and add the repository again",
-                short(tip),
+                short_commit(tip),
                 git_command("pull", &branch)
             ))),
         }
@@ -208,7 +209,7 @@ impl Origins {
         let problem = format!(
             "cannot merge origin/{branch} (at {}), because {cause}: in a clone, run {}, merge \
              origin/{branch}, fix the result, and run {}",
-            short(tip),
+            short_commit(tip),
             git_command("pull", branch),
             git_command("push", branch)
         );

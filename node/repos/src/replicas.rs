@@ -24,6 +24,7 @@ use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
 use nexus_domain::NodeId;
 use nexus_domain::command::repos::Stored;
 use nexus_node_core::Context;
+use nexus_node_format::tasks::short_commit;
 use nexus_rt::lock;
 use peers::{Peer, Peers};
 use protocol::Request;
@@ -173,7 +174,7 @@ impl Replicas {
             failures.push((peer, received.err().unwrap_or_else(lacks)));
         }
         let Some(commit) = wanted.commits.first() else { return Ok(()) };
-        Err(peers::all_failed(&format!("cannot fetch commit {}", short(commit)), &failures))
+        Err(peers::all_failed(&format!("cannot fetch commit {}", short_commit(commit)), &failures))
     }
 
     /// Copies a commit of this machine's replica to a second machine, and returns the machines that
@@ -218,7 +219,7 @@ impl Replicas {
         if failures.is_empty() || !peers.needs_second_copy {
             return Ok(stored);
         }
-        let action = format!("cannot copy commit {} to a second machine", short(commit));
+        let action = format!("cannot copy commit {} to a second machine", short_commit(commit));
         Err(peers::all_failed(&action, &failures))
     }
 
@@ -309,9 +310,4 @@ impl Replicas {
         let ended = self.context.jobs.blocking("git transfer", work).await;
         ended.map_err(|error| RepoError::Unavailable(error.to_string()))?
     }
-}
-
-/// Abbreviates a commit for a message.
-fn short(commit: &str) -> &str {
-    commit.get(..12).unwrap_or(commit)
 }

@@ -1,7 +1,4 @@
-//! Formats texts, commit ids and git commands for messages and for the log.
-
-/// The number of digits of a commit id in a message.
-const SHORT_DIGITS: usize = 7;
+//! Formats texts and git commands for messages and for the log.
 
 /// Returns a text in at most `chars_max` characters. A longer one loses its middle, because errors
 /// start with the cause and end with the fix.
@@ -12,11 +9,6 @@ pub(crate) fn clipped(text: &str, chars_max: usize) -> String {
     }
     let half = chars_max.saturating_sub(1) / 2;
     text.chars().take(half).chain(['…']).chain(text.chars().skip(count - half)).collect()
-}
-
-/// Returns the abbreviation of a commit id.
-pub(crate) fn short(commit: &str) -> &str {
-    commit.get(..SHORT_DIGITS).unwrap_or(commit)
 }
 
 /// Returns a command such as `git push nexus main`, with the branch quoted for a shell.

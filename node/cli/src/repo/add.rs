@@ -8,9 +8,10 @@ use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
 use nexus_contract::repos::{AddRequest, Added, LandMode, PATH_REPOS, RepoMachine, RepoView};
 use nexus_node_config::value;
+use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
 
-use super::{short, show_problems, transfer};
+use super::{show_problems, transfer};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, hint_restart_if_outdated};
@@ -99,7 +100,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         return Ok(());
     }
     let RepoView { name, branch, head, .. } = &added.repository;
-    out.line(&format!("Added {name}. Its branch {branch} is at {}.", short(head)));
+    out.line(&format!("Added {name}. Its branch {branch} is at {}.", short_commit(head)));
     show(&added, out);
     Ok(())
 }

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nexus_agents::repos::remote::Remote;
 use nexus_contract::repos::{AddRequest, Added, CloneSource};
+use nexus_node_format::tasks::short_commit;
 use serde_json::json;
 
-use super::{add, parse_name, path_of, short, transfer};
+use super::{add, parse_name, path_of, transfer};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, hint_restart_if_outdated};
@@ -61,7 +62,7 @@ pub(super) async fn run(
         out.value(&added);
         return Ok(());
     }
-    let (name, head) = (&added.repository.name, short(&added.repository.head));
+    let (name, head) = (&added.repository.name, short_commit(&added.repository.head));
     out.line(&format!("Cloned {name} at {head} into {folder}"));
     if !has_clone {
         add::show(&added, out);

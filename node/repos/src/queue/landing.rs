@@ -4,13 +4,14 @@ use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::repos::{LandMode, Landing, Report};
 use nexus_domain::repos::Target;
 use nexus_domain::tasks;
+use nexus_node_format::tasks::short_commit;
 
 use super::MergeQueue;
 use super::job::Job;
 use crate::checks::{Commands, Slot, Trial};
 use crate::error::{RepoError, blocking};
 use crate::log::{read_confirmed, target};
-use crate::text::{clipped, short};
+use crate::text::clipped;
 
 /// The maximum length of a pull request's title on GitHub.
 const TITLE_CHARS_MAX: usize = 256;
@@ -105,7 +106,7 @@ impl<'a> Lander<'a> {
         let (queue, job) = (self.queue, self.job);
         let usual = format!("nexus/task-{}", job.task);
         // The usual branch may have an earlier result, which this one does not continue.
-        let unique = format!("{usual}-{}", short(&job.result.commit));
+        let unique = format!("{usual}-{}", short_commit(&job.result.commit));
         let mut reason = String::new();
         for branch in [usual, unique] {
             let replica = queue.replicas.open(&job.repo).await?;

@@ -14,13 +14,14 @@ use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::{Rejection, VERSION_REPOSITORIES, system, tasks};
 use nexus_node_core::{errors, names};
+use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
 
 use super::choices::{self, AgentCheck};
 use super::{COMMAND, Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
 use crate::log::{propose, repository};
-use crate::text::{git_command, short};
+use crate::text::git_command;
 
 /// The repository that a clone belongs to.
 #[derive(Debug)]
@@ -193,7 +194,7 @@ fn publication_note(Target { branch, head, .. }: &Target) -> String {
     format!(
         "nexus also pushes earlier merges and commits that origin lacks: all of nexus/{branch}, \
          which is at {}",
-        short(&head.commit)
+        short_commit(&head.commit)
     )
 }
 

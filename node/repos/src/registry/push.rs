@@ -6,11 +6,12 @@ use nexus_contract::ApiError;
 use nexus_contract::repos::PushRequest;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::tasks;
+use nexus_node_format::tasks::short_commit;
 
 use super::{Entry, Registry};
 use crate::error::{RepoError, blocking};
 use crate::log::propose;
-use crate::text::{git_command, short};
+use crate::text::git_command;
 
 /// A branch that can be pushed.
 #[derive(Debug, PartialEq, Eq)]
@@ -59,7 +60,7 @@ impl Registry {
         }
         Err(RepoError::Invalid(format!(
             "{} is not a commit with its whole history: push a branch from a complete clone",
-            short(to)
+            short_commit(to)
         )))
     }
 
@@ -75,7 +76,7 @@ impl Registry {
             let why = if seen == Some(head) {
                 format!("nexus refuses force pushes, and this one would drop commits of {branch}")
             } else {
-                format!("{branch} has moved to {} in the meantime", short(head))
+                format!("{branch} has moved to {} in the meantime", short_commit(head))
             };
             let pull = git_command("pull", branch);
             return Err(RepoError::Conflict(format!("{why}: run {pull}, and push again")));
@@ -118,7 +119,7 @@ impl Registry {
             let branch = &entry.target.branch;
             RepoError::Invalid(format!(
                 "{} shares no history with {branch}: start from it",
-                short(to)
+                short_commit(to)
             ))
         })?;
         let result = self.replicas.publish(&entry.id, to, None).await?;

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use nexus_agents::repos::Replica;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{Fault, NodeId, Read};
+use nexus_node_format::tasks::short_commit;
 use nexus_raft::Cluster;
 
 use super::plan::{commits_of, task_refs};
 use super::protocol::Request;
-use super::short;
 use crate::error::RepoError;
 
 /// A member's access to a repository.
@@ -71,8 +71,10 @@ pub(super) fn check(
     for commit in commits.iter().filter(|commit| !logged.contains(*commit)) {
         // The repository's id is its root commit, from which no session descends.
         if replica.has(commit)? && !matches!(replica.is_ancestor(repo, commit), Ok(true)) {
-            let why =
-                format!("commit {} is not code, and sessions go only to workers", short(commit));
+            let why = format!(
+                "commit {} is not code, and sessions go only to workers",
+                short_commit(commit)
+            );
             return allow(false, &why);
         }
     }

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
+use nexus_node_format::tasks::short_commit;
 use nexus_rt::error_chain;
 use tokio::sync::mpsc;
 
 use super::channel::{CHUNK_BYTES, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
 use super::peers::{self, Peer};
 use super::protocol::Request;
-use super::{Replicas, server, short};
+use super::{Replicas, server};
 use crate::error::{RepoError, blocking};
 
 /// The number of pieces that git may be ahead of the reader.
@@ -47,7 +48,7 @@ impl Replicas {
                 Err(error) => failures.push((peer, error)),
             }
         }
-        let action = format!("cannot get the diff of commit {}", short(&result.commit));
+        let action = format!("cannot get the diff of commit {}", short_commit(&result.commit));
         Err(peers::all_failed(&action, &failures))
     }
 
