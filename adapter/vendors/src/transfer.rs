@@ -118,8 +118,10 @@ pub enum TransferError {
     /// The move would damage a session on this machine. The text names the session and the fix.
     #[error("{0}")]
     Conflict(String),
-    /// A process has the session open on this machine.
-    #[error("session {session} is open in an agent on this machine: {fix}, then try again")]
+    /// A process has the session open on the machine that receives it.
+    #[error(
+        "session {session} is open in an agent on the destination machine: {fix}, then try again"
+    )]
     Open {
         /// The session's id.
         session: String,

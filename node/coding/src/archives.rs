@@ -111,5 +111,5 @@ impl SessionArchives {
 
 /// Returns the error for a transfer from this machine to itself.
 pub(crate) fn same_machine_error() -> ApiError {
-    ApiError::invalid("the session is already on this machine")
+    ApiError::invalid("cannot transfer a session from a machine to itself: choose another one")
 }

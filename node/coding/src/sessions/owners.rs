@@ -42,19 +42,20 @@ impl SessionOwners {
 
     /// Returns the reason and the fix if a session is closed to writes on this machine.
     pub(crate) fn closed_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let own = self.peers.own_name();
         let why = match self.remote_owner_name(agent, session) {
             // The log names the new owner from the start of a move, and does not record its end.
             Some(machine) => format!(
                 "this session is moving or has moved to {machine}. If the move fails, the session \
-                 reopens here. To move it back"
+                 reopens on {own}. To move it back"
             ),
             None => {
                 self.owner(agent, session)
                     .and_then(|_| self.arrivals.expected_from(agent, session))?;
-                "this session is on its way to this machine. If it does not arrive".to_owned()
+                format!("this session is on its way to {own}. If it does not arrive")
             }
         };
-        Some(format!("{why}: nexus move {session} --to {}", self.peers.own_name()))
+        Some(format!("{why}: nexus move {session} --to {own}"))
     }
 
     /// Returns the folder of an agent that was moved here; `None` while it is in transit.

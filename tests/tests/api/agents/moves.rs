@@ -255,7 +255,7 @@ async fn queued_prompts_survive_any_failure_during_a_move() {
     wait_reachable(&team.desk, "sofa").await;
     wait_reachable(&team.sofa, "desk").await;
     let refused = say(&team.sofa, "early", "sofa").await.unwrap_err();
-    assert!(refused.contains("on its way"), "{refused}");
+    assert!(refused.contains("on its way to sofa"), "{refused}");
     let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.success();
 
     // The command dies: the move completes, and the queued prompts keep their permission mode.
