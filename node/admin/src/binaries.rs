@@ -1,7 +1,11 @@
 //! Packs the nexus binaries into a tar archive for other machines, without debug information.
+//!
+//! The binaries are streamed: once for the hash, and again if a machine downloads them. Only the
+//! compressed archive is ever in memory.
 
-use std::collections::BTreeMap;
-use std::io;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Write};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -21,6 +25,10 @@ const HOOK_BINARY: &str = "nexus-hook";
 const ELF_MAGIC: &[u8] = b"\x7fELF\x02\x01";
 /// The prefix of glibc's symbol versions.
 const GLIBC_PREFIX: &[u8] = b"GLIBC_2.";
+/// The number of digits that are read after that prefix.
+const GLIBC_DIGITS_MAX: usize = 3;
+/// The size of the start of a file that is searched for the segment table.
+const HEADER_BYTES: u64 = 64 * 1_024;
 /// Offsets in a 64-bit ELF header: the segment table's position, entry size and entry count.
 const SEGMENTS_AT: usize = 0x20;
 const SEGMENT_BYTES_AT: usize = 0x36;
@@ -32,15 +40,73 @@ const SECTION_COUNT_AT: usize = 0x3c;
 const OFFSET_AT: usize = 0x08;
 const SIZE_AT: usize = 0x20;
 
-/// An archive of the binaries.
+/// An archive of the binaries, which is written on request.
 #[derive(Debug)]
 pub struct Packed {
-    /// The archive.
-    pub tar: Vec<u8>,
-    /// Its SHA-256, in hexadecimal.
+    /// The SHA-256 of the uncompressed archive, in hexadecimal.
     pub hash: String,
     /// The minimum glibc version; empty if glibc is not needed.
     pub glibc: String,
+    source: Source,
+}
+
+/// The files that an archive is made from.
+#[derive(Debug)]
+enum Source {
+    /// They stay open, so that an upgrade which replaces them does not change the archive.
+    Binaries { main: File, hook: Option<File> },
+    /// An `ops/package` archive.
+    Package(PathBuf),
+}
+
+impl Packed {
+    fn new(source: Source) -> io::Result<Self> {
+        let mut hasher = HashWriter(Sha256::new());
+        let glibc = source.write_tar(&mut hasher)?;
+        Ok(Self { hash: HEXLOWER.encode(&hasher.0.finalize()), glibc, source })
+    }
+
+    /// Returns the archive, compressed at a fast level, which suits a LAN.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn compress(&self) -> io::Result<Vec<u8>> {
+        let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+        self.source.write_tar(&mut compressed)?;
+        compressed.finish()
+    }
+}
+
+impl Source {
+    /// Writes the archive, and returns the glibc version that the main binary needs.
+    fn write_tar(&self, to: &mut dyn Write) -> io::Result<String> {
+        let mut archive = tar::Builder::new(to);
+        let mut glibc = None;
+        match self {
+            Self::Binaries { main, hook } => {
+                glibc = Some(add(&mut archive, MAIN_BINARY, without_sections(main)?)?);
+                if let Some(hook) = hook {
+                    add(&mut archive, HOOK_BINARY, without_sections(hook)?)?;
+                }
+            }
+            Self::Package(path) => {
+                let mut from = tar::Archive::new(GzDecoder::new(BufReader::new(File::open(path)?)));
+                for entry in from.entries()? {
+                    let entry = entry?;
+                    let path = entry.path()?.into_owned();
+                    let name = [MAIN_BINARY, HOOK_BINARY].into_iter().find(|it| path.ends_with(it));
+                    if let Some(name) = name.filter(|_| entry.header().entry_type().is_file()) {
+                        let needed = add(&mut archive, name, (entry.size(), entry))?;
+                        if name == MAIN_BINARY {
+                            glibc = Some(needed);
+                        }
+                    }
+                }
+            }
+        }
+        archive.finish()?;
+        glibc.ok_or_else(|| io::ErrorKind::InvalidData.into())
+    }
 }
 
 /// Returns the path of the running binary. It is cached at the node's start, because an upgrade may
@@ -69,16 +135,10 @@ pub fn pack_own() -> io::Result<Packed> {
 ///
 /// # Errors
 /// If a file cannot be read.
-pub(crate) fn pack(binary: &Path) -> io::Result<Packed> {
-    let main = strip_sections(std::fs::read(binary)?);
-    let glibc = glibc(&main);
-    let mut archive = tar::Builder::new(Vec::with_capacity(main.len().saturating_add(4_096)));
-    add(&mut archive, MAIN_BINARY, &main)?;
-    if let Ok(hook) = std::fs::read(binary.with_file_name(HOOK_BINARY)) {
-        add(&mut archive, HOOK_BINARY, &strip_sections(hook))?;
-    }
-    let tar = archive.into_inner()?;
-    Ok(Packed { hash: HEXLOWER.encode(&Sha256::digest(&tar)), glibc, tar })
+pub fn pack(binary: &Path) -> io::Result<Packed> {
+    let hook = File::open(binary.with_file_name(HOOK_BINARY)).ok();
+    let hook = hook.filter(|hook| hook.metadata().is_ok_and(|found| found.is_file()));
+    Packed::new(Source::Binaries { main: File::open(binary)?, hook })
 }
 
 /// Repacks the binaries from an `ops/package` archive, which may be for another platform.
@@ -86,64 +146,42 @@ pub(crate) fn pack(binary: &Path) -> io::Result<Packed> {
 /// # Errors
 /// If the archive cannot be read, or contains no nexus binary.
 pub fn pack_archive(path: &Path) -> io::Result<Packed> {
-    let file = io::BufReader::new(std::fs::File::open(path)?);
-    let mut from = tar::Archive::new(GzDecoder::new(file));
-    let mut binaries = BTreeMap::new();
-    for entry in from.entries()? {
-        let mut entry = entry?;
-        let name = entry.path()?.file_name().map(|name| name.to_string_lossy().into_owned());
-        let name = name.filter(|name| entry.header().entry_type().is_file() && is_binary(name));
-        if let Some(name) = name {
-            let mut binary = Vec::new();
-            io::Read::read_to_end(&mut entry, &mut binary)?;
-            binaries.insert(name, binary);
-        }
-    }
-    let main = binaries.get(MAIN_BINARY).ok_or(io::ErrorKind::InvalidData)?;
-    let glibc = glibc(main);
-    let mut archive = tar::Builder::new(Vec::new());
-    for (name, binary) in &binaries {
-        add(&mut archive, name, binary)?;
-    }
-    let tar = archive.into_inner()?;
-    Ok(Packed { hash: HEXLOWER.encode(&Sha256::digest(&tar)), glibc, tar })
+    Packed::new(Source::Package(path.to_owned()))
 }
 
-fn is_binary(name: &str) -> bool {
-    [MAIN_BINARY, HOOK_BINARY].contains(&name)
-}
-
-fn add(archive: &mut tar::Builder<Vec<u8>>, name: &str, binary: &[u8]) -> io::Result<()> {
+/// Appends a binary of a given size, and returns the glibc version that it needs.
+fn add(
+    archive: &mut tar::Builder<impl Write>,
+    name: &str,
+    (bytes, binary): (u64, impl Read),
+) -> io::Result<String> {
     let mut header = tar::Header::new_gnu();
     header.set_mode(0o755);
-    header.set_size(to_u64(binary.len()));
-    archive.append_data(&mut header, name, binary)
+    header.set_size(bytes);
+    let mut scanner = GlibcScanner::new(binary);
+    archive.append_data(&mut header, name, &mut scanner)?;
+    Ok(scanner.version())
 }
 
-/// Compresses an archive at a fast level, which suits a LAN.
-///
-/// # Errors
-/// Never in practice, since it writes to memory.
-pub fn compress(tar: &[u8]) -> io::Result<Vec<u8>> {
-    let mut packed = GzEncoder::new(Vec::with_capacity(tar.len() / 2), Compression::fast());
-    io::Write::write_all(&mut packed, tar)?;
-    packed.finish()
-}
-
-/// Strips everything after the segments of an ELF file. That part is only for linkers and
-/// debuggers, and is most of a development build. Other files are returned unchanged.
-fn strip_sections(mut file: Vec<u8>) -> Vec<u8> {
-    let Some(end) = end_of_segments(&file) else { return file };
-    file.truncate(end);
-    for (at, length) in [(SECTIONS_AT, 8), (SECTION_COUNT_AT, 4)] {
-        if let Some(field) = file.get_mut(at..at + length) {
-            field.fill(0);
+/// Returns the size and the content of an ELF file up to the end of its segments. The rest is only
+/// for linkers and debuggers, and is most of a development build. Other files are unchanged.
+fn without_sections(file: &File) -> io::Result<(u64, impl Read)> {
+    let mut rest = FileReader { file, offset: 0 };
+    let mut header = Vec::new();
+    rest.by_ref().take(HEADER_BYTES).read_to_end(&mut header)?;
+    let mut bytes = file.metadata()?.len();
+    if let Some(end) = end_of_segments(&header).map(to_u64).filter(|end| *end <= bytes) {
+        bytes = end;
+        for (at, length) in [(SECTIONS_AT, 8), (SECTION_COUNT_AT, 4)] {
+            if let Some(field) = header.get_mut(at..at + length) {
+                field.fill(0);
+            }
         }
     }
-    file
+    Ok((bytes, io::Cursor::new(header).chain(rest).take(bytes)))
 }
 
-/// Returns where the last segment of an ELF file ends.
+/// Returns where the last segment of an ELF file ends, given the start of the file.
 fn end_of_segments(file: &[u8]) -> Option<usize> {
     file.strip_prefix(ELF_MAGIC)?;
     let number = |at: usize, bytes: usize| {
@@ -159,72 +197,153 @@ fn end_of_segments(file: &[u8]) -> Option<usize> {
             .checked_add(number(segment.checked_add(SIZE_AT)?, 8)?)?;
         end = end.max(last);
     }
-    (end > table && end <= file.len()).then_some(end)
+    (end > table).then_some(end)
 }
 
-/// Returns the newest glibc version whose symbols a binary requires.
-fn glibc(binary: &[u8]) -> String {
-    // A binary for macOS contains the prefix too, as the constant of this module.
-    if !binary.starts_with(b"\x7fELF") {
-        return String::new();
-    }
+/// Returns the newest minor version of glibc that these bytes name.
+fn glibc_minor(bytes: &[u8]) -> Option<u32> {
     let minor = |at: usize| {
-        let rest = binary.get(at + GLIBC_PREFIX.len()..)?;
-        let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).take(3);
+        let rest = bytes.get(at + GLIBC_PREFIX.len()..)?;
+        let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).take(GLIBC_DIGITS_MAX);
         digits.fold(None, |sum: Option<u32>, byte| {
             Some(sum.unwrap_or(0) * 10 + u32::from(byte - b'0'))
         })
     };
     let found =
-        binary.windows(GLIBC_PREFIX.len()).enumerate().filter(|(_, bytes)| *bytes == GLIBC_PREFIX);
-    let newest = found.filter_map(|(at, _)| minor(at)).max();
-    newest.map_or_else(String::new, |minor| format!("2.{minor}"))
+        bytes.windows(GLIBC_PREFIX.len()).enumerate().filter(|(_, bytes)| *bytes == GLIBC_PREFIX);
+    found.filter_map(|(at, _)| minor(at)).max()
+}
+
+/// A reader that finds the newest glibc version whose symbols a binary requires.
+struct GlibcScanner<R> {
+    binary: R,
+    /// The first bytes of the binary.
+    start: Vec<u8>,
+    /// The last bytes that were read, because a version may span two reads.
+    window: Vec<u8>,
+    minor: Option<u32>,
+}
+
+impl<R> GlibcScanner<R> {
+    fn new(binary: R) -> Self {
+        Self { binary, start: Vec::new(), window: Vec::new(), minor: None }
+    }
+
+    fn version(&self) -> String {
+        // A binary for macOS contains the prefix too, as the constant of this module.
+        let minor = self.minor.filter(|_| self.start.starts_with(b"\x7fELF"));
+        minor.map_or_else(String::new, |minor| format!("2.{minor}"))
+    }
+}
+
+impl<R: Read> Read for GlibcScanner<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.binary.read(buffer)?;
+        let bytes = buffer.get(..count).unwrap_or_default();
+        self.start.extend(bytes.iter().take(ELF_MAGIC.len().saturating_sub(self.start.len())));
+        self.window.extend_from_slice(bytes);
+        self.minor = self.minor.max(glibc_minor(&self.window));
+        let scanned = self.window.len().saturating_sub(GLIBC_PREFIX.len() + GLIBC_DIGITS_MAX);
+        self.window.drain(..scanned);
+        Ok(count)
+    }
+}
+
+/// A reader with a position of its own, so that several can share a file.
+struct FileReader<'a> {
+    file: &'a File,
+    offset: u64,
+}
+
+impl Read for FileReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.file.read_at(buffer, self.offset)?;
+        self.offset += to_u64(count);
+        Ok(count)
+    }
+}
+
+/// A writer that only hashes.
+struct HashWriter(Sha256);
+
+impl Write for HashWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::process::Command;
 
     use super::*;
 
+    /// Returns the uncompressed archive, after checking its hash.
+    fn download(packed: &Packed) -> Vec<u8> {
+        let (compressed, mut tar) = (packed.compress().unwrap(), Vec::new());
+        GzDecoder::new(compressed.as_slice()).read_to_end(&mut tar).unwrap();
+        assert!(compressed.len() < tar.len());
+        assert_eq!(HEXLOWER.encode(&Sha256::digest(&tar)), packed.hash);
+        tar
+    }
+
     #[test]
     fn stripped_binary_still_runs() {
-        let own = std::env::current_exe().unwrap();
-        let original = std::fs::read(&own).unwrap();
-        let stripped = strip_sections(original.clone());
-        let is_elf = cfg!(target_os = "linux");
-        assert_eq!(
-            stripped.len() < original.len(),
-            is_elf,
-            "{} of {}",
-            stripped.len(),
-            original.len()
-        );
-        let folder = tempfile::tempdir().unwrap();
+        let (own, folder) = (std::env::current_exe().unwrap(), tempfile::tempdir().unwrap());
         let packed = pack(&own).unwrap();
-        let unpacked = tar::Archive::new(&*packed.tar).unpack(folder.path());
-        unpacked.unwrap();
-        let listed = Command::new(folder.path().join("nexus")).arg("--list").output().unwrap();
+        tar::Archive::new(download(&packed).as_slice()).unpack(folder.path()).unwrap();
+        let (stripped, is_elf) = (folder.path().join("nexus"), cfg!(target_os = "linux"));
+        let sizes = [&stripped, &own].map(|file| file.metadata().unwrap().len());
+        assert_eq!(sizes[0] < sizes[1], is_elf, "{sizes:?}");
+        let listed = Command::new(stripped).arg("--list").output().unwrap();
         assert!(listed.status.success(), "{listed:?}");
         assert_eq!(packed.glibc.starts_with("2."), is_elf, "{}", packed.glibc);
-        assert_eq!(packed.hash.len(), 64);
-        assert!(compress(&packed.tar).unwrap().len() < packed.tar.len());
+    }
+
+    #[test]
+    fn archive_keeps_its_hash_when_the_binary_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let binary = folder.path().join("nexus");
+        fs::write(&binary, "old").unwrap();
+        let packed = pack(&binary).unwrap();
+        fs::remove_file(&binary).unwrap();
+        fs::write(&binary, "newer").unwrap();
+        download(&packed);
     }
 
     #[test]
     fn non_elf_files_are_unchanged() {
-        for file in [&b""[..], b"#!/bin/sh\n", b"\x7fELF\x02\x01", &[0xff; 100]] {
-            assert_eq!(strip_sections(file.to_vec()), file);
-        }
-        let mut malformed = b"\x7fELF\x02\x01".to_vec();
+        let mut malformed = ELF_MAGIC.to_vec();
         malformed.resize(200, 0xff);
-        assert_eq!(strip_sections(malformed.clone()), malformed);
+        let long = vec![0xff; 100_000];
+        for content in [&b""[..], b"#!/bin/sh\n", ELF_MAGIC, &malformed, &long] {
+            let (mut file, mut read) = (tempfile::tempfile().unwrap(), Vec::new());
+            file.write_all(content).unwrap();
+            let (bytes, mut reader) = without_sections(&file).unwrap();
+            reader.read_to_end(&mut read).unwrap();
+            assert!(bytes == to_u64(content.len()) && read == content);
+        }
     }
 
     #[test]
-    fn only_elf_files_need_glibc() {
+    fn only_elf_files_need_glibc_wherever_a_read_ends() {
+        let glibc = |binary: &[u8], at: usize| {
+            let (first, second) = binary.split_at(at);
+            let mut scanner = GlibcScanner::new(first.chain(second));
+            io::copy(&mut scanner, &mut io::sink()).unwrap();
+            scanner.version()
+        };
         let versions = b"GLIBC_2.4 GLIBC_2.28\0GLIBC_2. GLIBC_2.9".as_slice();
-        assert_eq!(glibc(&[ELF_MAGIC, versions].concat()), "2.28");
-        assert_eq!([glibc(ELF_MAGIC), glibc(versions)], ["", ""]);
+        let binary = [ELF_MAGIC, versions].concat();
+        for at in 0..binary.len() {
+            assert_eq!(glibc(&binary, at), "2.28", "{at}");
+        }
+        assert_eq!([glibc(ELF_MAGIC, 0), glibc(versions, 0)], ["", ""]);
     }
 }

@@ -109,7 +109,7 @@ impl BinaryServer {
     async fn pack(&self) -> Result<CachedArchive, String> {
         let pack = || {
             let packed = binaries::pack_own()?;
-            Ok::<_, io::Error>((binaries::compress(&packed.tar)?, packed.hash))
+            Ok::<_, io::Error>((packed.compress()?, packed.hash))
         };
         let packing = self.jobs.blocking("pack program", pack).await;
         let (bytes, hash) =

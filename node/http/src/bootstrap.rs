@@ -74,34 +74,19 @@ struct ServerState {
 struct Binary {
     /// The platform, as printed by `uname -s` and `uname -m`.
     system: String,
-    hash: String,
-    glibc: String,
-    source: Source,
+    packed: Arc<Packed>,
     /// The archive, compressed on the first request.
     compressed: OnceCell<Bytes>,
 }
 
-/// The source of a binary.
-#[derive(Debug, Clone)]
-enum Source {
-    /// The running binary, packed.
-    Own(Arc<Vec<u8>>),
-    /// An archive for another platform, which is repacked on request.
-    Archive(PathBuf),
-}
-
 impl Binary {
-    fn new(system: String, packed: &Packed, source: Source) -> Self {
-        let Packed { hash, glibc, .. } = packed;
-        let compressed = OnceCell::new();
-        Self { system, hash: hash.clone(), glibc: glibc.clone(), source, compressed }
+    fn new(system: String, packed: Packed) -> Self {
+        Self { system, packed: Arc::new(packed), compressed: OnceCell::new() }
     }
 
     /// Returns the running binary, and those in the folder.
     fn all(folder: &std::path::Path) -> io::Result<Vec<Self>> {
-        let mut own = binaries::pack_own()?;
-        let tar = Arc::new(std::mem::take(&mut own.tar));
-        let mut all = vec![Self::new(system(), &own, Source::Own(tar))];
+        let mut all = vec![Self::new(system(), binaries::pack_own()?)];
         for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
             let (path, name) = (entry.path(), entry.file_name());
             let Some(system) = system_of(&name.to_string_lossy()) else { continue };
@@ -109,7 +94,7 @@ impl Binary {
                 continue;
             }
             match binaries::pack_archive(&path) {
-                Ok(packed) => all.push(Self::new(system, &packed, Source::Archive(path))),
+                Ok(packed) => all.push(Self::new(system, packed)),
                 Err(error) => {
                     let path = path.display();
                     tracing::warn!(%path, %error, "cannot serve this binary archive");
@@ -117,16 +102,6 @@ impl Binary {
             }
         }
         Ok(all)
-    }
-}
-
-impl Source {
-    fn compress(self) -> io::Result<Bytes> {
-        let tar = match self {
-            Self::Own(tar) => tar,
-            Self::Archive(path) => Arc::new(binaries::pack_archive(&path)?.tar),
-        };
-        binaries::compress(&tar).map(Bytes::from)
     }
 }
 
@@ -236,7 +211,7 @@ impl BootstrapServer {
 /// Returns the script for a machine that reaches this one at `url`.
 fn script(node: &str, url: &str, seeds: &str, binaries: &[Binary]) -> String {
     let cases = binaries.iter().enumerate().map(|(at, binary)| {
-        let Binary { system, hash, glibc, .. } = binary;
+        let (system, Packed { hash, glibc, .. }) = (&binary.system, &*binary.packed);
         format!("  \"{system}\") program={at} hash=\"{hash}\" glibc=\"{glibc}\" ;;")
     });
     let cases: Vec<String> = cases.collect();
@@ -288,9 +263,9 @@ async fn send_binary(State(open): State<Arc<ServerState>>, Path(at): Path<usize>
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     let compress = || async {
-        let source = binary.source.clone();
-        let packing = open.jobs.blocking("compress program", move || source.compress());
-        packing.await.map_err(io::Error::other)?
+        let packed = Arc::clone(&binary.packed);
+        let packing = open.jobs.blocking("compress program", move || packed.compress());
+        packing.await.map_err(io::Error::other)?.map(Bytes::from)
     };
     match binary.compressed.get_or_try_init(compress).await {
         Ok(binary) => {
@@ -312,19 +287,22 @@ async fn send_binary(State(open): State<Arc<ServerState>>, Path(at): Path<usize>
 mod tests {
     use super::*;
 
-    fn packed(tar: Vec<u8>) -> Packed {
-        Packed { tar, hash: "abc".into(), glibc: "2.28".into() }
+    fn packed(content: &[u8]) -> Packed {
+        let folder = tempfile::tempdir().unwrap();
+        let binary = folder.path().join("nexus");
+        std::fs::write(&binary, content).unwrap();
+        binaries::pack(&binary).unwrap()
     }
 
     #[test]
     fn script_has_no_unfilled_placeholders() {
-        let own = Binary::new(system(), &packed(Vec::new()), Source::Own(Arc::default()));
-        let other = Source::Archive(PathBuf::new());
-        let other = Binary::new("Linux riscv64".to_owned(), &packed(Vec::new()), other);
+        let own = Binary::new(system(), packed(b"\x7fELF GLIBC_2.28"));
+        let other = Binary::new("Linux riscv64".to_owned(), packed(b""));
+        let needs = format!("hash=\"{}\" glibc=\"2.28\"", own.packed.hash);
         let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &[own, other]);
         assert!(!script.contains('@'), "{script}");
         let (first, second) = (format!("\"{}\") program=0", system()), "riscv64\") program=1");
-        for part in ["hash=\"abc\" glibc=\"2.28\"", "--seed 10.0.0.1:5689", &first, second] {
+        for part in [needs.as_str(), "--seed 10.0.0.1:5689", &first, second] {
             assert!(script.contains(part), "{part}");
         }
     }
@@ -346,11 +324,10 @@ mod tests {
 
     #[tokio::test]
     async fn download_holds_its_slot_until_complete() {
-        let tar: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
-        let source = Source::Own(Arc::new(tar.clone()));
+        let content: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
         let open = Arc::new(ServerState {
             port: 0,
-            binaries: vec![Binary::new(system(), &packed(Vec::new()), source)],
+            binaries: vec![Binary::new(system(), packed(&content))],
             scripts: Mutex::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: Jobs::new(),
@@ -364,7 +341,7 @@ mod tests {
         let length = response.headers()[CONTENT_LENGTH].to_str().unwrap().to_owned();
         let sent = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
         assert_eq!(sent.len().to_string(), length);
-        assert!(sent.len() > PART_BYTES && sent == binaries::compress(&tar).unwrap());
+        assert!(sent.len() > PART_BYTES && sent == packed(&content).compress().unwrap());
         assert_eq!(open.downloads.available_permits(), 1);
         drop(downloads);
         assert_eq!(open.downloads.available_permits(), DOWNLOADS_MAX);
