@@ -12,6 +12,7 @@ pub mod api;
 pub mod browser;
 pub mod call;
 pub mod command;
+pub mod disk;
 #[cfg(target_os = "linux")]
 mod logind;
 pub mod network;

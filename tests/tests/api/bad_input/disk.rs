@@ -1,66 +1,15 @@
 //! Folders that cannot be written, and disks that are full.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 use nexus_tests::call::CallOptions;
 use nexus_tests::command::{run, scratch};
+use nexus_tests::disk::Disk;
 use nexus_tests::process::{Node, Setup, TIMEOUT, converge};
-use nexus_tests::{skip, wait};
+use nexus_tests::wait;
 use serde_json::json;
 
 use super::{CheckedNode, refused};
-
-/// A small tmpfs, unmounted on drop.
-struct Disk {
-    folder: tempfile::TempDir,
-}
-
-impl Disk {
-    /// Mounts the file system with these options.
-    fn new(options: &str) -> Result<Self, String> {
-        let folder = tempfile::tempdir_in(scratch()).unwrap();
-        let mut command = Command::new("mount");
-        command.args(["-t", "tmpfs", "-o", options, "nexus-tests"]).arg(folder.path());
-        let output = command.output().map_err(|error| format!("mount cannot be run: {error}"))?;
-        if output.status.success() {
-            Ok(Self { folder })
-        } else {
-            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
-        }
-    }
-
-    fn path(&self) -> &Path {
-        self.folder.path()
-    }
-
-    /// Fills the free space, and returns the filler file.
-    fn fill(&self) -> PathBuf {
-        let path = self.path().join("filler");
-        let mut file = std::fs::File::create(&path).unwrap();
-        let block = vec![0_u8; 64 * 1024];
-        // The write fails once the disk is full.
-        while std::io::Write::write_all(&mut file, &block).is_ok() {}
-        path
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        // A leftover mount is harmless, because its nodes have exited.
-        Command::new("umount").arg("-l").arg(self.path()).status().ok();
-    }
-}
-
-fn disk(options: &str) -> Option<Disk> {
-    match Disk::new(options) {
-        Ok(disk) => Some(disk),
-        Err(why) => {
-            skip("disks that are full or read-only, which need root", why);
-            None
-        }
-    }
-}
 
 async fn up(data: &Path) -> nexus_tests::command::Output {
     let node = Node::new("nowhere");
@@ -79,11 +28,11 @@ async fn folders_that_cannot_be_written_are_named() {
     refused(&ended, 1, &[&file.display().to_string(), "--data"]);
     let ended = up(&file.join("below")).await;
     refused(&ended, 1, &[&file.display().to_string(), "--data"]);
-    if let Some(disk) = disk("ro,size=1m") {
+    if let Some(disk) = Disk::mount("ro,size=1m") {
         let ended = up(&disk.path().join("data")).await;
         refused(&ended, 1, &[&disk.path().display().to_string(), "read-only", "--data"]);
     }
-    if let Some(disk) = disk("size=256k") {
+    if let Some(disk) = Disk::mount("size=256k") {
         disk.fill();
         let ended = up(&disk.path().join("data")).await;
         refused(&ended, 1, &[&disk.path().display().to_string(), "full"]);
@@ -93,7 +42,7 @@ async fn folders_that_cannot_be_written_are_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_loses_no_acknowledged_write() {
-    let Some(disk) = disk("size=96m") else { return };
+    let Some(disk) = Disk::mount("size=96m") else { return };
     let setup = Setup { data: Some(disk.path().join("data")), ..Setup::default() };
     let mut node = Node::with("cramped", setup);
     node.start(&[]).await;
@@ -143,7 +92,7 @@ async fn full_disk_loses_no_acknowledged_write() {
 /// it has space.
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_stops_only_its_own_node() {
-    let Some(disk) = disk("size=96m") else { return };
+    let Some(disk) = Disk::mount("size=96m") else { return };
     let setup = Setup { data: Some(disk.path().join("data")), ..Setup::default() };
     // First the leader, and once it is back a follower.
     let mut cramped = Node::with("cramped", setup);
