@@ -504,6 +504,11 @@ pub(crate) fn scratch_folder() -> Result<TempDir, GitError> {
     fs::create_dir_all(&parent).and_then(|()| tempfile::tempdir_in(&parent)).map_err(at(&parent))
 }
 
+/// Fails if writing this many bytes would use the reserve of a folder's disk.
+pub(crate) fn check_space(folder: &Path, bytes: u64) -> Result<(), GitError> {
+    nexus_rt::disk::check_space(folder, bytes).map_err(at(folder))
+}
+
 /// Adds the path to an I/O error.
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> GitError {
     let path = path.to_owned();

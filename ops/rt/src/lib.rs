@@ -14,6 +14,7 @@
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: non-blocking standard error and standard output.
 //! - `http` (a feature): builders for HTTP clients.
+//! - [`disk`]: free space, and the reserve for the log.
 //! - [`write_atomic`]: replaces a file atomically.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`JsonFile`]: a state file with a typed JSON value.
@@ -26,6 +27,7 @@ mod atomic_file;
 mod backoff;
 mod clock;
 pub mod console;
+pub mod disk;
 mod error;
 #[cfg(feature = "http")]
 pub mod http;

@@ -13,10 +13,9 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::incoming::check_space;
 use super::refs::Refs;
 use super::{LargeFile, Replica, SHARED, files_below, lines, sync};
-use crate::git::{GitError, at, copy_output};
+use crate::git::{GitError, at, check_space, copy_output};
 
 /// The prefix of all branches.
 const BRANCHES: &str = "refs/heads/";

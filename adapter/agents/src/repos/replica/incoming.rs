@@ -6,18 +6,14 @@ use std::fs;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use tempfile::TempDir;
 
 use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, sync};
-use crate::git::{GitError, at, quoted};
+use crate::git::{GitError, at, check_space, quoted};
 
 /// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
 pub(super) const PACK_GIB_MAX: u64 = 4;
-/// The disk space that transfers leave free, or a sixteenth of a smaller disk. The node stops if
-/// its log cannot be written.
-const RESERVE_BYTES: u64 = 256 << 20;
-/// The number of received bytes between two checks of the free space.
-const SPACE_CHECK_BYTES: u64 = 1 << 20;
 
 /// A pack that has passed all checks, and is still in quarantine. Dropping it discards the pack.
 #[derive(Debug)]
@@ -120,29 +116,16 @@ struct Intake<'a, R> {
 impl<R: Read> Read for Intake<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.pack.read(buffer)?;
-        let checks_before = self.bytes.div_ceil(SPACE_CHECK_BYTES);
+        let checks_before = self.bytes.div_ceil(CHECK_INTERVAL_BYTES);
         self.bytes += count as u64;
         if self.bytes > self.bytes_max {
             self.refusal = Some(GitError::Rejected(format!(
                 "the new git objects are over the limit of {PACK_GIB_MAX} GiB for one transfer: \
                  keep large files out of git, or store them with Git LFS"
             )));
-        } else if self.bytes.div_ceil(SPACE_CHECK_BYTES) > checks_before {
-            self.refusal = check_space(self.folder, SPACE_CHECK_BYTES).err();
+        } else if self.bytes.div_ceil(CHECK_INTERVAL_BYTES) > checks_before {
+            self.refusal = check_space(self.folder, CHECK_INTERVAL_BYTES).err();
         }
         Ok(if self.refusal.is_some() { 0 } else { count })
     }
-}
-
-/// Fails if writing this many bytes would use up the reserve of a folder's disk.
-pub(super) fn check_space(folder: &Path, bytes: u64) -> Result<(), GitError> {
-    // Some network file systems give no answer, or only zeros.
-    let Ok(disk) = rustix::fs::statvfs(folder) else { return Ok(()) };
-    let total = disk.f_blocks.saturating_mul(disk.f_frsize);
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    if total == 0 || free >= bytes.saturating_add(RESERVE_BYTES.min(total / 16)) {
-        return Ok(());
-    }
-    let why = format!("the disk is full, with {} MiB left: free some space", free >> 20);
-    Err(at(folder)(io::Error::new(ErrorKind::StorageFull, why)))
 }

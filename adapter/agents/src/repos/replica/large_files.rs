@@ -11,9 +11,8 @@ use std::path::{Path, PathBuf};
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
-use super::incoming::check_space;
 use super::{Replica, is_object_id, sync};
-use crate::git::{Git, GitError, at};
+use crate::git::{Git, GitError, at, check_space};
 
 /// Git LFS takes only blobs below this size for pointers.
 pub(super) const POINTER_BYTES_LIMIT: u64 = 1024;
