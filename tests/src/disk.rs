@@ -1,7 +1,7 @@
 //! Small disks that a test can fill.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -47,6 +47,20 @@ impl Disk {
         let block = vec![0_u8; 64 * 1024];
         // The write fails once the disk is full.
         while file.write_all(&block).is_ok() {}
+        path
+    }
+
+    /// Fills the disk except for this many MiB, and returns the filler file. The disk is never
+    /// full meanwhile, which would stop a node on it.
+    ///
+    /// # Panics
+    /// When the disk has less space.
+    pub fn leave_free(&self, mebibytes: u64) -> PathBuf {
+        let disk = rustix::fs::statvfs(self.path()).expect("the disk can be measured");
+        let bytes = disk.f_bavail * disk.f_frsize - (mebibytes << 20);
+        let path = self.path().join("filler");
+        let mut file = File::create(&path).expect("a file can be made");
+        io::copy(&mut io::repeat(0).take(bytes), &mut file).expect("the filler fits");
         path
     }
 }

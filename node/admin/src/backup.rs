@@ -8,6 +8,7 @@ use nexus_node_format::time;
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::attach_repositories;
 use nexus_raft::{Backup, BackupError, Fresh};
+use nexus_rt::disk;
 use tokio::sync::mpsc;
 
 /// The size of a part.
@@ -32,11 +33,16 @@ pub struct BackupStream {
 /// the receiver cancels the stream.
 ///
 /// # Errors
-/// If no snapshot can be made.
+/// If the disk is nearly full, or no snapshot can be made.
 pub async fn backup(
     context: &Context,
     replicas: Option<&Replicas>,
 ) -> Result<BackupStream, ApiError> {
+    // A snapshot flushes the database, and a flush that fails stops the node.
+    disk::check_space(&context.data, 0).map_err(|error| {
+        let text = format!("cannot make a backup in {}: {error}", context.data.display());
+        ApiError::new(ErrorCode::DiskFull, text)
+    })?;
     let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
     let (backup, warnings) = match replicas {
         Some(replicas) => Box::pin(attach_repositories(context, replicas, backup)).await?,

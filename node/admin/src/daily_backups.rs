@@ -70,6 +70,8 @@ impl DailyBackups {
         if newest.as_ref().is_some_and(|saved| !saved.is_old(now)) {
             return Ok(());
         }
+        // A snapshot flushes the database, and a flush that fails stops the node.
+        nexus_rt::disk::check_space(&self.context.data, 0)?;
         let Fresh { value: backup, applied, .. } = self.context.cluster.backup().await?;
         if newest.is_some_and(|saved| saved.applied == applied) {
             return Ok(());

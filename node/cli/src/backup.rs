@@ -1,6 +1,7 @@
 //! `nexus backup`: writes all user data to one file.
 
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -10,6 +11,7 @@ use nexus_adapter::client::Download;
 use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, HEADER_WARNINGS, PATH_BACKUP};
 use nexus_node_config::folder::{BACKUPS, backup_name};
 use nexus_node_format::to_u64;
+use nexus_rt::disk::CheckedWriter;
 use nexus_rt::{Clock as _, SystemClock};
 use serde::Serialize;
 use tokio::sync::watch;
@@ -137,7 +139,7 @@ pub async fn fetch(
         let header = |name| download.header(name).map(str::to_owned);
         let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
         let bytes = if file == Path::new(STDOUT) {
-            copy_download(download, &mut std::io::stdout().lock(), &sender).await?
+            copy_download(download, std::io::stdout().lock(), &sender).await?
         } else {
             save(download, file, &sender).await?
         };
@@ -175,19 +177,21 @@ async fn save(
         return Err(Failure::Usage(text));
     }
     let failed = || format!("cannot write {}", file.display());
-    let mut part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    let bytes = copy_download(download, &mut part, progress_bytes).await?;
+    let part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
+    let bytes = copy_download(download, part.as_file(), progress_bytes).await?;
     part.as_file().sync_all().with_context(failed)?;
     part.persist(file).with_context(failed)?;
     Ok(bytes)
 }
 
+/// Writes a download, unless it would fill the disk: the node's log may be on the same one.
 async fn copy_download(
     mut download: Download,
-    to: &mut impl Write,
+    to: impl Write + AsFd,
     progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let total = download.bytes().unwrap_or(0);
+    let mut to = CheckedWriter::new(to, total);
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
         to.write_all(&part).context("cannot write the backup")?;

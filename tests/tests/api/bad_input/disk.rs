@@ -145,6 +145,28 @@ async fn full_disk_stops_only_its_own_node() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_never_uses_the_space_that_the_log_needs() {
+    let Some(disk) = Disk::mount("size=192m") else { return };
+    let setup = Setup { data: Some(disk.path().join("data")), ..Setup::default() };
+    let mut node = Node::with("cramped", setup);
+    node.start(&[]).await;
+    let folder = disk.path().join("backups");
+    std::fs::create_dir(&folder).unwrap();
+    let filler = disk.leave_free(8);
+    let failed = node.nexus(&["backup", folder.to_str().unwrap()]).await;
+    assert!(!failed.status.success() && names_the_disk(&failed.stderr), "{failed}");
+    super::say(&node, "still running").await;
+    std::fs::remove_file(filler).unwrap();
+
+    let Some(target) = Disk::mount("size=16m") else { return };
+    target.leave_free(1);
+    let failed = node.nexus(&["backup", target.path().to_str().unwrap()]).await;
+    assert!(!failed.status.success() && names_the_disk(&failed.stderr), "{failed}");
+    assert_eq!(std::fs::read_dir(target.path()).unwrap().count(), 1, "only the filler is left");
+    drop(node.nexus(&["backup", folder.to_str().unwrap()]).await.success());
+}
+
 /// Returns whether a text says that there is no room, in our words or in the system's.
 fn names_the_disk(text: &str) -> bool {
     text.contains("disk is full") || text.contains("No space left")

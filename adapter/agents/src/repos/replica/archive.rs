@@ -10,6 +10,7 @@ use std::io::{self, BufRead, BufReader, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::Path;
 
+use nexus_rt::disk::CheckedWriter;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -53,12 +54,16 @@ impl Replica {
         let (git, failed) = (self.git(), GitError::Interrupted);
         write_line(to, &contents).and_then(|()| to.write_all(&[0; 8])).map_err(failed)?;
         let start = to.stream_position().map_err(failed)?;
-        self.pack(&git, &contents.commits, &[], |pack| copy_output(pack, to))?;
+        self.pack(&git, &contents.commits, &[], |pack| {
+            copy_output(pack, &mut CheckedWriter::new(&*to, 0))
+        })?;
         let pack_bytes = to.stream_position().map_err(failed)? - start;
         to.write_all_at(&pack_bytes.to_be_bytes(), start - 8).map_err(failed)?;
         for file in self.large_files_in(&git, &lines(&contents.commits), &[])? {
             if let Some(mut content) = self.open_large_file(&file) {
-                write_line(to, &file).and_then(|()| io::copy(&mut content, to)).map_err(failed)?;
+                write_line(to, &file).map_err(failed)?;
+                io::copy(&mut content, &mut CheckedWriter::new(&*to, file.bytes))
+                    .map_err(failed)?;
             }
         }
         Ok(missing)
