@@ -406,6 +406,9 @@ pub struct ClusterView {
     /// The number of messages queued on the answering machine until there is a quorum.
     #[serde(default)]
     pub queued: u32,
+    /// True if the answering machine's data folder is on a disk that is nearly full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_full: Option<bool>,
     /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -43,6 +43,15 @@ pub async fn view(context: &Context) -> ClusterView {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);
         view.warnings.push(queued_warning(count, since, status.stale));
     }
+    if let Err(error) = nexus_rt::disk::check_space(&context.data, 0) {
+        view.disk_full = Some(true);
+        view.warnings.push(format!(
+            "backups and repositories do not work on {}, and its node stops once it cannot write \
+             to {}, because {error}",
+            view.node,
+            context.data.display()
+        ));
+    }
     view.warnings.extend(damaged_files::warnings(&context.data));
     view
 }
@@ -90,6 +99,7 @@ fn cluster_view(status: &Status, own: u64) -> ClusterView {
         as_of: None,
         time_ahead_millis: 0,
         queued: 0,
+        disk_full: None,
         differs: status.differs.as_ref().map(|difference| DifferenceView {
             index: difference.index,
             majority: difference.majority,

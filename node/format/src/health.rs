@@ -33,6 +33,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
         let text = format!("Writes work without {offline}: {online} of {count} machines online.");
         return (HealthLevel::Fair, text);
     }
+    if view.disk_full == Some(true) {
+        let text = format!("Writes work, but the disk of {} is nearly full.", view.node);
+        return (HealthLevel::Fair, text);
+    }
     let text = if count < 2 {
         "Healthy: 1 machine online.".to_owned()
     } else if online == count {
@@ -188,6 +192,7 @@ mod tests {
             time_ahead_millis: 0,
             differs: None,
             queued: 0,
+            disk_full: None,
             warnings: Vec::new(),
         }
     }
@@ -232,6 +237,14 @@ mod tests {
             assert_eq!(summary(&view), (level, text.to_owned()));
             assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
         }
+    }
+
+    #[test]
+    fn nearly_full_disk_is_not_healthy() {
+        let healthy = cluster(0, &[("desk", Role::Voter, MemberState::Up)]);
+        let text = "Writes work, but the disk of desk is nearly full.".to_owned();
+        let view = ClusterView { disk_full: Some(true), ..healthy };
+        assert_eq!(summary(&view), (HealthLevel::Fair, text));
     }
 
     #[test]

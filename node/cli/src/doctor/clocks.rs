@@ -134,6 +134,7 @@ mod tests {
             time_ahead_millis,
             differs: None,
             queued: 0,
+            disk_full: None,
             warnings: Vec::new(),
         })
     }

@@ -157,6 +157,7 @@ mod tests {
             time_ahead_millis: 0,
             differs: None,
             queued: 0,
+            disk_full: None,
             warnings: Vec::new(),
         };
         view.warnings = health::availability_warning(&view).into_iter().collect();

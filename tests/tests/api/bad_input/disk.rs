@@ -156,6 +156,9 @@ async fn backup_never_uses_the_space_that_the_log_needs() {
     let filler = disk.leave_free(8);
     let failed = node.nexus(&["backup", folder.to_str().unwrap()]).await;
     assert!(!failed.status.success() && names_the_disk(&failed.stderr), "{failed}");
+    let status = node.nexus(&["status"]).await;
+    assert!(status.stdout.contains("the disk of cramped is nearly full"), "{status}");
+    assert!(names_the_disk(&node.status().await["warnings"].to_string()));
     super::say(&node, "still running").await;
     std::fs::remove_file(filler).unwrap();
 
