@@ -5,6 +5,7 @@
 mod checks;
 mod failover;
 mod faults;
+mod full_disk;
 mod land_modes;
 mod landing;
 mod long_run;

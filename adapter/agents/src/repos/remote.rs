@@ -22,11 +22,13 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_rt::disk::{CHECK_INTERVAL_BYTES, Space};
 use nexus_vendors::install::quoted;
 pub use proc_receive::{Push, RefUpdate};
 
+use super::replica::PACK_GIB_MAX;
 use super::{OwnerClone, Replica, is_object_id};
-use crate::git::{Git, GitError, at, foreground};
+use crate::git::{Git, GitError, at, check_space, foreground};
 
 /// The launcher's name, in the folder of the replicas.
 const LAUNCHER: &str = "nexus-git";
@@ -161,9 +163,25 @@ impl Remote {
         foreground::exec(&[OsStr::new("upload-pack"), self.folder().as_os_str()])
     }
 
+    /// Returns the size of the largest push that fits on the disk, if that is less than the limit
+    /// for any pack.
+    ///
+    /// # Errors
+    /// If the disk has no room for a push.
+    pub fn push_bytes_max(&self) -> Result<Option<u64>, GitError> {
+        check_space(self.folder(), CHECK_INTERVAL_BYTES)?;
+        // git takes 0 for no limit.
+        let usable = Space::of(self.folder()).map(|space| space.usable_bytes().max(1));
+        Ok(usable.filter(|bytes| *bytes < PACK_GIB_MAX << 30))
+    }
+
     /// Replaces this process with git's server for pushes. Returns only if that fails.
-    pub fn exec_receive_pack(&self) -> GitError {
-        foreground::exec(&[OsStr::new("receive-pack"), self.folder().as_os_str()])
+    pub fn exec_receive_pack(&self, bytes_max: Option<u64>) -> GitError {
+        let limit = bytes_max.map(|bytes| format!("receive.maxInputSize={bytes}"));
+        let mut arguments: Vec<_> =
+            limit.iter().flat_map(|limit| [OsStr::new("-c"), OsStr::new(limit)]).collect();
+        arguments.extend([OsStr::new("receive-pack"), self.folder().as_os_str()]);
+        foreground::exec(&arguments)
     }
 
     fn launcher(&self) -> PathBuf {

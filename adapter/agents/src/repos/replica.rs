@@ -26,6 +26,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 pub use incoming::Incoming;
+pub(super) use incoming::PACK_GIB_MAX;
 pub use large_files::LargeFile;
 pub use log_refs::{LoggedRefs, TaskRefs};
 use nexus_rt::CancellationToken;
@@ -283,7 +284,7 @@ fn arrange(new: &Path) -> io::Result<()> {
         symlink(Path::new(SHARED).join(name), new.join(name))?;
     }
     let harmless = HARMLESS_FINDINGS.map(|id| format!("\t{id} = ignore\n")).concat();
-    let limit = incoming::PACK_GIB_MAX;
+    let limit = PACK_GIB_MAX;
     let config =
         format!("{CONFIG}[receive]\n\tmaxInputSize = {limit}g\n[receive \"fsck\"]\n{harmless}");
     File::options().append(true).open(new.join("config"))?.write_all(config.as_bytes())?;

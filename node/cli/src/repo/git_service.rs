@@ -12,7 +12,7 @@ use nexus_agents::repos::remote::{Push, RefUpdate, Remote};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
 use nexus_contract::repos::PushRequest;
-use nexus_rt::error_chain;
+use nexus_rt::{disk, error_chain};
 use serde_json::json;
 
 use super::{path_of, transfer};
@@ -21,8 +21,8 @@ use crate::{Exit, Failure};
 
 /// The maximum number of refs in one push. Each is a request to the cluster.
 const REFS_MAX: usize = 32;
-/// The free space below which a disk counts as full.
-const FREE_BYTES_MIN: u64 = 1 << 20;
+/// The usable disk space below which a push gets a warning.
+const LOW_SPACE_BYTES: u64 = 1 << 30;
 
 /// Arguments of `nexus git-service`.
 #[derive(Debug, clap::Args)]
@@ -58,7 +58,16 @@ pub async fn run(args: GitServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
             sync(&node, &remote, out)
                 .await
                 .map_err(|error| explain(error, &remote, "nothing was pushed"))?;
-            remote.exec_receive_pack()
+            let bytes_max = remote.push_bytes_max().context("nothing was pushed")?;
+            // git's own refusal of a larger pack does not name the disk.
+            if let Some(bytes) = bytes_max.filter(|bytes| *bytes < LOW_SPACE_BYTES) {
+                out.warning(&format!(
+                    "the disk of the data folder has room for {} MiB: free some space for a larger \
+                     push",
+                    bytes >> 20
+                ));
+            }
+            remote.exec_receive_pack(bytes_max)
         }
         Service::ProcReceive => return move_refs(&node, &remote, out).await,
     };
@@ -98,10 +107,7 @@ fn explain(mut error: ClientError, remote: &Remote, consequence: &str) -> ApiErr
 /// Returns a sentence to append to an error if the replica's disk is full. git omits that cause
 /// when it cannot write a ref.
 fn full_disk_note(remote: &Remote) -> &'static str {
-    // Some network file systems report only zeros.
-    let is_full = rustix::fs::statvfs(remote.folder()).is_ok_and(|disk| {
-        disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < FREE_BYTES_MIN
-    });
+    let is_full = disk::check_space(remote.folder(), 0).is_err();
     if is_full { ". The disk of the data folder is full: free some space" } else { "" }
 }
 

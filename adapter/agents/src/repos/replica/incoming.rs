@@ -13,7 +13,7 @@ use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, syn
 use crate::git::{GitError, at, check_space, quoted};
 
 /// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
-pub(super) const PACK_GIB_MAX: u64 = 4;
+pub(crate) const PACK_GIB_MAX: u64 = 4;
 
 /// A pack that has passed all checks, and is still in quarantine. Dropping it discards the pack.
 #[derive(Debug)]

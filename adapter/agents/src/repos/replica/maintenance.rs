@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::large_files::POINTER_BYTES_LIMIT;
 use super::{Replica, entries, files_below, modified_seconds};
-use crate::git::{GitError, STREAM_TIMEOUT, at};
+use crate::git::{GitError, STREAM_TIMEOUT, at, check_space};
 
 /// The number of packs above which the small ones are merged. Each transfer adds one.
 const PACKS_MAX: usize = 24;
@@ -34,7 +34,7 @@ impl Replica {
     /// Other commands may use the replica meanwhile, except another call of this one.
     ///
     /// # Errors
-    /// If git or the disk fails.
+    /// If the disk has no room for a second copy of the packs, or git or the disk fails.
     pub fn maintain(&self, workspaces: &Path, now: u64) -> Result<(), GitError> {
         self.remove_leftovers(now);
         let packs = self.packs();
@@ -45,9 +45,12 @@ impl Replica {
         if is_due || (collected.is_none() && bytes >= LARGE_BYTES) {
             let expiry = now.saturating_sub(GRACE_SECONDS);
             let expiry = self.oldest_borrower(workspaces).map_or(expiry, |it| it.min(expiry));
+            // The old packs are deleted only after the new one is complete.
+            check_space(&self.folder, bytes)?;
             return self.collect_garbage(&packs, expiry, now);
         }
         if packs.len() > PACKS_MAX {
+            check_space(&self.folder, bytes)?;
             // This rewrites only the small packs, and drops no object.
             let merge = ["repack", "-d", "-q", "--geometric=2", "--no-write-bitmap-index"];
             self.git().stream(&merge, &self.cancel, io::empty(), |_| Ok(()))?;

@@ -3,16 +3,22 @@
 use std::fs;
 use std::path::Path;
 
+use nexus_rt::disk::Space;
+
 use super::history::History;
 use super::private_git::Record;
 use super::staging::{self, Change};
 use super::{Workspace, files, lfs, submodules};
-use crate::git::{GitError, at};
+use crate::git::{GitError, at, check_space, records};
 
 /// The branch of a workspace in which checks run.
 const CHECK_BRANCH: &str = "nexus-check";
 /// The branch that keeps the commits of a rebase that a failover interrupted.
 const REBASE_BRANCH: &str = "before-rebase";
+/// The usable disk space above which a commit's files are not measured before a checkout.
+const AMPLE_BYTES: u64 = 16 << 30;
+/// The unit in which a disk usually stores files.
+const BLOCK_BYTES: u64 = 4_096;
 
 impl Workspace {
     /// Checks `base` out on a new branch, with the files of `.worktreeinclude`, submodules and Git
@@ -90,6 +96,7 @@ impl Workspace {
             return Err(self.refused(&format!("{branch:?} is not a valid branch name")));
         }
         let mut notes = self.make_empty_folder()?;
+        self.check_space_for(commit)?;
         self.configure(commit)?;
         self.private.git().run(&["read-tree", "--reset", "-u", commit])?;
         notes.extend(self.add_local_content(commit)?);
@@ -111,6 +118,21 @@ impl Workspace {
         self.private.write(Record::Branch, branch.as_bytes())?;
         self.private.delete(Record::Creating)?;
         Ok(notes)
+    }
+
+    /// Fails if the files of a commit would use the disk's reserve.
+    fn check_space_for(&self, commit: &str) -> Result<(), GitError> {
+        if Space::of(self.folder()).is_none_or(|space| space.usable_bytes() >= AMPLE_BYTES) {
+            return Ok(());
+        }
+        let list = self.replica.git().run(&["ls-tree", "-r", "-z", "--long", commit])?;
+        // The fields are the mode, the type, the id and the size. A submodule has no size.
+        let size = |entry: &[u8]| {
+            let entry = String::from_utf8_lossy(entry);
+            let bytes: u64 = entry.split_ascii_whitespace().nth(3)?.parse().ok()?;
+            Some(bytes.next_multiple_of(BLOCK_BYTES))
+        };
+        check_space(self.folder(), records(&list).filter_map(size).fold(0, u64::saturating_add))
     }
 
     /// Clears away an interrupted creation or removal. It deletes no files of unknown origin.

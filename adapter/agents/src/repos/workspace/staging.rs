@@ -9,8 +9,10 @@ use std::fs::File;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_rt::disk::CHECK_INTERVAL_BYTES;
+
 use super::{Workspace, files};
-use crate::git::{Entry, Git, GitError, joined, records};
+use crate::git::{Entry, Git, GitError, check_space, joined, records};
 
 /// Lists the files that may differ from the index.
 pub(super) const MODIFIED: [&str; 4] =
@@ -76,14 +78,19 @@ impl Workspace {
         git: &Git,
         paths: impl IntoIterator<Item = &'a PathBuf>,
     ) -> Result<(), GitError> {
-        let (mut present, mut gone) = (Vec::new(), Vec::new());
+        let (mut present, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0_u64);
         for name in paths {
             let path = self.folder().join(name);
             if !self.is_storable(name) {
                 gone.push(name);
             } else if path.is_symlink() || File::open(&path).is_ok() {
+                bytes = bytes.saturating_add(path.symlink_metadata().map_or(0, |file| file.len()));
                 present.push(name);
             }
+        }
+        // A small change may use the reserve, so that its task can leave a full disk.
+        if bytes > CHECK_INTERVAL_BYTES {
+            check_space(self.folder(), bytes)?;
         }
         if !gone.is_empty() {
             git.run_with_input(
