@@ -10,10 +10,11 @@ mod origin;
 mod push;
 mod remove;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
 pub use choices::AgentCheck;
+use nexus_agents::GitError;
 use nexus_agents::repos::Replica;
 use nexus_agents::repos::remote::Remote;
 use nexus_contract::repos::{CloneSource, Progress};
@@ -104,11 +105,21 @@ impl Registry {
     }
 
     /// Points the remote `nexus` of all clones to the running binary, which may have moved.
+    ///
+    /// After a restore or a rejoin, this machine is no holder, but its clones have the remote.
     pub(crate) async fn update_launcher(&self) {
         let all = self.context.cluster.read_local(|view| Entry::all(view)).unwrap_or_default();
         let node = self.context.cluster.node();
-        for entry in all.iter().filter(|entry| entry.holder_on(node).is_some()) {
-            if let Err(error) = self.install_remote(&entry.id).await {
+        for entry in &all {
+            let Ok(folder) = self.replicas.folder(&entry.id) else { continue };
+            let has_replica = Replica::existing(&folder).is_some();
+            let installed = if has_replica || entry.holder_on(node).is_some() {
+                self.install_remote(&entry.id).await.map(drop)
+            } else {
+                self.install(move |program, data| Remote::install_launcher(&folder, program, data))
+                    .await
+            };
+            if let Err(error) = installed {
                 tracing::warn!(repository = entry.name, %error, "cannot prepare the git remote");
             }
         }
@@ -168,11 +179,19 @@ impl Registry {
     /// Makes a replica usable as a git remote.
     async fn install_remote(&self, repo: &str) -> Result<Remote, RepoError> {
         let replica = self.replicas.open(repo).await?;
+        self.install(move |program, data| Remote::install(&replica, program, data)).await
+    }
+
+    /// Runs a function that writes scripts, with the binary and the data folder that they name.
+    async fn install<T: Send + 'static>(
+        &self,
+        write: impl FnOnce(&Path, &Path) -> Result<T, GitError> + Send + 'static,
+    ) -> Result<T, RepoError> {
         let (program, data) = (self.program.clone(), Arc::clone(&self.context.data));
         let installation = Arc::clone(&self.installation);
         blocking(&self.context.jobs, move || {
             let _installation = nexus_rt::lock(&installation);
-            Remote::install(&replica, &program, &data)
+            write(&program, &data)
         })
         .await
     }

@@ -70,6 +70,9 @@ async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
     let invite = new.invite(&[]).await;
     let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
     shop.node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
+    wait::file(&shop.node.data().join("repos/nexus-git"), TIMEOUT).await;
+    git(&shop.clone, &["fetch", "nexus"]).await;
+    assert_eq!(tip(&shop.clone, "nexus/main").await, results[0]);
     assert_has_results(&shop.node, &shop, &results).await;
 }
 

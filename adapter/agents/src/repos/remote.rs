@@ -32,6 +32,9 @@ use crate::git::{Git, GitError, at, check_space, foreground};
 
 /// The launcher's name, in the folder of the replicas.
 const LAUNCHER: &str = "nexus-git";
+/// The error in a clone whose data folder was moved, deleted or replaced.
+const NO_LAUNCHER: &str = "error: the remote nexus is not set up: start nexus, and run `nexus repo \
+                           add` in this clone";
 
 /// A replica, as the remote of clones.
 #[derive(Debug, Clone)]
@@ -63,12 +66,20 @@ impl Remote {
     /// If the disk refuses.
     pub fn install(replica: &Replica, program: &Path, data: &Path) -> Result<Self, GitError> {
         let remote = Self::new(replica.folder())?;
-        let data = std::path::absolute(data).map_err(at(data))?;
-        write_script(&remote.launcher(), &launcher_script(program, &data))?;
+        Self::install_launcher(replica.folder(), program, data)?;
         // git runs a hook in the repository.
         let hook = format!("#!/bin/sh\nexec ../{LAUNCHER} proc-receive \"$(pwd -P)\"\n");
         write_script(&replica.folder().join("hooks/proc-receive"), &hook)?;
         Ok(remote)
+    }
+
+    /// Writes only the launcher, for a replica's folder that need not exist.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn install_launcher(folder: &Path, program: &Path, data: &Path) -> Result<(), GitError> {
+        let data = std::path::absolute(data).map_err(at(data))?;
+        write_script(&folder.with_file_name(LAUNCHER), &launcher_script(program, &data))
     }
 
     /// Returns the id of the repository, if a URL is that of a replica in any data folder.
@@ -106,7 +117,9 @@ impl Remote {
     /// If the clone has another remote called `nexus`, or its config cannot be written.
     pub fn add_to(&self, clone: &OwnerClone) -> Result<(), GitError> {
         let launcher = quoted(&self.launcher().to_string_lossy());
-        let command = |service: &str| format!("{launcher} {service}");
+        // git runs this with a shell, and appends the replica's path.
+        let guard = format!("test -x {launcher} || {{ echo '{NO_LAUNCHER}' >&2; exit 1; }}");
+        let command = |service: &str| format!("{guard}; {launcher} {service}");
         clone.set_remote(&self.url(), &command("upload-pack"), &command("receive-pack"))
     }
 

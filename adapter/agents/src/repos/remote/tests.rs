@@ -69,6 +69,18 @@ fn launcher_passes_the_data_folder_and_follows_the_binary() {
 }
 
 #[test]
+fn clone_says_what_to_do_when_the_data_folder_is_gone() {
+    let Fixture { root: _root, clone, data, replica, .. } = fixture();
+    let remote = Remote::install(&replica, Path::new(""), &data).unwrap();
+    remote.add_to(&OwnerClone::open(&clone).unwrap()).unwrap();
+    fs::remove_dir_all(&data).unwrap();
+    for verb in ["fetch", "push"] {
+        let output = git(&clone, &[verb, "nexus", "main"]);
+        assert!(String::from_utf8_lossy(&output.stderr).starts_with(NO_LAUNCHER), "{output:?}");
+    }
+}
+
+#[test]
 fn replica_without_its_hook_refuses_every_push() {
     let fixture = fixture();
     text(&fixture.clone, &["commit", "--allow-empty", "-m", "second"]);
