@@ -4,10 +4,13 @@
 //! request id, calls by their tool.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use nexus_rt::console;
+use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 
 /// Histogram buckets in seconds, from the flush of a fast disk to the timeout of a write.
 const LATENCY_BUCKETS: &[f64] = &[
@@ -29,6 +32,36 @@ pub(crate) enum LogFormat {
 /// log lines are on.
 const FIXED_FILTERS: &str = "rmcp=off,nexus_log=warn";
 
+/// The modules that log failed connections to other members.
+const CONNECTION_TARGETS: [&str; 2] = ["nexus_transport", "nexus_raft::peers"];
+
+/// True while a [`QuietConnections`] exists.
+static IS_QUIET: AtomicBool = AtomicBool::new(false);
+
+/// Keeps expected connection failures out of the log until it is dropped.
+#[derive(Debug)]
+pub(crate) struct QuietConnections(());
+
+impl QuietConnections {
+    pub(crate) fn begin() -> Self {
+        IS_QUIET.store(true, Ordering::Relaxed);
+        Self(())
+    }
+}
+
+impl Drop for QuietConnections {
+    fn drop(&mut self) {
+        IS_QUIET.store(false, Ordering::Relaxed);
+    }
+}
+
+fn is_shown(event: &Metadata<'_>) -> bool {
+    let is_hidden = IS_QUIET.load(Ordering::Relaxed)
+        && [Level::WARN, Level::INFO].contains(event.level())
+        && CONNECTION_TARGETS.iter().any(|target| event.target().starts_with(target));
+    !is_hidden
+}
+
 /// Starts the log on standard error. If the given filter is invalid, that is logged, and the
 /// default is used.
 pub(crate) fn start_log(format: LogFormat, default: &str) {
@@ -48,7 +81,7 @@ pub(crate) fn start_log(format: LogFormat, default: &str) {
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(console::stderr)
+        .with_writer(console::stderr.with_filter(is_shown))
         .log_internal_errors(false);
     // If it is started again in the same process, as in tests, the first log stays.
     match format {

@@ -30,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 use super::carried_messages::carry_over;
 use super::carried_replicas::carry_replicas;
 use super::{port, raft_config};
+use crate::telemetry::QuietConnections;
 
 /// The time to search for the inviting node before printing troubleshooting advice.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -461,6 +462,8 @@ impl Parts<'_> {
         lock: Lock,
         out: &mut Out,
     ) -> Result<Entered, EntryError> {
+        // The old members are usually gone, or in the new cluster.
+        let quiet = self.config.discard.then(QuietConnections::begin);
         let cluster = self.open(Start::Resume).await?;
         let code_is_from_this_cluster = || -> Result<bool, EntryError> {
             let info = cluster.read_local(|view| cluster::info(view)).map_err(EntryError::Read)?;
@@ -494,7 +497,7 @@ impl Parts<'_> {
         let is_lone = members <= 1 && messages == 0;
         let id = cluster.cluster_id();
         cluster.shutdown().await;
-        drop(cluster);
+        drop((cluster, quiet));
         let folder = &self.config.folder;
         // A removed member holds no data that the cluster lacks.
         if !is_lone && !self.config.discard && !was_removed {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use nexus_tests::agent::git;
-use nexus_tests::process::{Node, TIMEOUT, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -94,4 +94,19 @@ async fn recovery_keeps_the_machines_repositories() {
     drop(two.nexus(&["recover", "--yes"]).await.success());
     two.start(&[]).await;
     assert_has_results(&two, &shop, &results).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejoin_does_not_warn_about_the_old_clusters_certificates() {
+    let mut desk = Node::bootstrap("desk").await;
+    let mut lap = Node::join("lap", &desk, &[]).await;
+    let address = text(&desk.invite(&[]).await["addresses"][0]);
+    lap.kill();
+    desk.kill();
+    // The lap calls its old leader's address, where another cluster answers.
+    let mut new = Node::with("new", Setup { cluster: Some(address.clone()), ..Setup::default() });
+    new.start(&[]).await;
+    let code = text(&new.invite(&[]).await["code"]);
+    lap.start(&["--join", &code, "--seed", &address, "--discard"]).await;
+    assert!(!lap.log().contains("certificate of cluster"), "{}", lap.log());
 }
