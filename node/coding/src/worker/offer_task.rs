@@ -3,9 +3,10 @@
 //! From state version 9, results travel as commits. In an older cluster, or if the clone cannot be
 //! replicated, only their diffs do.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use nexus_agents::repos::OwnerClone;
 use nexus_agents::worktrees::{DependencyResult, WorktreeChanges};
 use nexus_contract::agents::Run;
 use nexus_domain::command::board::Observation;
@@ -228,7 +229,7 @@ impl OfferTasks {
             if is_known && assignment.work.code.as_ref().is_some_and(|code| code.repo == repo) {
                 return Ok(());
             }
-            match self.publish(&repo, &prepared.folder, &base).await {
+            match self.publish(attempt, &repo, prepared, &base).await {
                 Ok(base) => {
                     let report = Report::Prepared { repo, base, notes: prepared.notes.clone() };
                     return Ok(self.assignments.report_code(assignment, None, report).await?);
@@ -305,7 +306,7 @@ impl OfferTasks {
     ) -> Result<(), TaskError> {
         let submission = Submission {
             base: changes.base.clone(),
-            result: self.publish(repo, &prepared.folder, &changes.commit).await?,
+            result: self.publish(attempt, repo, prepared, &changes.commit).await?,
             check: None,
             text: self.describe(attempt, prepared, changes),
             evidence: evidence(run, &changes.files, changes.diff.clone()),
@@ -315,10 +316,27 @@ impl OfferTasks {
         Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)
     }
 
-    async fn publish(&self, repo: &str, folder: &Path, commit: &str) -> Result<Stored, RepoError> {
+    async fn publish(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        prepared: &Prepared,
+        commit: &str,
+    ) -> Result<Stored, RepoError> {
         let replica = self.repos.replicas.open(repo).await?;
-        let (folder, id) = (folder.to_owned(), commit.to_owned());
-        blocking(&self.context.jobs, move || replica.import(&folder, &id)).await?;
+        let clone = PathBuf::from(&attempt.offer.folder);
+        let (folder, id) = (prepared.folder.clone(), commit.to_owned());
+        // The agent can redirect its worktree's `.git`, so the commit comes from the clone itself.
+        // Only the folder of a moved agent has objects of its own.
+        let import = move || {
+            let clone = OwnerClone::open(&clone)?;
+            if clone.has_commit(&id)? {
+                replica.import(clone.root(), &id)
+            } else {
+                replica.import_own(&folder, &id)
+            }
+        };
+        blocking(&self.context.jobs, import).await?;
         Box::pin(self.repos.replicas.publish(repo, commit, None)).await
     }
 

@@ -4,63 +4,88 @@
 //! of the checkout's config, and knows all that the replica has even if the checkout is behind.
 
 use std::ffi::OsStr;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
-
 use super::packs::{haves, revisions};
-use super::{Replica, check_id};
-use crate::git::{Git, GitError, at, quoted, scratch_folder};
-use crate::preserve::is_folder;
+use super::{Incoming, LargeFile, Replica, check_id};
+use crate::git::{Git, GitError, at, quoted};
+use crate::repos::no_follow::Folder;
 
 impl Replica {
-    /// Copies a commit with its history and its Git LFS files from a checkout, which is not
-    /// trusted: the objects pass the same checks as those from another machine.
+    /// Copies a commit with its history and its Git LFS files from the owner's clone. The objects
+    /// pass the same checks as those from another machine.
     ///
     /// # Errors
-    /// If the checkout lacks the commit or a part of its history, borrows objects from another
+    /// If the clone lacks the commit or a part of its history, borrows objects from another
     /// replica, or as for [`Self::receive`].
-    pub fn import(&self, checkout: &Path, commit: &str) -> Result<(), GitError> {
-        self.import_from(checkout, commit, None)
-    }
-
-    /// Like [`Self::import`], but reads only the objects in a workspace's own `.git`. Its agent can
-    /// write the alternates, and so name a repository that it may not read.
-    pub(crate) fn import_own(&self, workspace: &Path, commit: &str) -> Result<(), GitError> {
-        let objects = own_objects(workspace)?;
-        self.import_from(workspace, commit, Some(objects.path()))
-    }
-
-    fn import_from(
-        &self,
-        checkout: &Path,
-        commit: &str,
-        objects: Option<&Path>,
-    ) -> Result<(), GitError> {
+    pub fn import(&self, clone: &Path, commit: &str) -> Result<(), GitError> {
         let commits = self.keep(&[commit.to_owned()])?;
         if commits.is_empty() {
             return Ok(());
         }
-        let common = common_folder(checkout)?;
-        let objects = objects.map_or_else(|| common.join("objects"), Path::to_owned);
+        let common = common_folder(clone)?;
+        let objects = common.join("objects");
+        let git = self.git_borrowing(&objects);
+        if objects.join("info/alternates").exists() {
+            self.check_alternates(&git, clone)?;
+        }
+        let incoming =
+            self.receive_from(&git, &commits).map_err(|error| explain(error, clone, &common))?;
+        if incoming.large_files().is_empty() {
+            return incoming.accept();
+        }
+        let storage = large_file_storage(clone, &common)?;
+        self.accept_with(incoming, |file| file.open_in(&storage))
+    }
+
+    /// Like [`Self::import`], from a folder whose `.git` an agent can write. It reads only the
+    /// objects and Git LFS files in that `.git`, and follows no setting, alternate or symbolic
+    /// link, with which the agent could name a repository that it may not read.
+    ///
+    /// # Errors
+    /// If that `.git` lacks the commit or contains links, or as for [`Self::receive`].
+    pub fn import_own(&self, workspace: &Path, commit: &str) -> Result<(), GitError> {
+        let commits = self.keep(&[commit.to_owned()])?;
+        if commits.is_empty() {
+            return Ok(());
+        }
+        let unusable = |error: io::Error| match at(workspace)(error) {
+            error if error.is_disk_full() => error,
+            _ => GitError::Refused {
+                folder: workspace.to_owned(),
+                why: "its .git/objects is missing, or contains links".to_owned(),
+            },
+        };
+        let own = Folder::open(workspace).and_then(|folder| folder.folder(Path::new(".git")));
+        let (own, objects) = (own.map_err(unusable)?, self.quarantine()?);
+        share_objects(&own, objects.path()).map_err(unusable)?;
+        let incoming = self.receive_from(&self.git_borrowing(objects.path()), &commits)?;
+        self.accept_with(incoming, |file| file.open_below(&own))
+    }
+
+    fn git_borrowing(&self, objects: &Path) -> Git {
         // An index of several packs could name files outside the folder.
         let git = self.git().set("core.multiPackIndex", "false");
-        let git = git.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&objects));
-        if objects.join("info/alternates").exists() {
-            self.check_alternates(&git, checkout)?;
-        }
+        git.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(objects))
+    }
+
+    fn receive_from(&self, git: &Git, commits: &[String]) -> Result<Incoming, GitError> {
         let haves = haves(&self.refs()?);
-        let received = self.pack(&git, &commits, &haves, |pack| self.receive(&commits, pack));
-        let incoming = received.map_err(|error| explain(error, checkout, &common))?;
-        if !incoming.large_files().is_empty() {
-            let storage = large_file_storage(checkout, &common)?;
-            for file in incoming.large_files() {
-                if let Some(content) = file.open_in(&storage) {
-                    self.store_large_file(file, content)?;
-                }
+        self.pack(git, commits, &haves, |pack| self.receive(commits, pack))
+    }
+
+    /// Stores those Git LFS files of a pack that `open` finds, and accepts the pack.
+    fn accept_with(
+        &self,
+        incoming: Incoming,
+        open: impl Fn(&LargeFile) -> Option<File>,
+    ) -> Result<(), GitError> {
+        for file in incoming.large_files() {
+            if let Some(content) = open(file) {
+                self.store_large_file(file, content)?;
             }
         }
         incoming.accept()
@@ -110,31 +135,23 @@ impl Replica {
     }
 }
 
-/// Returns an object folder with links to a workspace's packs and loose objects, and no alternates.
-fn own_objects(workspace: &Path) -> Result<TempDir, GitError> {
-    let (objects, view) = (workspace.join(".git/objects"), scratch_folder()?);
-    let refused = || {
-        let why = "its .git/objects is missing, or contains links".to_owned();
-        GitError::Refused { folder: workspace.to_owned(), why }
-    };
-    if !is_folder(&workspace.join(".git")) || !is_folder(&objects) {
-        return Err(refused());
-    }
-    let objects = objects.canonicalize().map_err(at(&objects))?;
-    for entry in fs::read_dir(&objects).map_err(at(&objects))?.flatten() {
-        let (name, folder) = (entry.file_name(), entry.path());
-        // Loose objects are in folders that are named by two digits.
-        if name != "pack" && name.len() != 2 {
-            continue;
+/// Gives a private folder the packs and loose objects of a git directory, and no alternates.
+fn share_objects(git_directory: &Folder, to: &Path) -> io::Result<()> {
+    let objects = git_directory.folder(Path::new("objects"))?;
+    // Loose objects are in folders that are named by two digits.
+    let has_objects = |name: &PathBuf| name.as_os_str() == "pack" || name.as_os_str().len() == 2;
+    for name in objects.names()?.into_iter().filter(has_objects) {
+        let (folder, copy) = (objects.folder(&name)?, to.join(&name));
+        fs::create_dir(&copy)?;
+        for file in folder.names()? {
+            match folder.share(&file, &copy.join(&file)) {
+                // The agent's git has renamed a temporary file.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                shared => shared?,
+            }
         }
-        let is_link = |file: fs::DirEntry| file.file_type().is_ok_and(|kind| kind.is_symlink());
-        if !is_folder(&folder) || fs::read_dir(&folder).map_err(at(&folder))?.flatten().any(is_link)
-        {
-            return Err(refused());
-        }
-        symlink(&folder, view.path().join(name)).map_err(at(view.path()))?;
     }
-    Ok(view)
+    Ok(())
 }
 
 /// Returns the git directory that has a checkout's objects.
@@ -151,7 +168,7 @@ fn common_folder(checkout: &Path) -> Result<PathBuf, GitError> {
     common.canonicalize().map_err(at(&common))
 }
 
-/// Returns the folder in which a checkout keeps the content of Git LFS files.
+/// Returns the folder in which the owner's clone keeps the content of Git LFS files.
 fn large_file_storage(checkout: &Path, common: &Path) -> Result<PathBuf, GitError> {
     let configured = Git::unconfined(checkout).line(&["config", "--get", "lfs.storage"])?;
     Ok(common.join(configured.as_deref().unwrap_or("lfs")))

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Replica, is_object_id, sync};
 use crate::git::{Git, GitError, at, check_space};
+use crate::repos::no_follow::Folder;
 
 /// Git LFS takes only blobs below this size for pointers.
 pub(super) const POINTER_BYTES_LIMIT: u64 = 1024;
@@ -50,6 +51,12 @@ impl LargeFile {
         // Opening a named pipe would block.
         path.metadata().ok().filter(|found| found.is_file() && found.len() == self.bytes)?;
         File::open(path).ok()
+    }
+
+    /// Opens the content in a git directory that an agent can write, if it is there.
+    pub(super) fn open_below(&self, git_directory: &Folder) -> Option<File> {
+        let file = git_directory.file(&self.path(Path::new("lfs"))?).ok()?;
+        (file.metadata().ok()?.len() == self.bytes).then_some(file)
     }
 
     /// Stores the content in an `lfs` folder, if it has the right hash.

@@ -246,6 +246,24 @@ fn import_takes_no_objects_from_another_replica() {
 }
 
 #[test]
+fn import_from_an_agent_takes_large_files_only_from_its_own_folder() {
+    let fixture = Fixture::new();
+    let (own, elsewhere) = (fixture.clone.join(".git/lfs"), fixture.root.path().join("private"));
+    let is_imported = |(commit, path): (String, PathBuf)| {
+        fixture.replica.import_own(&fixture.clone, &commit).unwrap();
+        fixture.replica.folder.join(path).exists()
+    };
+    assert!(is_imported(fixture.commit_large_file(b"own", b"own")));
+    let configured = fixture.commit_large_file(b"configured", b"configured");
+    let linked = fixture.commit_large_file(b"linked", b"linked");
+    fs::rename(&own, &elsewhere).unwrap();
+    fixture.git().run(&["config", "lfs.storage", elsewhere.to_str().unwrap()]).unwrap();
+    assert!(!is_imported(configured));
+    symlink(&elsewhere, &own).unwrap();
+    assert!(!is_imported(linked));
+}
+
+#[test]
 fn import_names_the_fix_for_a_shallow_clone() {
     let fixture = Fixture::new();
     let tip = fixture.commit(&fixture.first, &[("b.txt", b"two\n")]);

@@ -9,6 +9,7 @@ use tempfile::NamedTempFile;
 
 use crate::git::{GitError, at};
 use crate::preserve::is_folder;
+use crate::repos::no_follow;
 
 /// Returns whether all folders between `root` and `name` exist, and none is a link.
 pub(super) fn has_real_parents(root: &Path, name: &Path) -> bool {
@@ -66,9 +67,10 @@ pub(super) fn remove(path: &Path) -> Result<(), GitError> {
 
 /// Reads a regular file of at most this size.
 pub(super) fn read(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
-    path.symlink_metadata().ok().filter(|it| it.is_file() && it.len() <= bytes_max)?;
+    let file = no_follow::open_file(path).ok()?;
+    file.metadata().ok().filter(|it| it.len() <= bytes_max)?;
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(bytes_max).read_to_end(&mut bytes).ok()?;
+    file.take(bytes_max).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 

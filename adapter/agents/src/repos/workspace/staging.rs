@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs::File;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +12,7 @@ use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 
 use super::{Workspace, files};
 use crate::git::{Entry, Git, GitError, check_space, joined, records};
+use crate::repos::no_follow;
 
 /// Lists the files that may differ from the index.
 pub(super) const MODIFIED: [&str; 4] =
@@ -83,7 +83,7 @@ impl Workspace {
             let path = self.folder().join(name);
             if !self.is_storable(name) {
                 gone.push(name);
-            } else if path.is_symlink() || File::open(&path).is_ok() {
+            } else if path.is_symlink() || no_follow::open_file(&path).is_ok() {
                 bytes = bytes.saturating_add(path.symlink_metadata().map_or(0, |file| file.len()));
                 present.push(name);
             }
