@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 pub use dependencies::DependencyResult;
 pub use final_tip::FinalTip;
-use start::Start;
 
 use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use crate::preserve::{self, SetAside};
@@ -83,8 +82,8 @@ pub fn needs_git_crypt(repository: &Path) -> Result<bool, GitError> {
 
 impl Worktree {
     /// Creates the worktree from the repository's HEAD, and applies the results of earlier tasks.
-    /// An existing worktree is reused as it is. Returns the names of the results that could not be
-    /// applied.
+    /// An existing worktree or branch is reused as it is. Returns the names of the results that it
+    /// lacks.
     ///
     /// # Errors
     /// If git fails.
@@ -101,7 +100,7 @@ impl Worktree {
         })?;
         let has_base = has(&main.git, &self.base())?;
         if self.exists() && has_base && self.open()?.index_file().exists() {
-            return Ok(self.start(&main.git)?.missing);
+            return self.missing_dependencies(&self.open()?.git, earlier);
         }
         let was_made = has_base && has(&main.git, &self.branch)?;
         if !has(&main.git, &self.branch)? {
@@ -112,13 +111,14 @@ impl Worktree {
         }
         let checkout = self.open()?;
         self.reset(&checkout)?;
-        if !was_made {
-            let branch = main.git.line(&["symbolic-ref", "--quiet", "--short", "HEAD"])?;
-            let missing = self.apply_dependencies(&checkout, earlier)?;
-            self.set_start(&checkout.git, &Start { branch, missing })?;
-            checkout.git.run(&["update-ref", &self.base(), "HEAD"])?;
+        if was_made {
+            return self.missing_dependencies(&checkout.git, earlier);
         }
-        Ok(self.start(&main.git)?.missing)
+        let branch = main.git.line(&["symbolic-ref", "--quiet", "--short", "HEAD"])?;
+        let missing = self.apply_dependencies(&checkout, earlier)?;
+        self.set_start_branch(&checkout.git, branch.as_deref())?;
+        checkout.git.run(&["update-ref", &self.base(), "HEAD"])?;
+        Ok(missing)
     }
 
     /// Returns sentences that tell an agent which files lack their content in this worktree.

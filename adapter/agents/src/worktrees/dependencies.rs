@@ -1,7 +1,7 @@
-//! Brings the results of earlier tasks into a new worktree.
+//! Brings the results of earlier tasks into a new worktree, and finds those that an old one lacks.
 
 use super::{Worktree, has};
-use crate::git::{Checkout, GitError};
+use crate::git::{Checkout, Git, GitError};
 
 /// The result of a task that another task depends on.
 #[derive(Debug, Clone)]
@@ -49,6 +49,30 @@ impl Worktree {
         Ok(missing)
     }
 
+    /// Returns the names of the results that an existing worktree lacks: those that could not be
+    /// applied, and those that were added or changed after its creation.
+    pub(super) fn missing_dependencies(
+        &self,
+        git: &Git,
+        results: &[DependencyResult],
+    ) -> Result<Vec<String>, GitError> {
+        let mut missing = Vec::new();
+        for result in results {
+            if let Some(revision) = &result.revision
+                && git.line(&["merge-base", "--is-ancestor", revision, "HEAD"])?.is_some()
+            {
+                continue;
+            }
+            // The agent may have changed the same lines since, so the base is compared.
+            let base = git.with_index(None)?.0;
+            base.run(&["read-tree", &self.base()])?;
+            if !Patch::new(git, result)?.is_applied(&base, "HEAD")? {
+                missing.push(result.name.clone());
+            }
+        }
+        Ok(missing)
+    }
+
     /// Commits a diff, unless a commit in the range `added` has applied it. Returns false if the
     /// diff does not apply.
     fn apply_diff(
@@ -58,19 +82,38 @@ impl Worktree {
         added: &str,
     ) -> Result<bool, GitError> {
         let git = &checkout.git;
-        let end = if result.diff.ends_with('\n') { "" } else { "\n" };
-        let diff = format!("{}{end}", result.diff);
-        // A later task may have changed the same lines, so only the history can tell.
-        let hash = git.run_with_input(&["hash-object", "--stdin"], diff.as_bytes())?;
-        let trailer = format!("Nexus-Diff: {}", String::from_utf8_lossy(&hash).trim_end());
-        let is_applied = !git.run(&["rev-list", "-1", "--grep", &trailer, added])?.is_empty()
-            || git.run_with_input(&["apply", "--reverse", "--check"], diff.as_bytes()).is_ok();
-        if is_applied {
+        let patch = Patch::new(git, result)?;
+        if patch.is_applied(git, added)? {
             return Ok(true);
         }
-        if git.run_with_input(&["apply", "--3way"], diff.as_bytes()).is_err() {
+        if git.run_with_input(&["apply", "--3way"], patch.text.as_bytes()).is_err() {
             return Ok(false);
         }
-        self.commit(checkout, &format!("{}\n\n{trailer}", result.name)).map(|_| true)
+        self.commit(checkout, &format!("{}\n\n{}", result.name, patch.trailer)).map(|_| true)
+    }
+}
+
+/// The diff of a result.
+struct Patch {
+    text: String,
+    /// The line that marks the commit which applied it.
+    trailer: String,
+}
+
+impl Patch {
+    fn new(git: &Git, result: &DependencyResult) -> Result<Self, GitError> {
+        let end = if result.diff.ends_with('\n') { "" } else { "\n" };
+        let text = format!("{}{end}", result.diff);
+        let hash = git.run_with_input(&["hash-object", "--stdin"], text.as_bytes())?;
+        let trailer = format!("Nexus-Diff: {}", String::from_utf8_lossy(&hash).trim_end());
+        Ok(Self { text, trailer })
+    }
+
+    /// Returns whether a commit in a range has applied it, or the index has its changes.
+    fn is_applied(&self, git: &Git, range: &str) -> Result<bool, GitError> {
+        let reverse = ["apply", "--cached", "--reverse", "--check"];
+        // A later task may have changed the same lines, so only the history can tell.
+        Ok(!git.run(&["rev-list", "-1", "--grep", &self.trailer, range, "--"])?.is_empty()
+            || git.run_with_input(&reverse, self.text.as_bytes()).is_ok())
     }
 }

@@ -3,28 +3,17 @@
 use super::Worktree;
 use crate::git::{Git, GitError};
 
-/// Facts from the creation of a task's branch. They are kept in the repository, as a blob with one
-/// line for each, so that they outlast a restart and the worktree.
-#[derive(Debug)]
-pub(super) struct Start {
-    /// The branch that the owner had checked out.
-    pub(super) branch: Option<String>,
-    /// The names of the dependencies that could not be applied.
-    pub(super) missing: Vec<String>,
-}
-
 impl Worktree {
-    /// Returns the recorded start. It is empty for a folder that came from another machine.
-    pub(super) fn start(&self, git: &Git) -> Result<Start, GitError> {
+    /// Returns the branch that the owner had checked out when the task started; `None` for a folder
+    /// that came from another machine.
+    fn start_branch(&self, git: &Git) -> Result<Option<String>, GitError> {
         let text = git.line(&["cat-file", "blob", &self.start_ref()])?.unwrap_or_default();
-        let mut lines = text.lines().map(str::to_owned);
-        let branch = lines.next().filter(|branch| !branch.is_empty());
-        Ok(Start { branch, missing: lines.collect() })
+        Ok(text.lines().next().filter(|branch| !branch.is_empty()).map(str::to_owned))
     }
 
-    pub(super) fn set_start(&self, git: &Git, start: &Start) -> Result<(), GitError> {
-        let branch = start.branch.as_deref().unwrap_or_default();
-        let text = format!("{branch}\n{}", start.missing.join("\n"));
+    /// Records that branch as the first line of a blob, which outlasts a restart and the worktree.
+    pub(super) fn set_start_branch(&self, git: &Git, branch: Option<&str>) -> Result<(), GitError> {
+        let text = format!("{}\n", branch.unwrap_or_default());
         let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], text.as_bytes())?;
         let blob = String::from_utf8_lossy(&blob);
         git.run(&["update-ref", &self.start_ref(), blob.trim_end()]).map(drop)
@@ -36,7 +25,7 @@ impl Worktree {
         let merge_base = |other: &str| git.line(&["merge-base", "HEAD", other]);
         let recorded = git.text(&["rev-parse", "--verify", &self.base()])?;
         let mut base = merge_base(&recorded)?.unwrap_or(recorded);
-        if let Some(branch) = self.start(git)?.branch {
+        if let Some(branch) = self.start_branch(git)? {
             for prefix in ["refs/heads", "refs/remotes/origin"] {
                 if let Some(common) = merge_base(&format!("{prefix}/{branch}"))?
                     && git.line(&["merge-base", "--is-ancestor", &common, &base])?.is_none()

@@ -82,6 +82,19 @@ fn a_diff_is_not_applied_again_after_a_commit_that_contains_it() {
 }
 
 #[test]
+fn a_dependency_that_changed_after_the_start_is_named() {
+    let machines = Machines::new();
+    let folder = machines.repository("pot");
+    let first = run_task((&machines, &folder), "1", &[], "one\n");
+    let earlier = [DependencyResult { revision: None, ..first }];
+    run_task((&machines, &folder), "2", &earlier, "two\n");
+    let tree = worktree(&machines, "2");
+    assert!(tree.prepare(&folder, &earlier).unwrap().is_empty());
+    let redone = run_task((&machines, &folder), "1", &[], "better\n");
+    assert_eq!(tree.prepare(&folder, &[redone]).unwrap(), ["1"]);
+}
+
+#[test]
 fn a_conflicting_dependency_is_named_also_after_a_restart() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
