@@ -3,11 +3,11 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{Fault, NodeId, Read};
 
 /// Maximum number of earlier tasks that are read, nearest first. The commits of the nearer ones
-/// contain the rest.
+/// contain the rest, but their diffs do not.
 const DEPENDENCIES_MAX: usize = 64;
 
 /// An earlier task that has changed files.
@@ -48,15 +48,37 @@ impl Dependency {
 
 /// Returns the direct and indirect dependencies of a task, in the order of their approval.
 pub(crate) fn of(state: &impl Read, work: &Work) -> Result<Vec<Dependency>, Fault> {
+    Ok(with_gaps(state, work, None)?.0)
+}
+
+/// Like [`of`]. Also returns the dependencies that have expired or are beyond the limit, unless the
+/// commit of a later one in `repo` contains them.
+pub(crate) fn with_gaps(
+    state: &impl Read,
+    work: &Work,
+    repo: Option<&str>,
+) -> Result<(Vec<Dependency>, Vec<u64>), Fault> {
     let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
+    let (mut unread, mut contained) = (BTreeSet::new(), BTreeSet::new());
     let mut next = VecDeque::from(work.needs.clone());
-    while let Some(id) = next.pop_front().filter(|_| seen.len() < DEPENDENCIES_MAX) {
-        let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
+    while let Some(id) = next.pop_front() {
+        if seen.contains(&id) {
+            continue;
+        }
+        let Some(task) = tasks::task(state, id)?.filter(|_| seen.len() < DEPENDENCIES_MAX) else {
+            unread.insert(id);
+            continue;
+        };
+        seen.insert(id);
         let Some(work) = task.work.clone() else { continue };
         next.extend(&work.needs);
         let evidence =
             tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
-        let has_commit = work.code.as_ref().is_some_and(Code::has_changes);
+        let code = work.code.as_ref().filter(|code| code.has_changes());
+        let has_commit = code.is_some();
+        if contained.contains(&id) || code.is_some_and(|code| Some(code.repo.as_str()) == repo) {
+            contained.extend(work.needs.iter().copied());
+        }
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
             let has_moved = tasks::moved_to(state, &work)?.is_some();
             let machine = work.started.as_ref().map(|it| it.node).filter(|_| !has_moved);
@@ -64,5 +86,5 @@ pub(crate) fn of(state: &impl Read, work: &Work) -> Result<Vec<Dependency>, Faul
         }
     }
     found.sort_by_key(|dependency| dependency.task.finished_tick);
-    Ok(found)
+    Ok((found, unread.difference(&contained).copied().collect()))
 }

@@ -1,7 +1,13 @@
 //! The flow of a task under `nexus task offer`: a worktree and a branch in the owner's clone.
 //!
-//! From state version 9, results travel as commits. In an older cluster, or if the clone cannot be
-//! replicated, only their diffs do.
+//! Results travel as commits, through the same replicas as those of added repositories. Two parts
+//! cannot be shared with those:
+//!
+//! - The worktree. An offer promises a branch in the owner's clone, and works without a replica.
+//! - Diffs. A result has no commit below state version 9, in a shallow or partial clone, or if an
+//!   open agent submits it. A diff also stands in for a commit whose machines are offline.
+//!
+//! A dependency that does not reach the worktree is named in the prompt and in the submission.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -122,10 +128,13 @@ impl OfferTasks {
         let create = move || Ok((tree.prepare(&clone, &earlier)?, tree.base_commit()?));
         let (missing, base) = blocking(&self.context.jobs, create).await?;
         if !missing.is_empty() {
-            prepared.notes.push(format!(
-                "This task builds on {:.500}, whose changes could not be applied.",
+            let note = format!(
+                "This task builds on {:.500}, whose changes could not be applied. `nexus task \
+                 show` says where they are.",
                 missing.join(", ")
-            ));
+            );
+            // The log cuts a long text at its end.
+            prepared.notes.insert(0, note);
         }
         if let Some(base) = base {
             Box::pin(self.report_base(attempt, &mut prepared, base)).await?;
@@ -165,12 +174,18 @@ impl OfferTasks {
         let (cluster, work) = (&self.context.cluster, &attempt.assignment.work);
         let repo = prepared.repo.as_deref();
         let mut results = Vec::new();
-        for dependency in cluster.read_local(|view| dependencies::of(view, work))? {
-            if !self.assignments.has_repositories() {
-                if dependency.work.project != work.project {
-                    continue;
-                }
-            } else if let Some(note) = dependency.exclusion(repo, &attempt.offer.project) {
+        let (earlier, gaps) =
+            cluster.read_local(|view| dependencies::with_gaps(view, work, repo))?;
+        if !gaps.is_empty() {
+            let ids: Vec<_> = gaps.iter().map(u64::to_string).collect();
+            prepared.notes.push(format!(
+                "The changes of these earlier tasks may be missing, because they have expired or \
+                 are too far back: {:.200}.",
+                ids.join(", ")
+            ));
+        }
+        for dependency in earlier {
+            if let Some(note) = dependency.exclusion(repo, &attempt.offer.project) {
                 prepared.notes.push(note);
                 continue;
             }
@@ -364,13 +379,15 @@ impl OfferTasks {
         } else {
             format!("The diff is too large to include. The changes are on the branch {place}.")
         }];
-        if has_repositories {
-            sentences.extend(prepared.notes.iter().cloned());
-        }
+        sentences.extend(prepared.notes.iter().cloned());
         let unpublished = prepared.unpublished.as_ref().filter(|_| !changes.files.is_empty());
-        sentences.extend(unpublished.map(|why| {
-            format!("Other machines get only the diff, and not the commit ({why:.300}).")
-        }));
+        let shared = if changes.diff.is_some() {
+            "only the diff, and not the commit"
+        } else {
+            "neither the diff nor the commit"
+        };
+        sentences
+            .extend(unpublished.map(|why| format!("Other machines get {shared} ({why:.300}).")));
         if !changes.nested.is_empty() {
             sentences.push(format!(
                 "Nested repositories ({:.200}) are not included, and stay in {folder}.",

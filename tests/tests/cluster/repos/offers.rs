@@ -50,3 +50,24 @@ async fn held_index_lock_only_delays_the_task_of_an_offer() {
     assert_no_failure(&team.wait_for_stage(&id, "review").await);
     assert_eq!(team.agent.turns(&id).len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn result_that_cannot_leave_a_shallow_clone_is_reported_on_both_tasks() {
+    let team = team_with_clones(&[]).await;
+    let [desk, lap] = [DESK, LAP].map(|at| &team.machines[at]);
+    desk.git(&["fetch", "--depth=1", "origin"]).await;
+    for machine in [desk, lap] {
+        machine.nexus(&["task", "offer", PROJECT]).await;
+    }
+    let first = team.add_task("Lock versions", "seq 40000 > big.lock", &["--on", "desk"]).await;
+    let second = team.add_task("Add a cart", ADD_CART, &["--on", "lap", "--after", &first]).await;
+    assert_has(&team.land(&first).await.0.to_string(), "neither the diff nor the commit");
+
+    let note = format!("builds on task {first} (Lock versions), whose changes could not be");
+    assert_has(&team.wait_for_stage(&second, "review").await.0.to_string(), &note);
+    assert_has(&team.agent.turns(&second)[0].prompt, &note);
+    assert_has(
+        &desk.git(&["log", "--all", "--format=%s", "--", "big.lock"]).await,
+        "Lock versions",
+    );
+}
