@@ -78,6 +78,11 @@ impl Registry {
         let replica = self.replicas.open(&entry.id).await?;
         let clone = self.replicas.owner_clone(&entry.id).await.ok();
         self.propose_as(by, RepoCommand::Remove { repo: entry.id.clone() }).await?;
+        // Another holder may have left at the same time, and relied on this copy.
+        let have_stayed = |now: Entry| others.iter().all(|other| now.holder_on(*other).is_some());
+        if !self.current_entry(&entry.id).await.is_ok_and(have_stayed) {
+            elsewhere.clear();
+        }
 
         let stamp = time::file_timestamp(self.context.clock.wall_millis());
         let kept_name = format!("{:.12}-{stamp}.git", entry.id);

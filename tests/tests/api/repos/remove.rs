@@ -67,3 +67,14 @@ async fn last_machine_cannot_leave_an_unfinished_task() {
     );
     assert_says(&desk.repo(&["remove", "shop"]).await, "are kept in");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machines_that_leave_at_the_same_time_keep_a_copy() {
+    let (desk, lap) = two_holders().await;
+    commit(&desk.shop, "cart.txt", "").await;
+    git(&desk.shop, &["push", "nexus", "main"]).await;
+    let remove = ["remove", "shop", "--json"];
+    let (one, other) = tokio::join!(Box::pin(desk.repo(&remove)), Box::pin(lap.repo(&remove)));
+    let (one, other) = (one.success().json(), other.success().json());
+    assert!(one["keptIn"].is_string() || other["keptIn"].is_string(), "{one} {other}");
+}
