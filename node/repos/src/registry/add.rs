@@ -119,9 +119,16 @@ impl Registry {
             let too_new = Rejection::VersionTooNew { needs: VERSION_REPOSITORIES, has };
             return Err(errors::write_failed(COMMAND, ProposeError::Rejected(too_new)));
         }
-        let request = request.clone();
+        let (request, data) = (request.clone(), self.context.data.to_path_buf());
         let inspect = move || {
             let clone = OwnerClone::open(Path::new(&request.folder))?;
+            if is_workspace(clone.root(), &data) {
+                return Ok(Err(RepoError::Invalid(format!(
+                    "{} is the workspace of a task or a check: run `nexus repo add` in your own \
+                     clone",
+                    clone.root().display()
+                ))));
+            }
             clone.check_complete()?;
             if let Some(land @ (contract::LandMode::Push | contract::LandMode::Pr)) = request.land
                 && !clone.has_origin()?
@@ -177,6 +184,13 @@ impl Registry {
         self.replicas.sync(id).await?;
         self.current_entry(id).await
     }
+}
+
+/// Returns whether nexus has made a checkout. An agent may have written its config and hooks, which
+/// nexus would trust, and it is deleted when its task ends.
+fn is_workspace(root: &Path, data: &Path) -> bool {
+    let contains = |name| data.join(name).canonicalize().is_ok_and(|it| root.starts_with(it));
+    [tasks::WORKTREES, "repos"].into_iter().any(contains)
 }
 
 /// Refuses a change of `--land` while tasks are queued: they were approved under the current mode.

@@ -177,3 +177,12 @@ async fn add_refuses_names_that_a_workspace_cannot_have() {
         assert_refused(&desk.add(&["--name", name]).await, "is reserved");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workspace_of_a_task_cannot_become_the_owners_clone() {
+    let desk = Machine::desk().await;
+    let workspace = desk.node.data().join("task-worktrees/task-1-0000/shop");
+    init(&workspace).await;
+    let refused = desk.repo(&["add", workspace.to_str().unwrap()]).await;
+    assert_refused(&refused, "in your own clone");
+}
