@@ -105,14 +105,18 @@ impl Replica {
     /// Returns the creation time of the oldest workspace that borrows this replica's objects.
     pub(super) fn oldest_borrower(&self, workspaces: &Path) -> Option<u64> {
         let name = self.folder.file_name()?.to_string_lossy();
-        let folders = entries(workspaces).flat_map(|task| entries(&task));
-        let lists = folders.map(|folder| folder.join(".git/objects/info/alternates"));
+        let folders: Vec<_> = entries(workspaces).flat_map(|task| entries(&task)).collect();
+        // The node's own git directory of a workspace. Unlike `.git`, no agent can change it.
+        let links = folders.iter().map(|folder| folder.join("git/objects")).filter(|link| {
+            fs::read_link(link).is_ok_and(|target| target.to_string_lossy().contains(&*name))
+        });
+        let lists = folders.iter().map(|folder| folder.join(".git/objects/info/alternates"));
         let names_this = |list: &PathBuf| {
             // An agent can replace the file.
             list.metadata().is_ok_and(|file| file.is_file() && file.len() <= ALTERNATES_BYTES_MAX)
                 && fs::read_to_string(list).is_ok_and(|list| list.contains(&*name))
         };
-        lists.filter(names_this).filter_map(|list| modified_seconds(&list)).min()
+        lists.filter(names_this).chain(links).filter_map(|path| modified_seconds(&path)).min()
     }
 
     /// Deletes the temporary files of commands that were killed.

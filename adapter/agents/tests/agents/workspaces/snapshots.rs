@@ -74,3 +74,12 @@ fn a_snapshot_keeps_the_commits_of_an_unfinished_rebase() {
     assert!(notes.concat().contains("before-rebase"), "{notes:?}");
     assert_eq!(git(restored.folder(), &["rev-parse", "before-rebase"]).trim(), before);
 }
+
+#[test]
+fn replica_stays_borrowed_after_an_agent_has_deleted_its_git() {
+    let shop = Shop::new();
+    let tasks = shop.root.join("data/tasks");
+    assert!(!shop.replica.is_borrowed(&tasks));
+    fs::remove_dir_all(shop.create(&shop.base).folder().join(".git")).unwrap();
+    assert!(shop.replica.is_borrowed(&tasks));
+}
