@@ -12,7 +12,7 @@ use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
 use nexus_domain::repos::Target;
-use nexus_domain::{Rejection, VERSION_REPOSITORIES, system, tasks};
+use nexus_domain::{Rejection, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks};
 use nexus_node_core::{errors, names};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
@@ -68,7 +68,8 @@ impl Registry {
         let current = target.as_ref().map(|target| target.settings.clone()).unwrap_or_default();
         let settings = choices::settings(&request, &current);
         let land = settings.as_ref().map(|new| new.land).filter(|land| *land != current.land);
-        if land.is_some() {
+        let version = cluster.read_local(|view| system::state_version(view));
+        if land.is_some() && !version.is_ok_and(|version| version >= VERSION_NOTIFICATIONS) {
             check_queue_is_empty(target.as_ref())?;
         }
         let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
@@ -193,7 +194,7 @@ fn is_workspace(root: &Path, data: &Path) -> bool {
     [tasks::WORKTREES, "repos"].into_iter().any(contains)
 }
 
-/// Refuses a change of `--land` while tasks are queued: they were approved under the current mode.
+/// Refuses a change of `--land` while tasks are queued. From state version 10 on, the log does.
 fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
     target.and_then(|target| target.queue.first()).map_or(Ok(()), |task| {
         Err(RepoError::Conflict(format!(

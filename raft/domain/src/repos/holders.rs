@@ -19,7 +19,7 @@ use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{cluster, events, people, tables, tasks, texts};
+use crate::{VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks, texts};
 
 pub(super) fn add(
     context: &mut Context<'_, impl Store>,
@@ -42,7 +42,7 @@ pub(super) fn add(
     let mut repo = load_or_create(context.state, &add.repo, &name)?;
     check_name_is_free(context.state, &add.repo, &name)?;
     check_no_other_offer(context.state, &add.repo, &name)?;
-    set_target(&mut repo, &name, add, context.node)?;
+    set_target(&mut repo, &name, add, context.node, context.version)?;
     repo.name.clone_from(&name);
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
@@ -83,6 +83,7 @@ fn set_target(
     name: &str,
     add: &AddRepo,
     node: NodeId,
+    version: u32,
 ) -> Result<(), Rejection> {
     let known = &repo.name;
     let Some(target) = &mut repo.target else {
@@ -108,6 +109,16 @@ fn set_target(
         )));
     }
     let Some(settings) = &add.settings else { return Ok(()) };
+    // Queued tasks were approved under the current mode.
+    if version >= VERSION_NOTIFICATIONS
+        && settings.land != target.settings.land
+        && let Some(task) = target.queue.first()
+    {
+        return Err(Rejection::conflict(format!(
+            "land: cannot change while task {task} is in the merge queue; wait until the queue is \
+             empty, or cancel its tasks"
+        )));
+    }
     if settings.land == LandMode::Branch && !target.queue.is_empty() {
         return Err(Rejection::conflict(
             "land: cannot become branch while tasks are in the merge queue; wait until they have \

@@ -105,7 +105,7 @@ impl goldenscript::Runner for Runner {
             "cluster-9" => self.upgraded(9)?,
             "cluster-10" => self.upgraded(10)?,
             "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
-            "two-workers" => self.two_workers()?,
+            "two-workers" => self.two_workers(key(&mut args, "version")?.unwrap_or(9))?,
             "deliver" => self.deliver(&mut args)?,
             "hints" => {
                 self.shows_hints = true;

@@ -16,10 +16,10 @@ use super::team::{evidence, given, list, words};
 use super::{Result, Runner, key, position, text};
 
 impl Runner {
-    /// Creates a team of state version 9 whose machines alpha (1) and beta (50) are workers of the
-    /// repository shop. The person pia is on alpha, and pat on beta.
-    pub(super) fn two_workers(&mut self) -> Result<String> {
-        self.team(9)?;
+    /// Creates a team whose machines alpha (1) and beta (50) are workers of the repository shop.
+    /// The person pia is on alpha, and pat on beta.
+    pub(super) fn two_workers(&mut self, version: u32) -> Result<String> {
+        self.team(version)?;
         for line in [
             "invite code1",
             "admit code1 key=second index=50",
