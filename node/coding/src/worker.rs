@@ -5,7 +5,8 @@
 //! through `agent_runs`, and everything else through `steps`, which retries transient errors.
 //!
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
-//! and `offers` tells the log which repositories and agents this machine has.
+//! `offers` tells the log which repositories and agents this machine has, and `health` which of
+//! them are broken.
 
 mod agent_runs;
 mod assignments;
@@ -15,6 +16,7 @@ mod cleanup;
 mod dependencies;
 mod folders;
 mod handover;
+mod health;
 mod offer_task;
 mod offers;
 mod pauses;
@@ -34,6 +36,7 @@ use cleanup::Cleanup;
 use folders::Folders;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use health::Health;
 use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Event, limits};
@@ -60,6 +63,7 @@ pub struct Worker {
     checkpoints: Arc<Checkpoints>,
     cleanup: Cleanup,
     pauses: Pauses,
+    health: Health,
 }
 
 impl Worker {
@@ -77,6 +81,7 @@ impl Worker {
             progress: Progress::new(components, &assignments),
             cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),
+            health: Health::new(components, &settings),
             settings,
             assignments,
             checkpoints,
@@ -90,6 +95,7 @@ impl Worker {
                 Box::pin(self.follow_assignments()),
                 Box::pin(self.cleanup.run()),
                 Box::pin(self.pauses.end_on_time()),
+                Box::pin(self.health.report_changes()),
                 Box::pin(offers::keep_current(&self.context, &self.settings)),
                 Box::pin(self.settings.watch_daily_limit())
             )

@@ -191,6 +191,9 @@ impl Command {
             Self::Board(command) if command.needs_repositories_version() => {
                 crate::VERSION_REPOSITORIES
             }
+            Self::Repo(command) if command.needs_notifications_version() => {
+                crate::VERSION_NOTIFICATIONS
+            }
             Self::Repo(_) | Self::System(SystemCommand::Fire { kind: DueKind::Failover, .. }) => {
                 crate::VERSION_REPOSITORIES
             }

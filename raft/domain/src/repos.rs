@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::RepoCommand;
-use crate::command::repos::{RepoSettings, Stored};
+use crate::command::repos::{RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -100,6 +100,9 @@ pub struct Holder {
     /// The projects under which the machine offers folders with this history.
     #[n(3)]
     pub offers: Vec<String>,
+    /// The reason why the machine cannot start tasks, as it last reported. State version 10.
+    #[n(4)]
+    pub problem: Option<WorkerProblem>,
 }
 
 /// Returns a repository.
@@ -202,5 +205,6 @@ pub(crate) fn run(
         }
         RepoCommand::Pause(pause) => tasks::pause(context, pause),
         RepoCommand::Unpause { agent } => tasks::unpause(context, &agent),
+        RepoCommand::SetProblem { repo, problem } => holders::set_problem(context, &repo, problem),
     }
 }

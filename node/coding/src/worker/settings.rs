@@ -212,7 +212,8 @@ impl WorkerSettings {
         Err(ApiError::invalid(text).with_field("folder"))
     }
 
-    fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
+    /// Checks that this machine can start an agent for tasks.
+    pub(crate) fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
         let (kind, _) = self.models.resolve(agent)?;
         let is_unconfined = nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
         if is_unconfined && !skips_approvals {

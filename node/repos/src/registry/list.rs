@@ -39,7 +39,11 @@ impl Registry {
         if entry.holder_on(node).is_none() {
             return Ok(view);
         }
-        view.problems.extend(self.clone_problem(&entry).await);
+        if let Some(problem) = self.clone_problem(&entry).await {
+            // The log may have the same error, without the fix.
+            view.problems.retain(|logged| !logged.text.ends_with(&problem.text));
+            view.problems.push(problem);
+        }
         view.problems.extend(self.landing_problem(&entry).await);
         match self.local_commands(&entry).await {
             Ok(Some(Commands { setup, check, timeout })) => {
@@ -121,8 +125,7 @@ fn missing_for(land: LandMode, has_origin: bool, has_gh: bool) -> Option<Problem
     Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
 }
 
-/// Returns the errors after which tasks are being retried. The log has no other sign that another
-/// machine's clone is broken.
+/// Returns the errors after which tasks are being retried.
 fn blocked_tasks(state: &impl Read, repo: &str) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
     for task in repos::tasks_of(state, repo) {
@@ -155,6 +158,11 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         text: "no machine has this repository".to_owned(),
         fix: Some("run `nexus repo add` in a clone of it".to_owned()),
     });
+    let is_worker = |holder: &&Holder| machine(holder).max_agents > 0;
+    let broken = entry.holders.iter().filter(is_worker).filter_map(|holder| {
+        let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
+        Some(Problem { text: format!("worker {name} cannot start tasks: {why}"), fix: None })
+    });
     let is_command = |command: &String| !command.trim().is_empty();
     Ok(RepoView {
         name: entry.name.clone(),
@@ -177,6 +185,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
             .map(|text| Problem { text, fix: None })
             .into_iter()
             .chain(abandoned)
+            .chain(broken)
             .chain(blocked_tasks(state, &entry.id)?)
             .collect(),
     })

@@ -277,6 +277,17 @@ pub struct Pause {
     pub why: String,
 }
 
+/// The reason why a worker cannot start the tasks of a repository. State version 10.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct WorkerProblem {
+    /// The error, and its fix.
+    #[n(0)]
+    pub why: String,
+    /// The agent that cannot be started. If absent, no workspace can be prepared.
+    #[n(1)]
+    pub agent: Option<String>,
+}
+
 /// Commands about repositories. A person proposes `Add` and `Remove`, and a node all others.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RepoCommand {
@@ -394,9 +405,24 @@ pub enum RepoCommand {
         #[n(0)]
         agent: String,
     },
+    /// Records why this machine cannot start the tasks of a repository. State version 10.
+    #[n(11)]
+    SetProblem {
+        /// The repository's id.
+        #[n(0)]
+        repo: String,
+        /// The problem; absent once it is fixed.
+        #[n(1)]
+        problem: Option<WorkerProblem>,
+    },
 }
 
 impl RepoCommand {
+    /// Returns whether the command needs state version 10.
+    pub(super) fn needs_notifications_version(&self) -> bool {
+        matches!(self, Self::SetProblem { .. })
+    }
+
     /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
@@ -409,7 +435,8 @@ impl RepoCommand {
             | Self::Report { .. }
             | Self::Rescued { .. }
             | Self::Pause(_)
-            | Self::Unpause { .. } => Origin::Member,
+            | Self::Unpause { .. }
+            | Self::SetProblem { .. } => Origin::Member,
         }
     }
 
@@ -427,6 +454,7 @@ impl RepoCommand {
             Self::Rescued { .. } => "repo_rescued",
             Self::Pause(_) => "repo_pause",
             Self::Unpause { .. } => "repo_unpause",
+            Self::SetProblem { .. } => "repo_set_problem",
         }
     }
 }

@@ -11,10 +11,10 @@ use super::{
     existing, repository, save, tasks_of,
 };
 use crate::command::board::Offer;
-use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored};
+use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
-use crate::limits::CWD_BYTES_MAX;
+use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
@@ -46,7 +46,8 @@ pub(super) fn add(
     repo.name.clone_from(&name);
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
-        holder.is_added = true;
+        // The machine reports a problem again if the new clone or agent has it too.
+        (holder.is_added, holder.problem) = (true, None);
     });
     save(context, &repo)?;
     let detail = format!("on {}, at most {} at a time", add.branch, add.max_agents);
@@ -181,6 +182,23 @@ pub(super) fn attach(
         holder.offers.extend((is_offered && !is_attached).then_some(name));
     });
     save(context, &repo)?;
+    Ok(Reply::Done)
+}
+
+/// Records this machine's problem. Tasks in progress are not affected.
+pub(super) fn set_problem(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    problem: Option<WorkerProblem>,
+) -> Result<Reply, CommandError> {
+    if let Some(agent) = problem.as_ref().and_then(|problem| problem.agent.as_ref()) {
+        texts::check_line("agent", agent, AGENT_NAME_CHARS_MAX)?;
+    }
+    let mut repo = existing(context.state, id)?;
+    check_holder(&repo, context.node)?;
+    update_holder(&mut repo, context.node, |holder| holder.problem = problem);
+    save(context, &repo)?;
+    tasks::schedule_assignment(context)?;
     Ok(Reply::Done)
 }
 

@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::RepoCommand;
-use crate::command::repos::{Check, Pause, Report, Submission};
+use crate::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
 use crate::limits::repos::{AGENTS_MAX, COMMAND_CHARS_MAX, NOTES_MAX, SUBMISSION_BYTES_MAX};
 use crate::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
@@ -25,7 +25,9 @@ impl RepoCommand {
             Self::Add(add) => add.other_agents.truncate(AGENTS_MAX),
             Self::SetAgents { other_agents, .. } => other_agents.truncate(AGENTS_MAX),
             Self::Report { report, .. } => cut_report(report),
-            Self::SetOrigin { problem: Some(why), .. } | Self::Pause(Pause { why, .. }) => {
+            Self::SetOrigin { problem: Some(why), .. }
+            | Self::Pause(Pause { why, .. })
+            | Self::SetProblem { problem: Some(WorkerProblem { why, .. }), .. } => {
                 cut(why, NOTE_CHARS_MAX);
             }
             Self::Remove { .. }
@@ -33,6 +35,7 @@ impl RepoCommand {
             | Self::MoveHead { .. }
             | Self::PushResult { .. }
             | Self::SetOrigin { problem: None, .. }
+            | Self::SetProblem { problem: None, .. }
             | Self::Rescued { .. }
             | Self::Unpause { .. } => {}
         }

@@ -9,6 +9,7 @@ use super::rows::machine;
 use super::{Work, WorkerConfig, load, worker_configs};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
+use crate::command::repos::WorkerProblem;
 use crate::conversations::node_state;
 use crate::entry::NodeId;
 use crate::store::{Fault, Read};
@@ -24,6 +25,8 @@ pub(super) enum Obstacle {
     /// The machine does not have the agent that the task names.
     NoSuchAgent,
     Offline,
+    /// The machine has reported that it cannot prepare a workspace, or start the agent.
+    Broken,
     Paused,
     OverBudget,
     Busy,
@@ -35,6 +38,8 @@ pub(super) struct Machine {
     pub(super) name: String,
     pub(super) config: WorkerConfig,
     is_up: bool,
+    /// Its problems, by the repository's id.
+    problems: BTreeMap<String, WorkerProblem>,
     /// The number of its tasks in progress.
     load: usize,
 }
@@ -61,7 +66,18 @@ impl Machine {
         if !self.is_up {
             return Err(Obstacle::Offline);
         }
+        if self.problem(work, offer).is_some() {
+            return Err(Obstacle::Broken);
+        }
         self.check_capacity(work, offer).map(|()| offer)
+    }
+
+    /// Returns the problem that keeps the machine from starting a task under an offer.
+    pub(super) fn problem(&self, work: &Work, offer: &Offer) -> Option<&str> {
+        let WorkerProblem { why, agent } = self.problems.get(offer.repo.as_ref()?)?;
+        let applies =
+            agent.as_ref().is_none_or(|agent| agent.eq_ignore_ascii_case(work.agent_under(offer)));
+        applies.then_some(why.as_str())
     }
 
     /// Checks that the machine may start one more agent for a task under an offer.
@@ -91,17 +107,21 @@ pub(super) struct Machines {
 
 impl Machines {
     pub(super) fn load(state: &impl Read) -> Result<Self, Fault> {
-        let mut all = Vec::new();
+        let (mut all, repos) = (Vec::new(), repos::all(state)?);
         for (node, config) in worker_configs(state)? {
+            let problems = repos
+                .iter()
+                .filter_map(|repo| Some((repo.id.clone(), repo.holder(node)?.problem.clone()?)));
             all.push(Machine {
                 node,
                 name: cluster::display_name(state, node)?,
                 config,
                 is_up: node_state(state, node)? == NodeState::Up,
+                problems: problems.collect(),
                 load: load(state, &machine(node))?,
             });
         }
-        let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
+        let added = repos.into_iter().filter(|repo| repo.target.is_some());
         Ok(Self { all, repos: added.map(|repo| (repo.name, repo.id)).collect() })
     }
 

@@ -39,6 +39,8 @@ pub enum Waiting {
     },
     /// The machines that could take the task are asleep or down.
     Offline(Vec<NodeId>),
+    /// The machines that could take the task have these problems.
+    Broken(Vec<(NodeId, String)>),
     /// These machines already run as many agents as they may.
     Busy(Vec<NodeId>),
     /// The agent is paused on the machines that could take the task. This pause ends first.
@@ -171,6 +173,12 @@ fn briefest(
             Some(Waiting::NoSuchAgent { known: known.into_iter().map(String::from).collect() })
         }
         Obstacle::Offline => Some(Waiting::Offline(nodes)),
+        Obstacle::Broken => {
+            let problems = refusing.iter().filter_map(|(machine, offer, _)| {
+                Some((machine.node, String::from(machine.problem(work, offer)?)))
+            });
+            Some(Waiting::Broken(problems.collect()))
+        }
         Obstacle::Paused => {
             let pauses = refusing.iter().filter_map(|(machine, offer, _)| {
                 Some((machine.node, machine.config.pause_of(work.agent_under(offer))?))

@@ -148,10 +148,12 @@ fn every_command_keeps_its_bytes() {
 /// A refused command would pin its bytes, but not the rows and texts that it stands for.
 #[test]
 fn every_command_of_the_repository_log_succeeds() {
-    let mut store = MemoryStore::default();
-    for entry in logs::repos::log() {
-        let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
-        assert!(outcomes[0].is_ok(), "{entry:?}: {outcomes:?}");
+    for log in [logs::repos::log(), logs::repos::log_v10()] {
+        let mut store = MemoryStore::default();
+        for entry in log {
+            let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
+            assert!(outcomes[0].is_ok(), "{entry:?}: {outcomes:?}");
+        }
     }
 }
 

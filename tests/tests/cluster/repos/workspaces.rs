@@ -2,8 +2,9 @@
 
 use std::process::Command;
 
+use nexus_tests::process::TIMEOUT;
 use nexus_tests::repos::{PROJECT, Team, write_file, write_script};
-use nexus_tests::{command, skip};
+use nexus_tests::{command, skip, wait};
 
 use super::{
     ADD_CART, DESK, LAP, MINI, assert_has, assert_no_failure, count_commits, team_with_clones,
@@ -109,10 +110,36 @@ async fn deleted_clone_is_reported_and_its_task_continues_in_a_new_one() {
     let id = team.add_task("Copy the cart", "cp cart.txt copy.txt", &["--on", "lap"]).await;
     team.wait_for(&id, "the reason", |task| task.waiting().contains("deleted or moved")).await;
     let problems = team.machines[DESK].repository().await["problems"].to_string();
-    assert_has(&problems, &format!("task {id} is being retried after an error: on lap, "));
+    // The worker may have noticed before the task arrived.
+    let retried = format!("task {id} is being retried after an error: on lap, ");
+    assert!(problems.contains(&retried) || problems.contains("worker lap cannot"), "{problems}");
     lap.git_in(lap.home(), &["clone", team.origin().to_str().unwrap(), PROJECT]).await;
     lap.add_repository(&[]).await;
     assert_no_failure(&team.land(&id).await);
     lap.pull().await;
     assert_eq!(lap.read("copy.txt").unwrap(), "cart\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_worker_without_its_clone_shows_on_other_machines_until_it_is_fixed() {
+    let team = Team::with_project(&[], &[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let moved = lap.home().join("moved");
+    std::fs::rename(lap.clone_folder(), &moved).unwrap();
+    // Any change of a worker makes all of them inspect themselves.
+    desk.add_repository(&[]).await;
+    wait::until("the problem of lap", TIMEOUT, async || {
+        let problems = desk.repository().await["problems"].to_string();
+        if problems.contains("worker lap cannot start tasks") { Ok(()) } else { Err(problems) }
+    })
+    .await;
+
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "lap"]).await;
+    let task = team.task(&id).await;
+    assert_eq!(task.stage(), "ready");
+    assert_has(task.waiting(), "Worker lap cannot start it");
+    assert_has(task.waiting(), "deleted or moved");
+    std::fs::rename(&moved, lap.clone_folder()).unwrap();
+    assert_no_failure(&team.land(&id).await);
+    assert_eq!(desk.repository().await["problems"].to_string(), "[]");
 }

@@ -37,6 +37,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
         Waiting::Offline(nodes) => {
             format!("Its workers are offline: wake or start {}.", names(state, &nodes, "or")?)
         }
+        Waiting::Broken(problems) => broken_workers(state, &problems)?,
         Waiting::Busy(nodes) => format!(
             "It starts when an agent finishes on {}. A higher `--max-agents` runs more at once.",
             names(state, &nodes, "or")?
@@ -116,6 +117,15 @@ fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
     let nearest = spelling::nearest(name, known.iter().map(String::as_str));
     let value = nearest.filter(|name| is_plain(name)).unwrap_or("NAME");
     format!("`nexus task edit {id} --{flag} {value}`")
+}
+
+fn broken_workers(state: &impl Read, problems: &[(NodeId, String)]) -> Result<String, Fault> {
+    let mut sentences = Vec::new();
+    for (node, why) in problems {
+        let name = names(state, &[*node], "or")?;
+        sentences.push(format!("Worker {name} cannot start it: {}.", why.trim_end_matches('.')));
+    }
+    Ok(sentences.join(" "))
 }
 
 fn no_worker(project: &str, machine: Option<&str>) -> String {

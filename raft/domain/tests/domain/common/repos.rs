@@ -4,6 +4,7 @@ use nexus_domain::command::RepoCommand;
 use nexus_domain::command::board::Evidence;
 use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+    WorkerProblem,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -24,6 +25,10 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
         (text(), super::number(), text())
             .prop_map(|(agent, until, why)| RepoCommand::Pause(Pause { agent, until, why })),
         text().prop_map(|agent| RepoCommand::Unpause { agent }),
+        (commit(), option::of((text(), option::of(text())))).prop_map(|(repo, problem)| {
+            let problem = problem.map(|(why, agent)| WorkerProblem { why, agent });
+            RepoCommand::SetProblem { repo, problem }
+        }),
     ];
     let of_refs = prop_oneof![
         (commit(), commit(), stored()).prop_map(|(repo, from, to)| RepoCommand::MoveHead {

@@ -36,7 +36,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 15] {
+pub(crate) fn all() -> [Log; 16] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -54,5 +54,6 @@ pub(crate) fn all() -> [Log; 15] {
         Log { prefix: "v9/", entries: v9::log(), shared: 0 },
         Log { prefix: "v9/repos-", entries: repos::log(), shared: 0 },
         Log { prefix: "v10/", entries: v10::log(), shared: 0 },
+        Log { prefix: "v10/repos-", entries: repos::log_v10(), shared: 0 },
     ]
 }

@@ -1,9 +1,11 @@
-//! A log of state version 9: a repository, and two tasks on their way through its merge queue.
+//! A log of state version 9: a repository, and two tasks on their way through its merge queue. A
+//! second log has the commands that came with version 10.
 
 use nexus_domain::command::board::{Evidence, Move, Offer, Placement, Plan};
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+    WorkerProblem,
 };
 use nexus_domain::command::{
     BoardCommand, Client, Command, ConversationCommand, DueKind, RepoCommand, SystemCommand,
@@ -12,10 +14,10 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::Stage;
 use nexus_domain::{Entry, Rejection, Reply};
 
-use super::{Call, base, v9};
+use super::{Call, base, v9, v10};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 21;
+pub(crate) const COMMANDS: usize = 22;
 
 const ANNA: &str = "person:anna";
 
@@ -32,6 +34,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::Rescued { .. } => 7,
         RepoCommand::Pause(_) => 8,
         RepoCommand::Unpause { .. } => 9,
+        RepoCommand::SetProblem { .. } => 21,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,
@@ -62,6 +65,15 @@ pub(crate) fn refusals() -> [Rejection; 1] {
 pub(crate) fn log() -> Vec<Entry> {
     let calls = [v9::begin(), holders(), by_machine(), by_hand()];
     base::entries((2u64..).zip(calls.concat()), u64::MAX)
+}
+
+/// Returns the log of state version 10. All of its commands succeed.
+pub(crate) fn log_v10() -> Vec<Entry> {
+    let problem = Some(WorkerProblem { why: "not installed".into(), agent: Some("codex".into()) });
+    let mut calls = v10::begin();
+    calls.push(add(LandMode::Merge));
+    calls.push(node(RepoCommand::SetProblem { repo: commit("a"), problem }));
+    base::entries((2u64..).zip(calls), u64::MAX)
 }
 
 fn commit(digit: &str) -> String {

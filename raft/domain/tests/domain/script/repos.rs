@@ -8,6 +8,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+    WorkerProblem,
 };
 use nexus_domain::tasks::{self, Code, Task, Work};
 use nexus_domain::{MemoryStore, repos};
@@ -94,6 +95,11 @@ pub(super) fn command(
             until: key(args, "ends")?.unwrap_or(2_000_000),
             why: "usage limit".into(),
         }),
+        "worker-problem" => {
+            let (repo, agent) = (repo(args), args.take_key("agent").map(text));
+            let problem = args.next_pos().map(|why| WorkerProblem { why: text(why), agent });
+            RepoCommand::SetProblem { repo, problem }
+        }
         "unpause" => RepoCommand::Unpause { agent: words(args) },
         _ => return Ok(None),
     }))

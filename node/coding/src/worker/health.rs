@@ -1,0 +1,115 @@
+//! Tells the log when this machine cannot start the tasks of a repository, so that they go to other
+//! workers, and every machine can show the reason.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::GitError;
+use nexus_agents::programs::Programs;
+use nexus_domain::command::board::Offer;
+use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
+use nexus_domain::{Event, VERSION_NOTIFICATIONS, system, tasks};
+use nexus_node_core::Context;
+use nexus_node_repos::{Replicas, RepoError, blocking, propose, repository};
+use tokio::time::timeout;
+
+use super::assignments::wait_for_event;
+use super::settings::WorkerSettings;
+use crate::components::Components;
+use crate::models::Models;
+
+/// The interval for inspecting a worker without a problem.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The interval for noticing that a problem was fixed.
+const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
+/// The file that shows whether the folder of workspaces can be written.
+const PROBE_FILE: &str = ".write-test";
+
+/// Inspects this machine's clones, its folder of workspaces and its agents.
+#[derive(Debug)]
+pub(crate) struct Health {
+    context: Context,
+    replicas: Arc<Replicas>,
+    models: Arc<Models>,
+    programs: Arc<Programs>,
+    settings: Arc<WorkerSettings>,
+}
+
+impl Health {
+    pub(crate) fn new(components: &Components, settings: &Arc<WorkerSettings>) -> Self {
+        Self {
+            context: components.context.clone(),
+            replicas: Arc::clone(&components.repos.replicas),
+            models: Arc::clone(&components.models),
+            programs: Arc::clone(&components.programs),
+            settings: Arc::clone(settings),
+        }
+    }
+
+    /// Keeps this machine's problems in the log current. Never returns.
+    pub(crate) async fn report_changes(&self) {
+        let cluster = &self.context.cluster;
+        let mut hints = cluster.hints();
+        loop {
+            let version = cluster.read_local(|view| system::state_version(view));
+            let can_report = version.is_ok_and(|version| version >= VERSION_NOTIFICATIONS);
+            let offers = if can_report { self.settings.own().offers } else { Vec::new() };
+            let mut interval = Duration::MAX;
+            for offer in &offers {
+                if let Some(repo) = &offer.repo {
+                    let is_healthy = Box::pin(self.report(repo, offer)).await.unwrap_or(false);
+                    interval = interval.min(if is_healthy { INTERVAL } else { PROBLEM_INTERVAL });
+                }
+            }
+            let changed =
+                wait_for_event(&mut hints, |event| matches!(event, Event::Team | Event::Version));
+            timeout(interval, changed).await.ok();
+        }
+    }
+
+    /// Records the problem in a repository if it has changed, and returns whether there is none.
+    async fn report(&self, repo: &str, offer: &Offer) -> Result<bool, RepoError> {
+        let problem = match self.check_workspaces(repo).await {
+            Ok(()) => self.agent_problem(offer).await,
+            Err(error) if is_lasting(&error) => {
+                Some(WorkerProblem { why: error.to_string(), agent: None })
+            }
+            Err(error) => return Err(error),
+        };
+        let (cluster, is_healthy) = (&self.context.cluster, problem.is_none());
+        let row = repository(cluster, repo)?;
+        let logged = row.holder(cluster.node()).and_then(|holder| holder.problem.clone());
+        let command = |problem| RepoCommand::SetProblem { repo: repo.to_owned(), problem };
+        let wanted = command(problem).truncated();
+        if wanted != command(logged) {
+            propose(cluster, wanted).await?;
+        }
+        Ok(is_healthy)
+    }
+
+    async fn check_workspaces(&self, repo: &str) -> Result<(), RepoError> {
+        self.replicas.owner_clone(repo).await?;
+        let folder = self.context.data.join(tasks::WORKTREES);
+        let write = move || {
+            let file = folder.join(PROBE_FILE);
+            let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&file, "x"));
+            std::fs::remove_file(&file).ok();
+            written.map_err(|source| GitError::File { path: folder, source })
+        };
+        blocking(&self.context.jobs, write).await
+    }
+
+    async fn agent_problem(&self, offer: &Offer) -> Option<WorkerProblem> {
+        if let Ok((kind, _)) = self.models.resolve(&offer.agent) {
+            // A binary with an ambiguous name counts as installed only once it is identified.
+            self.programs.find(kind).await;
+        }
+        let error = self.settings.check_usable(&offer.agent, offer.skips_approvals).err()?;
+        Some(WorkerProblem { why: error.to_string(), agent: Some(offer.agent.clone()) })
+    }
+}
+
+/// Returns whether an error stays until a person acts, unlike a held lock or a timeout.
+fn is_lasting(error: &RepoError) -> bool {
+    !error.is_transient() || matches!(error, RepoError::Git(error) if error.is_disk_full())
+}
