@@ -50,7 +50,7 @@ use crate::programs::Programs;
 use background::BackgroundSession;
 use exchange::Input;
 pub use exchange::{ApprovalHandler, ApprovalPrompt};
-use fence::Fence;
+pub use fence::Fence;
 use file::RunsFile;
 use process_tree::ProcessTree;
 use record::Record;
@@ -205,7 +205,7 @@ impl Runs {
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();
         let inputs = mpsc::channel(INPUTS_MAX);
-        let fence = Fence::new(&shared.clock, &inputs.0);
+        let fence = Fence::of_run(&shared.clock, &inputs.0);
         let task = Task { run: id, request, folder, stop, inputs, fence };
         // The run may continue in a shared server, which reports approval requests separately.
         self.watch_approvals(run.agent);

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
 use nexus_agents::repos::{Merged, Workspace};
+use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::{Event, Fault, NodeId, Read};
@@ -74,11 +75,11 @@ impl Checks {
     ///
     /// # Errors
     /// If the commands are unknown, or the workspace cannot be prepared.
-    pub async fn run(&self, repo: &str, commit: &str) -> Result<Option<Check>, RepoError> {
+    pub async fn run(&self, repo: &str, commit: &str, fence: &Fence) -> Result<Option<Check>, RepoError> {
         let Some(target) = repository(&self.context.cluster, repo)?.target else { return Ok(None) };
         let commands = self.commands_at(repo, &target).await?;
         let slot = async { self.pool(repo).for_task().await };
-        self.check(repo, &target.head.commit, commit, &commands, slot).await
+        self.check(repo, [target.head.commit.as_str(), commit], &commands, slot, Some(fence)).await
     }
 
     /// Merges two commits of the replica. The merge commit is stored there too.
@@ -121,7 +122,7 @@ impl Checks {
         slot: &Slot,
         [head, commit]: [&str; 2],
         message: &str,
-        commands: &Commands,
+        (commands, fence): (&Commands, Option<&Fence>),
     ) -> Result<Trial, RepoError> {
         let commit = if self.is_ancestor(repo, head, commit).await? {
             commit.to_owned()
@@ -132,7 +133,7 @@ impl Checks {
             }
         };
         let slot = std::future::ready(slot.clone());
-        Ok(match self.check(repo, head, &commit, commands, slot).await? {
+        Ok(match self.check(repo, [head, commit.as_str()], commands, slot, fence).await? {
             Some(check) if !check.passed() => Trial::Failed(check),
             check => Trial::Passed { commit, check },
         })
@@ -154,10 +155,10 @@ impl Checks {
     async fn check(
         &self,
         repo: &str,
-        head: &str,
-        commit: &str,
+        [head, commit]: [&str; 2],
         commands: &Commands,
         slot: impl Future<Output = Slot>,
+        fence: Option<&Fence>,
     ) -> Result<Option<Check>, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let commits = (head.to_owned(), commit.to_owned());
@@ -168,7 +169,7 @@ impl Checks {
         let Some(check) = &commands.check else { return Ok(None) };
         let workspace = self.workspace(repo, slot.await).await?;
         let setup = commands.setup.as_deref();
-        workspace.check(commit, setup, check, commands.timeout).await.map(Some)
+        workspace.check(commit, setup, check, commands.timeout, fence).await.map(Some)
     }
 
     fn pool(&self, repo: &str) -> Arc<Pool> {

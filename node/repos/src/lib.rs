@@ -6,14 +6,15 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → origins → checks → replicas → log → error, text,
-//! fixture.
+//! Layers: repos → backups, queue, registry → origins → checks → lease, replicas → log → error,
+//! text, fixture.
 
 pub mod backups;
 mod checks;
 mod error;
 #[cfg(test)]
 mod fixture;
+mod lease;
 mod log;
 mod origins;
 mod queue;
@@ -24,6 +25,7 @@ mod text;
 
 pub use checks::{Checks, Commands};
 pub use error::{RepoError, blocking};
+pub use lease::hold_lease;
 pub use log::{on_this_machine, propose, repository, wait_for_event};
 pub use origins::Origins;
 pub use queue::MergeQueue;

@@ -16,6 +16,7 @@ use tokio::process::{ChildStdout, Command};
 use tokio::time::{Instant, sleep};
 
 use super::environment::{self, ENV_RUN};
+use super::fence::Fence;
 use super::process::guard;
 use super::process_tree::ProcessTree;
 
@@ -43,7 +44,8 @@ pub struct CommandOutput {
 
 /// Runs a shell command in a folder, and keeps the start and the end of its output.
 ///
-/// All of its processes are killed when it exits or times out, and when the future is dropped.
+/// All of its processes are killed when it exits or times out, and when the future is dropped. While
+/// its fence is closed, the command does not start or is suspended, and its timeout stands still.
 ///
 /// # Errors
 /// If the shell cannot be started.
@@ -52,7 +54,11 @@ pub async fn run_command(
     folder: &Path,
     timeout: Duration,
     output_chars_max: usize,
+    fence: Option<&Fence>,
 ) -> io::Result<CommandOutput> {
+    if let Some(fence) = fence {
+        fence.opened().await;
+    }
     let mark = format!("command_{:x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
     let mut shell = Command::new("/bin/sh");
     // With two shells, syntax errors are redirected too.
@@ -75,7 +81,7 @@ pub async fn run_command(
         tokio::select! {
             biased;
             status = child.wait() => Some(status?),
-            () = sleep(timeout) => None,
+            () = Box::pin(supervise(&cleanup.tree, timeout, fence)) => None,
             () = reading => None,
         }
     };
@@ -89,6 +95,16 @@ pub async fn run_command(
         output: excerpt.into_text(),
         duration,
     })
+}
+
+/// Enforces the fence of a command, and returns at its timeout.
+async fn supervise(tree: &ProcessTree<'_>, timeout: Duration, fence: Option<&Fence>) {
+    let Some(fence) = fence else { return sleep(timeout).await };
+    tokio::select! {
+        biased;
+        never = fence.enforce(tree) => match never {},
+        () = fence.sleep_while_open(timeout) => {}
+    }
 }
 
 /// Kills the processes of a command whose future is dropped.

@@ -1,25 +1,26 @@
-//! Fencing: a deadline after which a run may not act, because its work may have gone elsewhere.
+//! Fencing: a deadline after which a run or a command may not act, because its work may have
+//! gone elsewhere.
 //!
 //! The deadline is in boot time, which includes sleep. While the fence is closed:
 //!
-//! - the agent gets no input. Claude Code asks the node before each tool call of a confined run, so
-//!   it starts none, even if it wakes before the node does;
-//! - the run's processes are suspended, by the node or, if that hangs, by the [`Watchdog`];
+//! - the agent starts no tool call, even if it wakes before the node does. Claude Code asks the node
+//!   and gets no input, and Codex waits at its [`Gate`](super::gate::Gate);
+//! - the processes are suspended, by the node or, if that hangs, by the [`Watchdog`];
 //! - a stop kills them without letting them run again.
 //!
-//! A command that is running when the machine wakes continues until the node has noticed and has
-//! scanned the process table. An agent that asks nobody can start a tool call until the node has
-//! noticed: for up to [`CHECK_INTERVAL`].
+//! The kernel wakes all processes at once after a sleep. So a command that is running by then
+//! continues until the node has noticed, within [`CHECK_INTERVAL`], and has scanned the process
+//! table. An agent that has neither of the two checks can start a tool call until the node notices.
 
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_rt::{CancellationToken, Clock, lock};
-use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::exchange::Input;
 use super::process_tree::ProcessTree;
@@ -27,21 +28,24 @@ use super::watchdog::Watchdog;
 use super::{Limits, Runs};
 
 /// The interval for checking a deadline. A timer would not do: timers stop during sleep.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest wait for a suspension. A run that has no process yet never reports one.
 const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The number of renewals after a lapse that undo a `SIGSTOP` of the watchdog. One is not enough,
 /// because the watchdog may fire just before it reads the first.
 const CONTINUES_AFTER_LAPSE: u8 = 3;
 
-/// The deadline of one run.
+/// The deadline of one run, or of commands that run one after another.
 #[derive(Debug)]
-pub(super) struct Fence {
+pub struct Fence {
     clock: Arc<dyn Clock>,
     /// The boot time at which the fence closes; `None` for never.
     deadline: watch::Sender<Option<u64>>,
     processes: watch::Sender<Processes>,
-    inputs: mpsc::Sender<Input>,
+    /// The queue of inputs, if this is the fence of a run.
+    inputs: Option<mpsc::Sender<Input>>,
+    /// True once the fence has had a deadline.
+    is_used: AtomicBool,
 }
 
 /// The state of a run's processes.
@@ -53,14 +57,32 @@ enum Processes {
 }
 
 impl Fence {
-    /// Creates a fence without a deadline. `inputs` is the run's queue of inputs.
-    pub(super) fn new(clock: &Arc<dyn Clock>, inputs: &mpsc::Sender<Input>) -> Arc<Self> {
-        Arc::new(Self {
+    /// Creates a fence for commands. It is closed until the first [`Self::allow_until`].
+    pub fn new(clock: &Arc<dyn Clock>) -> Self {
+        Self {
             clock: Arc::clone(clock),
-            deadline: watch::Sender::new(None),
+            deadline: watch::Sender::new(Some(0)),
             processes: watch::Sender::new(Processes::Running),
-            inputs: inputs.clone(),
-        })
+            inputs: None,
+            is_used: AtomicBool::new(false),
+        }
+    }
+
+    /// Creates the fence of a run, without a deadline. `inputs` is the run's queue of inputs.
+    pub(super) fn of_run(clock: &Arc<dyn Clock>, inputs: &mpsc::Sender<Input>) -> Arc<Self> {
+        let (deadline, inputs) = (watch::Sender::new(None), Some(inputs.clone()));
+        Arc::new(Self { deadline, inputs, ..Self::new(clock) })
+    }
+
+    /// Opens the fence until a boot time, or without a limit.
+    pub fn allow_until(&self, boot_millis: Option<u64>) {
+        self.is_used.fetch_or(boot_millis.is_some(), Ordering::Relaxed);
+        self.deadline.send_replace(boot_millis);
+    }
+
+    /// Returns whether the fence has ever had a deadline.
+    pub(super) fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Relaxed)
     }
 
     /// Returns whether the run must not act, or some of its processes are still suspended.
@@ -76,35 +98,62 @@ impl Fence {
         deadlines.wait_for(|deadline| self.allows(*deadline)).await.ok();
     }
 
-    /// Suspends the processes whenever the fence is closed. Returns if the run is stopped while
-    /// they are suspended; the caller must then kill them.
-    pub(super) async fn enforce(
-        &self,
-        tree: &ProcessTree<'_>,
-        stop: &CancellationToken,
-        limits: &Limits,
-    ) {
-        let suspensions = async {
-            loop {
-                self.closed().await;
-                self.processes.send_replace(Processes::Suspending);
-                let suspended = tree.suspend().await;
-                self.processes.send_replace(Processes::Suspended);
-                tracing::debug!(run = tree.run, "run suspended");
-                tokio::select! {
-                    biased;
-                    () = stop.cancelled() => return,
-                    () = self.opened() => {}
-                    never = self.keep_alive(limits) => match never {},
-                }
-                suspended.resume();
-                self.processes.send_replace(Processes::Running);
+    /// Waits for a duration, not counting the time in which the fence is closed.
+    pub(super) async fn sleep_while_open(&self, mut left: Duration) {
+        loop {
+            self.opened().await;
+            let begun = Instant::now();
+            tokio::select! {
+                biased;
+                () = self.closed() => left = left.saturating_sub(begun.elapsed()),
+                () = sleep(left) => return,
             }
-        };
+        }
+    }
+
+    /// Suspends the processes whenever the fence is closed.
+    pub(super) async fn enforce(&self, tree: &ProcessTree<'_>) -> Infallible {
+        // An earlier command may have been killed while it was suspended.
+        self.processes.send_replace(Processes::Running);
         tokio::select! {
             biased;
-            () = suspensions => {}
-            never = self.drive_watchdog(tree) => match never {},
+            never = self.suspend_while_closed(tree) => never,
+            never = self.drive_watchdog(tree) => never,
+        }
+    }
+
+    /// Returns once the run is stopped while it is suspended; the caller must then kill it. Until
+    /// then, keeps a suspended agent from counting as unresponsive.
+    pub(super) async fn stopped_while_suspended(&self, stop: &CancellationToken, limits: &Limits) {
+        let mut processes = self.processes.subscribe();
+        loop {
+            // The sender outlives this call.
+            processes.wait_for(|state| *state == Processes::Suspended).await.ok();
+            if stop.is_cancelled() {
+                return;
+            }
+            if let Some(inputs) = &self.inputs {
+                // The inputs in a full queue have the same effect.
+                inputs.try_send(Input::KeepAlive).ok();
+            }
+            tokio::select! {
+                () = stop.cancelled() => {}
+                _changed = processes.changed() => {}
+                () = sleep(limits.idle / 2) => {}
+            }
+        }
+    }
+
+    async fn suspend_while_closed(&self, tree: &ProcessTree<'_>) -> Infallible {
+        loop {
+            self.closed().await;
+            self.processes.send_replace(Processes::Suspending);
+            let suspended = tree.suspend().await;
+            self.processes.send_replace(Processes::Suspended);
+            tracing::debug!(run = tree.run, "run suspended");
+            self.opened().await;
+            suspended.resume();
+            self.processes.send_replace(Processes::Running);
         }
     }
 
@@ -127,20 +176,11 @@ impl Fence {
         }
     }
 
-    /// Keeps a suspended agent from counting as unresponsive.
-    async fn keep_alive(&self, limits: &Limits) -> Infallible {
-        loop {
-            // The inputs in a full queue have the same effect.
-            self.inputs.try_send(Input::KeepAlive).ok();
-            sleep(limits.idle / 2).await;
-        }
-    }
-
     /// Starts a watchdog at the first deadline, and passes every change on to it.
     async fn drive_watchdog(&self, tree: &ProcessTree<'_>) -> Infallible {
         let mut deadlines = self.deadline.subscribe();
         deadlines.wait_for(Option::is_some).await.ok();
-        let Some(mut watchdog) = tree.group.and_then(Watchdog::start) else {
+        let Some(mut watchdog) = Watchdog::start(tree) else {
             return std::future::pending().await;
         };
         let (mut previous, mut continues) = (None, 0);
@@ -152,8 +192,12 @@ impl Fence {
                 continues = CONTINUES_AFTER_LAPSE;
             }
             if continues > 0 && !self.is_closed() {
-                tree.signal_group(Signal::CONT);
-                continues -= 1;
+                let found = tree.find().await;
+                // The fence may have closed during the scan.
+                if !self.is_closed() {
+                    found.resume();
+                    continues -= 1;
+                }
             }
             previous = deadline;
             deadlines.changed().await.ok();
@@ -167,14 +211,14 @@ impl Runs {
     pub fn allow_until(&self, run: &str, boot_millis: Option<u64>) {
         let fence = lock(&self.0.table).fence(run);
         if let Some(fence) = fence {
-            fence.deadline.send_replace(boot_millis);
+            fence.allow_until(boot_millis);
         }
     }
 
     /// Suspends a run until the next [`Runs::allow_until`], and waits for its processes to stop.
     pub async fn suspend(&self, run: &str) {
         let Some(fence) = lock(&self.0.table).fence(run) else { return };
-        fence.deadline.send_replace(Some(0));
+        fence.allow_until(Some(0));
         let mut processes = fence.processes.subscribe();
         let suspended = processes.wait_for(|state| *state == Processes::Suspended);
         timeout(SUSPEND_TIMEOUT, suspended).await.ok();

@@ -43,7 +43,8 @@ pub(super) struct Ended {
 /// Starts an agent, and listens to it until it ends.
 ///
 /// After a clean exit, its remaining processes stay: the user may have asked for a server. After a
-/// failure or a stop, or if the run's fence is closed, all of them are killed.
+/// failure or a stop all of them are killed, and also after a run with a deadline, which nothing
+/// would enforce on them.
 ///
 /// # Errors
 /// If the agent cannot be started.
@@ -75,14 +76,15 @@ pub(super) async fn run_process(
     };
     let (why, errors) = tokio::select! {
         biased;
-        () = Box::pin(fence.enforce(&tree, stop, limits)) => (EndReason::Stopped, String::new()),
+        () = fence.stopped_while_suspended(stop, limits) => (EndReason::Stopped, String::new()),
+        never = Box::pin(fence.enforce(&tree)) => match never {},
         ended = Box::pin(listening) => ended,
     };
     // A process that survives `SIGKILL` has no exit code.
     let mut code = || child.try_wait().ok().flatten().and_then(|status| status.code());
     if fence.is_closed() {
         tree.kill().await;
-    } else if why != EndReason::Exited || code() != Some(0) {
+    } else if why != EndReason::Exited || code() != Some(0) || fence.is_used() {
         tree.end(limits.kill_grace).await;
     }
     Ok(Ended { why, code: code(), errors })

@@ -47,7 +47,7 @@ impl Suspended {
 
 impl ProcessTree<'_> {
     /// Signals the agent's process group, which needs no scan.
-    pub(super) fn signal_group(&self, signal: Signal) {
+    fn signal_group(&self, signal: Signal) {
         if let Some(group) = self.group {
             // It may have ended.
             kill_process_group(group, signal).ok();
@@ -68,6 +68,12 @@ impl ProcessTree<'_> {
             suspended.extend(members);
         }
         Suspended(suspended)
+    }
+
+    /// Finds the processes, in order to resume those that the watchdog has suspended.
+    pub(super) async fn find(&self) -> Suspended {
+        let leader = BTreeSet::from_iter(self.group.map(|it| it.as_raw_nonzero().get()));
+        Suspended(&self.members(&leader).await | &leader)
     }
 
     /// Kills the processes without letting them run again, and returns when none is left.
@@ -117,7 +123,8 @@ impl ProcessTree<'_> {
         self.members_among(own_processes(Some(self.mark())).await, before)
     }
 
-    fn mark(&self) -> String {
+    /// Returns the entry that the processes have in their environment.
+    pub(super) fn mark(&self) -> String {
         format!("{ENV_RUN}={}", self.run)
     }
 

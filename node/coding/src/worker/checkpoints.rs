@@ -4,12 +4,11 @@
 //!
 //! - `recovery` resumes a task from its checkpoint, and rescues work that no checkpoint has;
 //! - `sessions` saves and places the session;
-//! - `fencing` keeps an agent from acting once its task may have gone elsewhere;
+//! - [`hold_lease`] keeps an agent or a command from acting once its task may have gone elsewhere;
 //! - `departure` makes the tasks checkpoint before this machine stops or sleeps;
 //! - `records` locks a workspace, and remembers which checkpoint it continues.
 
 mod departure;
-mod fencing;
 mod records;
 mod recovery;
 mod sessions;
@@ -19,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_agents::repos::Workspace;
-use nexus_agents::runs::Runs;
+use nexus_agents::runs::{Fence, Runs};
 use nexus_domain::command::repos::{Checkpoint, RepoCommand, Report};
 use nexus_domain::tasks::{self, Code, Stage};
 use nexus_node_core::Context;
-use nexus_node_repos::{Replicas, RepoError, propose};
+use nexus_node_repos::{Replicas, RepoError, hold_lease, propose};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::assignments::{Assignment, Assignments};
@@ -41,6 +40,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_FACTOR: u32 = 3;
 /// The delay after a tool call, in which the agent writes the result to its session.
 const DEBOUNCE: Duration = Duration::from_millis(300);
+/// The error of a run whose assignment is over.
+const UNASSIGNED: &str = "the task is not assigned to this agent any more";
 
 /// The state in which a task continues.
 #[derive(Debug, Default)]
@@ -96,7 +97,7 @@ impl Checkpoints {
             tokio::select! {
                 biased;
                 () = self.departure.begun() => {}
-                never = fencing::hold(&self.context, &self.runs, assignment, run) => match never {},
+                never = Box::pin(self.fence_run(assignment, run)) => match never {},
                 never = Box::pin(self.save_regularly(assignment, workspace, run)) => match never {},
             }
             self.runs.suspend(run).await;
@@ -112,6 +113,31 @@ impl Checkpoints {
                 never = last_checkpoint => match never {},
             }
         }
+    }
+
+    /// Opens a fence while the commands of an assignment may run, and closes it before this machine
+    /// stops or sleeps. Returns when the assignment is over.
+    pub(crate) async fn fence_commands(&self, assignment: &Assignment, fence: &Fence) {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.departure.begun() => fence.allow_until(Some(0)),
+                () = Box::pin(self.hold(assignment, |until| fence.allow_until(until))) => return,
+            }
+            self.departure.ended().await;
+        }
+    }
+
+    /// Renews a run's lease, and stops the run when its assignment is over.
+    async fn fence_run(&self, assignment: &Assignment, run: &str) -> Infallible {
+        self.hold(assignment, |until| self.runs.allow_until(run, until)).await;
+        self.runs.stop_with_reason(run, Some(UNASSIGNED));
+        std::future::pending().await
+    }
+
+    async fn hold(&self, assignment: &Assignment, allow_until: impl Fn(Option<u64>) + Send) {
+        let repo = assignment.work.repo().unwrap_or_default();
+        hold_lease(&self.context, repo, |view| assignment.is_current(view), allow_until).await;
     }
 
     /// Makes a checkpoint, unless the log has the same one. Fails with a conflict, and changes

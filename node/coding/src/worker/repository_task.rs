@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nexus_agents::repos::{CommandOutput, Committed, Workspace, run_command};
+use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::{Check, Report, Submission};
@@ -199,8 +200,10 @@ impl RepositoryTasks {
         let commands = self.repos.checks.commands(repo).await?;
         let mut problem = None;
         if let Some(setup) = &commands.setup {
-            let run = run_command(setup, &attempt.folder, commands.timeout, SETUP_OUTPUT_CHARS_MAX);
-            let output = self.steps.while_assigned(attempt, Box::pin(run)).await?;
+            let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
+            let run =
+                run_command(setup, folder, commands.timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
+            let output = self.fenced(attempt, &fence, Box::pin(run)).await?;
             let output = output.map_err(|error| {
                 TaskError::Transient(format!("cannot start the setup command: {error}"))
             })?;
@@ -260,8 +263,23 @@ impl RepositoryTasks {
         repo: &str,
         commit: &str,
     ) -> Result<Option<Check>, TaskError> {
-        let check = Box::pin(self.repos.checks.run(repo, commit));
-        Ok(self.steps.while_assigned(attempt, check).await??)
+        let fence = Fence::new(&self.context.clock);
+        let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
+        Ok(self.fenced(attempt, &fence, check).await??)
+    }
+
+    /// Waits for work whose commands are behind `fence`, and drops it when the assignment ends.
+    async fn fenced<T>(
+        &self,
+        attempt: &Attempt,
+        fence: &Fence,
+        work: impl Future<Output = T>,
+    ) -> Result<T, TaskError> {
+        let over = Box::pin(self.checkpoints.fence_commands(&attempt.assignment, fence));
+        tokio::select! {
+            result = self.steps.while_assigned(attempt, work) => result,
+            () = over => Err(TaskError::Abandoned),
+        }
     }
 
     /// Copies the result to a second machine, and reports it.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nexus_agents::GitError;
 use nexus_agents::repos::{Merged, Workspace, run_command};
+use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_rt::{Jobs, error_chain};
@@ -55,19 +56,20 @@ impl CheckWorkspace {
         setup: Option<&str>,
         check: &str,
         timeout: Duration,
+        fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
         let notes = self.reset(commit).await?;
         let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
         let notes = clipped(&notes, NOTE_CHARS_MAX);
         let mut setup_millis = 0;
         if let Some(setup) = setup {
-            let ran = self.run(commit, setup, timeout, format!("{SETUP_FAILED}{notes}")).await?;
+            let ran = self.run(commit, setup, timeout, fence, format!("{SETUP_FAILED}{notes}")).await?;
             if !ran.passed() {
                 return Ok(ran);
             }
             setup_millis = ran.millis;
         }
-        let ran = self.run(commit, check, timeout, notes).await?;
+        let ran = self.run(commit, check, timeout, fence, notes).await?;
         Ok(Check { millis: ran.millis.saturating_add(setup_millis), ..ran })
     }
 
@@ -77,10 +79,11 @@ impl CheckWorkspace {
         commit: &str,
         command: &str,
         timeout: Duration,
+        fence: Option<&Fence>,
         preface: String,
     ) -> Result<Check, RepoError> {
         let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
-        let ran = run_command(command, self.workspace.folder(), timeout, room).await;
+        let ran = run_command(command, self.workspace.folder(), timeout, room, fence).await;
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use nexus_agents::GitError;
+use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{RepoCommand, Report, Stored};
 use nexus_domain::tasks::{self, Stage, Task};
 use nexus_domain::{Event, Fault, NodeId, Read, repos};
@@ -13,6 +14,7 @@ use nexus_rt::{Backoff, lock};
 use super::MergeQueue;
 use super::landing::Lander;
 use crate::error::RepoError;
+use crate::lease::hold_lease;
 use crate::log::{mergers, on_this_machine, propose, target, wait_for_event, wait_for_new_target};
 
 /// The first delay before a failed attempt is repeated.
@@ -67,10 +69,19 @@ impl Job {
     /// Works until the log has ended this merge. If the task is cancelled or gets another merger,
     /// the work is dropped at once, which kills a running check.
     pub(super) async fn run(&self, queue: &MergeQueue) {
+        let context = &queue.context;
+        let (node, fence) = (context.cluster.node(), Fence::new(&context.clock));
+        let lease = hold_lease(
+            context,
+            &self.repo,
+            |view| self.is_current(view, node),
+            |until| fence.allow_until(until),
+        );
         tokio::select! {
             biased;
-            () = self.ended(&queue.context.cluster) => {}
-            never = self.retry(queue) => match never {},
+            () = self.ended(&context.cluster) => {}
+            () = Box::pin(lease) => {}
+            never = self.retry(queue, &fence) => match never {},
         }
     }
 
@@ -86,9 +97,9 @@ impl Job {
         }
     }
 
-    async fn retry(&self, queue: &MergeQueue) -> Infallible {
+    async fn retry(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {
         let cluster = &queue.context.cluster;
-        let mut lander = Lander::new(queue, self);
+        let mut lander = Lander::new(queue, self, fence);
         let mut backoff = Backoff::new(RETRY_DELAY, REPORT_INTERVAL);
         let mut failures: u32 = 0;
         loop {

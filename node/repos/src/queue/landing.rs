@@ -1,6 +1,7 @@
 //! One attempt to land a task: merge onto the head, check, and report the outcome.
 
 use nexus_agents::repos::PushOutcome;
+use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{LandMode, Landing, Report};
 use nexus_domain::repos::Target;
 use nexus_domain::tasks;
@@ -22,14 +23,15 @@ const BODY_CHARS_MAX: usize = 16_000;
 pub(super) struct Lander<'a> {
     queue: &'a MergeQueue,
     job: &'a Job,
+    fence: &'a Fence,
     /// The last trial, with its head and commands. If only a later step failed, the next attempt
     /// does not repeat the check.
     last: Option<(String, Commands, Trial)>,
 }
 
 impl<'a> Lander<'a> {
-    pub(super) fn new(queue: &'a MergeQueue, job: &'a Job) -> Self {
-        Self { queue, job, last: None }
+    pub(super) fn new(queue: &'a MergeQueue, job: &'a Job, fence: &'a Fence) -> Self {
+        Self { queue, job, fence, last: None }
     }
 
     /// Returns whether an attempt got through the merge and the check.
@@ -81,7 +83,7 @@ impl<'a> Lander<'a> {
         }
         let message = format!("Merge task {}: {}", job.task, job.title);
         let commits = [head, job.result.commit.as_str()];
-        let trial = checks.try_merge(&job.repo, slot, commits, &message, &commands).await?;
+        let trial = checks.try_merge(&job.repo, slot, commits, &message, (&commands, Some(self.fence))).await?;
         self.last = Some((head.to_owned(), commands, trial.clone()));
         Ok(trial)
     }

@@ -1,11 +1,13 @@
 //! Tests of runs with a deadline: they are suspended, and then continued or killed.
 
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_agents::runs::Limits;
+use nexus_agents::repos::run_command;
+use nexus_agents::runs::{Fence, Limits};
 use nexus_contract::agents::{AgentKind, RunStatus};
-use nexus_rt::{Clock as _, SystemClock};
+use nexus_rt::{Clock, SystemClock};
 
 use crate::runs::support::{Machine, TIMEOUT, assert_done, gone, is_gone, request, until};
 
@@ -72,19 +74,56 @@ async fn vacating_a_folder_kills_its_suspended_run() {
 }
 
 #[tokio::test]
-async fn agent_is_suspended_while_the_node_hangs() {
+async fn agent_and_its_command_are_suspended_while_the_node_hangs() {
     let machine = Machine::new(WORKS);
-    let (run, [agent, _]) = start(&machine).await;
+    let (run, [agent, command]) = start(&machine).await;
     machine.runs.allow_until(&run, Some(SystemClock.boot_millis() + 1_500));
     tokio::time::sleep(Duration::from_millis(200)).await;
     // This loop blocks the runtime's only thread.
     let begun = tokio::time::Instant::now();
-    while !is_suspended(&agent) {
-        assert!(begun.elapsed() < TIMEOUT, "the agent runs");
+    while !is_suspended(&agent) || !is_suspended(&command) {
+        assert!(begun.elapsed() < TIMEOUT, "a process runs");
         std::thread::park_timeout(Duration::from_millis(10));
     }
+    machine.runs.allow_until(&run, None);
+    let is_running = || (!is_suspended(&agent) && !is_suspended(&command)).then_some(());
+    until(is_running, || "a process is still suspended".to_owned()).await;
     machine.runs.shutdown().await;
     gone(&agent).await;
+}
+
+#[tokio::test]
+async fn run_with_a_deadline_leaves_no_process_behind() {
+    let machine = Machine::new(&WORKS.replace("kill $!; ", ""));
+    let (run, [_, command]) = start(&machine).await;
+    machine.runs.allow_until(&run, Some(SystemClock.boot_millis() + 3_600_000));
+    fs::write(machine.home("go"), "\n").unwrap();
+    assert_done(&machine.ended(&run).await, "done");
+    assert!(is_gone(&command));
+}
+
+#[tokio::test]
+async fn command_runs_and_times_out_only_while_its_fence_is_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let (pid, limit) = (folder.path().join("pid"), Duration::from_secs(3));
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+    let fence = Fence::new(&clock);
+    let command = "echo $$ > pid; until [ -e go ]; do sleep 0.05; done";
+    let steps = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert!(!pid.exists(), "the command has started");
+        fence.allow_until(None);
+        let read = || fs::read_to_string(&pid).ok().filter(|text| text.ends_with('\n'));
+        let process = until(read, || "no process".to_owned()).await;
+        fence.allow_until(Some(0));
+        tokio::time::sleep(limit).await;
+        fs::write(folder.path().join("go"), "").unwrap();
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        assert!(!is_gone(&process), "the command has continued");
+        fence.allow_until(None);
+    };
+    let ran = Box::pin(run_command(command, folder.path(), limit, 100, Some(&fence)));
+    assert_eq!(tokio::join!(ran, steps).0.unwrap().exit_code, Some(0));
 }
 
 #[tokio::test]

@@ -23,10 +23,10 @@ async fn check_sees_the_exact_commit_and_keeps_ignored_files() {
     let workspace = open(&repo, &pool(&repo)).await;
     let (first, second) = (repo.commit(&repo.root, "a", "1"), repo.commit(&repo.root, "b", "2"));
     let litter = "cat a && touch stray && echo > .gitignore";
-    let ran = workspace.check(&first, Some("touch cache"), litter, TIMEOUT).await.unwrap();
+    let ran = workspace.check(&first, Some("touch cache"), litter, TIMEOUT, None).await.unwrap();
     assert!(ran.passed(), "{ran:?}");
     assert_eq!((ran.command.as_str(), &ran.commit), (litter, &first));
-    let ran = workspace.check(&second, None, "ls; exit 3", TIMEOUT).await.unwrap();
+    let ran = workspace.check(&second, None, "ls; exit 3", TIMEOUT, None).await.unwrap();
     assert_eq!((ran.exit_code, ran.output.trim()), (Some(3), "b\ncache"));
 }
 
@@ -35,7 +35,7 @@ async fn failed_setup_is_a_failed_check_that_says_so() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
     let setup = "seq 100000; exit 7";
-    let ran = workspace.check(&repo.root, Some(setup), "touch ran", TIMEOUT).await.unwrap();
+    let ran = workspace.check(&repo.root, Some(setup), "touch ran", TIMEOUT, None).await.unwrap();
     assert_eq!((ran.command.as_str(), ran.exit_code), (setup, Some(7)));
     assert!(ran.output.starts_with(SETUP_FAILED) && ran.output.contains("100000"), "{ran:?}");
     assert!(ran.output.chars().count() <= OUTPUT_CHARS_MAX);
@@ -46,7 +46,7 @@ async fn failed_setup_is_a_failed_check_that_says_so() {
 async fn hanging_check_fails_at_its_timeout() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
-    let ran = workspace.check(&repo.root, None, "sleep 600", Duration::from_millis(50)).await;
+    let ran = workspace.check(&repo.root, None, "sleep 600", Duration::from_millis(50), None).await;
     assert!(ran.is_ok_and(|ran| ran.timed_out && !ran.passed()));
 }
 
@@ -56,8 +56,8 @@ async fn damaged_workspace_is_repaired() {
     let workspace = open(&repo, &pool(&repo)).await;
     let commit = repo.commit(&repo.root, "a", "1");
     for damage in ["touch .git/index.lock", "echo x > .git/index", "rm -rf .git"] {
-        assert!(workspace.check(&repo.root, None, damage, TIMEOUT).await.unwrap().passed());
-        let ran = workspace.check(&commit, None, "cat a", TIMEOUT).await.unwrap();
+        assert!(workspace.check(&repo.root, None, damage, TIMEOUT, None).await.unwrap().passed());
+        let ran = workspace.check(&commit, None, "cat a", TIMEOUT, None).await.unwrap();
         assert!(ran.passed(), "after {damage}: {ran:?}");
     }
 }

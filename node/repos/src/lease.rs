@@ -1,26 +1,24 @@
-//! Fencing: while another worker could take a task, its agent acts only under a short lease, which
-//! a quorum renews by confirming the assignment. `nexus_agents::runs` enforces the lease.
+//! Fencing: while another machine could take over an assignment, its agent or command acts only
+//! under a short lease, which a quorum renews by confirming the assignment. `nexus_agents::runs`
+//! enforces the lease.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
-use nexus_agents::runs::Runs;
+use nexus_domain::Fault;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::node_state;
-use nexus_domain::{Fault, NodeId, Read, repos};
 use nexus_node_core::Context;
+use nexus_raft::View;
 
-use crate::worker::assignments::Assignment;
+use crate::log::mergers;
 
 /// The length of a lease. It outlasts an election, and ends before the leader records a silent
 /// machine as down, which takes ten seconds (`raft/src/membership/nodes.rs`).
 const LEASE_MILLIS: u64 = 7_000;
 /// The pause between two confirmations.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-/// The error of a run whose assignment is over.
-const UNASSIGNED: &str = "the task is not assigned to this agent any more";
 
-/// The facts in the log that decide whether an agent may act.
+/// The facts in the log that decide whether an agent or command may act.
 #[derive(Debug, Clone, Copy)]
 struct Standing {
     is_current: bool,
@@ -29,23 +27,12 @@ struct Standing {
     has_other_workers: bool,
 }
 
-impl Standing {
-    fn read(state: &impl Read, assignment: &Assignment, node: NodeId) -> Result<Self, Fault> {
-        let workers = repos::workers(state, assignment.work.repo().unwrap_or_default())?;
-        Ok(Self {
-            is_current: assignment.is_current(state)?,
-            is_up: node_state(state, node)? == NodeState::Up,
-            has_other_workers: workers.iter().any(|worker| *worker != node),
-        })
-    }
-}
-
 /// The boot time up to which an assignment is certain.
 #[derive(Debug, Default)]
 struct Lease(u64);
 
 impl Lease {
-    /// Returns the run's new deadline. `confirmed_at` is the boot time at which the read began, if
+    /// Returns the new deadline. `confirmed_at` is the boot time at which the read began, if
     /// a quorum confirmed it.
     fn renew(&mut self, standing: Standing, confirmed_at: Option<u64>) -> Option<u64> {
         if !standing.is_up {
@@ -57,24 +44,31 @@ impl Lease {
     }
 }
 
-/// Renews a run's lease, and stops the run when its assignment is over.
-pub(super) async fn hold(
+/// Renews the lease of an assignment in a repository, and returns once `is_current` is false.
+///
+/// `allow_until` gets each new deadline: a boot time, or `None` for no limit.
+pub async fn hold_lease(
     context: &Context,
-    runs: &Runs,
-    assignment: &Assignment,
-    run: &str,
-) -> Infallible {
+    repo: &str,
+    is_current: impl Fn(&View<'_>) -> Result<bool, Fault> + Send + Sync,
+    allow_until: impl Fn(Option<u64>) + Send,
+) {
     let (node, mut lease) = (context.cluster.node(), Lease::default());
     loop {
         let asked_at = context.clock.boot_millis();
-        let read = context.cluster.read(|view| Standing::read(view, assignment, node)).await;
+        let read = context.cluster.read(|view| {
+            Ok(Standing {
+                is_current: is_current(view)?,
+                is_up: node_state(view, node)? == NodeState::Up,
+                has_other_workers: mergers(view, repo)?.iter().any(|other| *other != node),
+            })
+        });
         // If the state cannot be read, the lease runs out.
-        if let Ok(fresh) = read {
+        if let Ok(fresh) = read.await {
             let confirmed_at = fresh.stale.is_none().then_some(asked_at);
-            runs.allow_until(run, lease.renew(fresh.value, confirmed_at));
+            allow_until(lease.renew(fresh.value, confirmed_at));
             if !fresh.value.is_current {
-                runs.stop_with_reason(run, Some(UNASSIGNED));
-                return std::future::pending().await;
+                return;
             }
         }
         tokio::time::sleep(RENEWAL_INTERVAL).await;
