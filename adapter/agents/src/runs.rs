@@ -10,7 +10,7 @@
 //! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
-//! 6. `fence` and `watchdog`: suspend a run whose deadline has passed.
+//! 6. `fence`, `gate` and `watchdog`: hold a run back once its deadline has passed.
 //!
 //! `command` runs a repository's setup and check with the same environment and cleanup.
 
@@ -22,6 +22,7 @@ mod exchange;
 mod fallback;
 mod fence;
 mod file;
+mod gate;
 mod lines;
 mod listening;
 mod process;

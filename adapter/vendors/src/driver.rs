@@ -39,6 +39,8 @@ pub struct Turn<'a> {
     pub is_shared: bool,
     /// Restrictions that override the settings of the owner and of the folder.
     pub confinement: Option<&'a Arc<Confinement>>,
+    /// A shell command for which each tool call has to wait, if [`Driver::takes_gate`].
+    pub gate: Option<&'a str>,
 }
 
 impl Turn<'_> {
@@ -58,6 +60,11 @@ pub trait Driver: Debug + Sync {
 
     /// Returns true if the driver enforces a [`Confinement`].
     fn can_confine(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the driver enforces [`Turn::gate`].
+    fn takes_gate(&self) -> bool {
         false
     }
 

@@ -15,6 +15,7 @@ use super::Shared;
 use super::background::BackgroundSession;
 use super::exchange::{Exchange, Input};
 use super::fallback::with_prior;
+use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, TurnState};
 use super::process::{Ended, Launch, run_process};
 use super::record::Outcome;
@@ -165,11 +166,14 @@ impl Runner<'_> {
             Err(reason) => return Attempt::refused(driver, reason),
         };
         let turn = turn(task, &folder, session, text, false);
-        let turn = driver::Turn { confinement: confinement.as_ref(), ..turn };
+        // Only the run of a task in a workspace gets a deadline.
+        let is_gated = driver.takes_gate() && crate::repos::borrowed_folder(&folder).is_some();
+        let gate_command = is_gated.then_some(Gate::COMMAND);
+        let turn = driver::Turn { confinement: confinement.as_ref(), gate: gate_command, ..turn };
         let arguments = driver.arguments(&turn);
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let (run, fence) = (task.run.as_str(), &*task.fence);
-        let mut launch = Launch { run, fence, arguments, folder, program, environment, input };
+        let mut launch = Launch { run, fence, is_gated, arguments, folder, program, environment, input };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {
@@ -232,7 +236,7 @@ fn turn<'a>(
     is_shared: bool,
 ) -> driver::Turn<'a> {
     let (freedom, model) = (task.request.freedom, task.request.model.as_deref());
-    driver::Turn { session, folder, freedom, text, model, is_shared, confinement: None }
+    driver::Turn { session, folder, freedom, text, model, is_shared, confinement: None, gate: None }
 }
 
 /// Returns the arguments that point an agent at the relay of an added model.

@@ -1,5 +1,6 @@
 //! Starts an agent's process, listens to it, and kills what is left of it.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 use super::Limits;
 use super::environment::ENV_RUN;
 use super::fence::Fence;
+use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, Sources, listen};
 use super::process_tree::ProcessTree;
 
@@ -22,6 +24,8 @@ use super::process_tree::ProcessTree;
 pub(super) struct Launch<'a> {
     pub(super) run: &'a str,
     pub(super) fence: &'a Fence,
+    /// True if the agent runs [`Gate::COMMAND`] before each tool call.
+    pub(super) is_gated: bool,
     pub(super) program: PathBuf,
     pub(super) arguments: Vec<OsString>,
     pub(super) folder: PathBuf,
@@ -58,6 +62,8 @@ pub(super) async fn run_process(
         return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
     let (run, fence, input) = (launch.run, launch.fence, launch.input.take());
+    let gate = if launch.is_gated { Some(Gate::create().await?) } else { None };
+    launch.environment.extend(gate.as_ref().map(Gate::variable));
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
@@ -78,6 +84,7 @@ pub(super) async fn run_process(
         biased;
         () = fence.stopped_while_suspended(stop, limits) => (EndReason::Stopped, String::new()),
         never = Box::pin(fence.enforce(&tree)) => match never {},
+        never = serve(gate.as_ref(), fence) => match never {},
         ended = Box::pin(listening) => ended,
     };
     // A process that survives `SIGKILL` has no exit code.
@@ -88,6 +95,13 @@ pub(super) async fn run_process(
         tree.end(limits.kill_grace).await;
     }
     Ok(Ended { why, code: code(), errors })
+}
+
+async fn serve(gate: Option<&Gate>, fence: &Fence) -> Infallible {
+    match gate {
+        Some(gate) => gate.serve(fence).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Kills the agent's process group if this node dies: the run could no longer be stopped, and its

@@ -5,6 +5,7 @@
 
 mod approvals;
 pub(crate) mod exec;
+mod gate;
 mod outage;
 mod profile;
 pub(super) mod server;
@@ -31,8 +32,12 @@ const UNSUPPORTED: &str = "Invalid request";
 pub(crate) struct CodexDriver;
 
 impl Driver for CodexDriver {
-    fn arguments(&self, _turn: &Turn<'_>) -> Vec<OsString> {
-        vec!["app-server".into()]
+    fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
+        turn.gate.into_iter().flat_map(gate::arguments).chain(["app-server".into()]).collect()
+    }
+
+    fn takes_gate(&self) -> bool {
+        true
     }
 
     fn can_confine(&self) -> bool {
@@ -91,6 +96,10 @@ struct AppServerTurn {
     /// The highest permission mode that the thread may have. A shared thread keeps its own.
     freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
+    /// The command of the hook that each tool call waits for.
+    gate: Option<String>,
+    /// The setting that trusts that hook.
+    gate_trust: Option<Value>,
     /// The result of the last turn, held back until the server has released the thread.
     result: Option<Result<String, String>>,
     is_interrupted: bool,
@@ -107,6 +116,8 @@ struct AppServerTurn {
 #[derive(Debug)]
 enum Request {
     Initialize,
+    /// The hooks, among which is the gate.
+    Hooks,
     /// The configuration that a confined thread has to override.
     Config,
     Thread,
@@ -146,6 +157,8 @@ impl AppServerTurn {
                 .confinement
                 .filter(|confinement| confinement.is_strict || confinement.has_sandbox)
                 .cloned(),
+            gate: turn.gate.map(str::to_owned),
+            gate_trust: None,
             result: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
@@ -159,6 +172,14 @@ impl AppServerTurn {
         self.last_request += 1;
         self.requests.insert(self.last_request, purpose);
         json!({"id": self.last_request, "method": method, "params": params}).to_string()
+    }
+
+    /// Returns the request that opens the thread, or first reads what a confined one overrides.
+    fn prepare_thread(&mut self) -> String {
+        match self.confinement {
+            Some(_) => self.request(Request::Config, "config/read", &json!({})),
+            None => self.open_thread(&Value::Null),
+        }
     }
 
     /// Returns the request that starts or resumes the thread.
@@ -175,6 +196,11 @@ impl AppServerTurn {
                 let text = "If the working directory has an AGENTS.md, read it first.";
                 fields.insert("developerInstructions".into(), json!(text));
             }
+        }
+        if let (Some(trust), Some(fields)) = (self.gate_trust.take(), params.as_object_mut())
+            && let Value::Object(overrides) = fields.entry("config").or_insert_with(|| json!({}))
+        {
+            overrides.insert("hooks.state".into(), trust);
         }
         self.request(Request::Thread, method, &params)
     }
@@ -200,11 +226,17 @@ impl AppServerTurn {
         match (purpose, answer) {
             (Request::Initialize, Ok(_)) => {
                 let hello = json!({"method": "initialized"}).to_string();
-                let next = match self.confinement {
-                    Some(_) => self.request(Request::Config, "config/read", &json!({})),
-                    None => self.open_thread(&Value::Null),
+                let next = match self.gate {
+                    Some(_) => self.request(Request::Hooks, "hooks/list", &json!({})),
+                    None => self.prepare_thread(),
                 };
                 vec![Event::Send(hello), Event::Send(next)]
+            }
+            // A Codex without hooks still works, and is only suspended.
+            (Request::Hooks, listed) => {
+                let found = listed.ok().zip(self.gate.as_deref());
+                self.gate_trust = found.and_then(|(listed, command)| gate::trust(listed, command));
+                vec![Event::Send(self.prepare_thread())]
             }
             (Request::Config, Ok(config)) => vec![Event::Send(self.open_thread(config))],
             (Request::Thread, Ok(answer))

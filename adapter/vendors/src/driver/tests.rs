@@ -21,6 +21,7 @@ fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) ->
         model: None,
         is_shared: false,
         confinement: None,
+        gate: None,
     }
 }
 

@@ -17,6 +17,7 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         is_shared: false,
         model: None,
         confinement: None,
+        gate: None,
     });
     let mut sent = vec![parsed(&protocol.start().unwrap())];
     for answer in [
@@ -77,6 +78,38 @@ fn a_thread_starts_in_its_folder_and_resumes_by_id() {
 }
 
 #[test]
+fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
+    let turn = Turn {
+        session: None,
+        folder: Path::new("/w"),
+        freedom: PermissionMode::Full,
+        text: "x",
+        is_shared: false,
+        model: None,
+        confinement: None,
+        gate: Some(r#"cat "$GATE""#),
+    };
+    let hook = r#"{type="command",command="cat \"$GATE\"",timeout=604800}"#;
+    let setting = format!("hooks.PreToolUse=[{{hooks=[{hook}]}}]");
+    assert_eq!(CodexDriver.arguments(&turn), ["-c", setting.as_str(), "app-server"]);
+    let hooks = [("user", "u"), ("sessionFlags", "s")].map(|(source, key)| {
+        json!({"source": source, "key": key, "command": turn.gate, "currentHash": "sha256:1"})
+    });
+    let listed = json!({"id": 2, "result": {"data": [{"hooks": hooks}]}});
+    let trusted = json!({"hooks.state": {"s": {"trusted_hash": "sha256:1", "enabled": true}}});
+    let unknown = json!({"id": 2, "error": {"message": "Invalid request"}});
+    for (answer, config) in [(listed, trusted), (unknown, Value::Null)] {
+        let mut protocol = CodexDriver.protocol(&turn);
+        protocol.start();
+        let sent = sent_lines(&protocol.on_line(&json!({"id": 1, "result": {}})));
+        assert_eq!(methods(&sent), ["initialized", "hooks/list"]);
+        let sent = sent_lines(&protocol.on_line(&answer));
+        assert_eq!(methods(&sent), ["thread/start"]);
+        assert_eq!(sent[0]["params"]["config"], config);
+    }
+}
+
+#[test]
 fn a_usage_limit_is_reported_with_its_reset_time() {
     let (mut protocol, _) = mid_turn(None);
     let limits = json!({"rateLimits": {"primary": {"usedPercent": 100, "resetsAt": 7}}});
@@ -100,6 +133,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
         is_shared: true,
         model: None,
         confinement: None,
+        gate: None,
     };
     let mut protocol = CodexDriver.protocol(&turn);
     protocol.start();
@@ -211,6 +245,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         is_shared: false,
         model: None,
         confinement: None,
+        gate: None,
     });
     early.start();
     assert_eq!(early.interrupt(), None);
@@ -318,6 +353,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
                 is_shared,
                 model: None,
                 confinement: None,
+                gate: None,
             });
             protocol.start();
             protocol.on_line(&json!({"id": 1, "result": {}}));

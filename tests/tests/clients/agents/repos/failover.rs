@@ -185,9 +185,7 @@ impl Round {
     async fn assert_fenced(&self, real: &RealTeam) {
         // A workspace is removed only after the processes in it have ended.
         real.team.machines[DESK].wait_for_cleanup(&self.id).await;
-        // Codex does not ask the node before a tool call, so after a freeze it races with the node.
-        let is_race = self.fault == Fault::Freeze && real.programs[DESK] == CODEX;
-        assert!(is_race || !self.marker(Marker::Acted).exists(), "the old agent has acted");
+        assert!(!self.marker(Marker::Acted).exists(), "the old agent has acted");
     }
 
     /// Lands the task, and checks that the third machine gets exactly one commit with all files.
@@ -242,6 +240,11 @@ async fn claude_code_resumes_after_a_power_loss_and_a_freeze() {
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_resumes_after_a_sleep_and_a_partition() {
     check_failover(CODEX, CODEX, &[Fault::Sleep, Fault::CutOff]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_starts_no_tool_call_after_a_freeze() {
+    check_failover(CODEX, CODEX, &[Fault::Freeze]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
