@@ -186,7 +186,13 @@ async fn commit_is_reviewed_from_git_and_lands_with_its_check() {
     let commit = shop.push("cart.txt", &"an item\n".repeat(50_000)).await;
     submit(node, "+only one line\n").await;
 
-    let shown = board(node, "show").await;
+    let mut shown = wait::until("the check of the result", TIMEOUT, async || {
+        let shown = board(node, "show").await;
+        if shown["task"]["board"]["code"]["check"].is_null() { Err(shown) } else { Ok(shown) }
+    })
+    .await;
+    let check = shown["task"]["board"]["code"].as_object_mut().unwrap().remove("check").unwrap();
+    assert_eq!((&check["commit"], &check["passed"]), (&json!(commit), &json!(true)));
     let expected = json!({
         "repository": "shop", "target": "main", "branch": "task/1", "base": base.trim(),
         "commit": commit,

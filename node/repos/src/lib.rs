@@ -6,8 +6,8 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → origins → checks → lease, replicas → log → error,
-//! text, fixture.
+//! Layers: repos → backups, queue, registry → origins → reviews → checks → lease, replicas → log →
+//! error, text, fixture.
 
 pub mod backups;
 mod checks;
@@ -21,6 +21,7 @@ mod queue;
 mod registry;
 mod replicas;
 mod repos;
+mod reviews;
 mod text;
 
 pub use checks::{Checks, Commands};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use nexus_node_core::Context;
 use tokio_util::sync::CancellationToken;
 
+use crate::reviews::ReviewChecks;
 use crate::{Checks, MergeQueue, Origins, Registry, Replicas};
 
 /// The components for repositories that other crates call.
@@ -20,6 +21,7 @@ pub struct Repos {
     pub queue: Arc<MergeQueue>,
     /// Adds, lists and removes repositories, and accepts pushes.
     pub registry: Arc<Registry>,
+    context: Context,
 }
 
 impl Repos {
@@ -30,12 +32,15 @@ impl Repos {
         let origins = Origins::new(context, &replicas, &checks);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins);
         let registry = Registry::new(context, &replicas, &checks);
-        Arc::new(Self { replicas, checks, origins, queue, registry })
+        Arc::new(Self { replicas, checks, origins, queue, registry, context: context.clone() })
     }
 
     /// Runs the background jobs until the token is cancelled.
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
-        let jobs = futures::future::join4(
+        let reviews =
+            ReviewChecks { context: &self.context, replicas: &self.replicas, checks: &self.checks };
+        let jobs = futures::future::join5(
+            Box::pin(reviews.run()),
             Box::pin(self.registry.update_launcher()),
             Box::pin(self.replicas.run()),
             Box::pin(self.origins.run()),

@@ -24,8 +24,8 @@
 //! machines.
 //!
 //! A task of a repository also has commits, in `code`. `reports` applies what its worker reports,
-//! `failover` moves it when that machine is away, and `queue` lands it. `machines` chooses a worker
-//! for any task, and `waiting` explains why there is none.
+//! `failover` moves it when that machine is away, `result_checks` handles its check, and `queue`
+//! lands it. `machines` chooses a worker for any task, and `waiting` explains why there is none.
 
 mod card;
 mod code;
@@ -42,6 +42,7 @@ mod plans;
 mod promises;
 mod queue;
 mod reports;
+mod result_checks;
 mod review;
 mod rows;
 mod scheduler;
@@ -81,6 +82,7 @@ pub use crate::tasks::notifications::brief;
 pub(crate) use crate::tasks::plans::project_name;
 pub(crate) use crate::tasks::promises::fire_promise_alarm;
 pub(crate) use crate::tasks::reports::report;
+pub use crate::tasks::result_checks::checker;
 pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};

@@ -123,21 +123,45 @@ async fn queue_lands_only_what_merges_and_passes_the_check() {
     for (id, file, content, step) in [
         ("3", "a", "two", "conflicted"),
         ("4", "b", "", "check failed"),
-        ("5", ".nexus.toml", "check = ", "invalid .nexus.toml"),
     ] {
         shop.submit(id, file, content).await;
         let returned = shop.approve(id, "in_progress").await.to_string();
         assert!(returned.contains(step), "{returned}");
     }
+    shop.submit("5", ".nexus.toml", "check = ").await;
+    let returned = shop.wait_for_stage("5", "in_progress").await.to_string();
+    assert!(returned.contains("invalid .nexus.toml"), "{returned}");
     assert_eq!(shop.files().await, "a\nc\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pushed_result_is_checked_during_its_review() {
+    let shop = Shop::new(&["--check", "cat a; grep -q good a || exit 3"]).await;
+    let bad = shop.submit("1", "a", "bad").await;
+    let returned = shop.wait_for_stage("1", "in_progress").await;
+    let check = &returned["task"]["board"]["code"]["check"];
+    assert_eq!((text(&check["commit"]), text(&check["output"])), (bad, "bad".to_owned()));
+    assert_eq!(check["exit_code"], 3);
+
+    let good = shop.submit("2", "a", "good").await;
+    let checked = wait::until("the check of task 2", TIMEOUT, async || {
+        let shown = shop.wait_for_stage("2", "review").await;
+        if shown["task"]["board"]["code"]["check"].is_null() { Err(shown) } else { Ok(shown) }
+    })
+    .await;
+    let check = &checked["task"]["board"]["code"]["check"];
+    assert_eq!((text(&check["commit"]), check["passed"].as_bool()), (good, Some(true)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelled_merge_never_lands_and_an_interrupted_one_lands_once() {
     let gate = tempfile::tempdir_in(nexus_tests::command::scratch()).unwrap();
     let path = gate.path().display();
-    let check =
-        format!("cp a b '{path}'; while [ -d '{path}' -a ! -e '{path}/go' ]; do sleep 0.05; done");
+    // The checks during the reviews pass at once.
+    let check = format!(
+        "case $(pwd) in */queue) ;; *) exit 0 ;; esac
+         cp a b '{path}'; while [ -d '{path}' -a ! -e '{path}/go' ]; do sleep 0.05; done"
+    );
     let mut shop = Shop::new(&["--check", &check]).await;
     shop.submit("1", "a", "").await;
     let second = shop.submit("2", "b", "").await;

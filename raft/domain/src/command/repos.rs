@@ -181,7 +181,7 @@ pub enum Landing {
     },
 }
 
-/// A report about a task, from the machine that runs its agent or merges it.
+/// A report about a task, from the machine that runs its agent, checks it or merges it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Report {
     /// The workspace is ready.
@@ -260,6 +260,14 @@ pub enum Report {
         /// The check of the merged commit.
         #[n(1)]
         check: Check,
+    },
+    /// A pushed result in review was checked. A failure returns the task to its owner, three times
+    /// at most. State version 10.
+    #[n(10)]
+    Checked {
+        /// The check, if the repository has one.
+        #[n(0)]
+        check: Option<Check>,
     },
 }
 
@@ -420,7 +428,7 @@ pub enum RepoCommand {
 impl RepoCommand {
     /// Returns whether the command needs state version 10.
     pub(super) fn needs_notifications_version(&self) -> bool {
-        matches!(self, Self::SetProblem { .. })
+        matches!(self, Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. })
     }
 
     /// Returns the kind of sender that may propose this command.

@@ -126,6 +126,7 @@ impl Card {
         if let Some(code) = &mut work.code {
             (code.merger, code.approval, code.blocked) = (None, None, None);
             code.is_handed_over = false;
+            code.is_check_pending.take_if(|_| stage != Stage::Review);
         }
     }
 
@@ -156,6 +157,9 @@ impl Card {
         to: &str,
     ) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
+        if context.version >= crate::VERSION_NOTIFICATIONS {
+            self.work.check_failures = None;
+        }
         code::bind_by_project(context.state, &mut self.work)?;
         let name = people::name_of(context.state, to)?;
         self.add_step(context, StepKind::Assigned, &format!("to {name}"), None)?;

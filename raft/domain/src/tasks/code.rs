@@ -17,7 +17,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::wording::RepoText;
-use crate::{cluster, repos, tables, tasks};
+use crate::{VERSION_NOTIFICATIONS, cluster, repos, tables, tasks};
 
 /// The repository and commits of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -55,7 +55,7 @@ pub struct Code {
     /// The reason why an assignment was last cut off, until the next submission.
     #[n(10)]
     pub interruption: Option<String>,
-    /// The error after which the worker or merger is retrying.
+    /// The error after which the worker, checker or merger is retrying.
     #[n(11)]
     pub blocked: Option<String>,
     /// The branches with work that no checkpoint has.
@@ -76,6 +76,12 @@ pub struct Code {
     /// True if the checkpoint's files have changed since the latest result.
     #[n(17)]
     pub is_checkpoint_newer: bool,
+    /// In review: true until a pushed result has been checked. State version 10.
+    #[n(18)]
+    pub is_check_pending: Option<bool>,
+    /// The machine from which the result was pushed. State version 10.
+    #[n(19)]
+    pub pushed_from: Option<NodeId>,
 }
 
 impl Code {
@@ -90,7 +96,7 @@ impl Code {
     pub(super) fn set_result(&mut self, base: &str, result: &Stored) {
         self.base = Some(Stored { commit: base.into(), copies: result.copies.clone() });
         (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
-        (self.must_merge_head, self.interruption) = (false, None);
+        (self.must_merge_head, self.interruption, self.pushed_from) = (false, None, None);
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
@@ -271,6 +277,7 @@ pub(crate) fn push_result(
     repos::check_holder(&repos::existing(context.state, &code.repo)?, context.node)?;
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
+    code.pushed_from = (context.version >= VERSION_NOTIFICATIONS).then_some(context.node);
     code.retire_checkpoint(task);
     leases::renew(&mut card, context.now.tick);
     card.save(context)

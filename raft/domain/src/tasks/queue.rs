@@ -207,6 +207,7 @@ pub(super) fn report(
         Report::Prepared { .. }
         | Report::Checkpoint(_)
         | Report::Submitted(_)
+        | Report::Checked { .. }
         | Report::NotCommitted { .. } => Err(card.conflict("no agent works on it").into()),
     }
 }

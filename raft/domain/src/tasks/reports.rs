@@ -2,16 +2,15 @@
 //! checkpoints, and its checked result.
 
 use super::card::Card;
-use super::{Action, Code, Stage, StepKind, code, failover, leases, queue, review};
+use super::{Action, Code, Stage, StepKind, code, failover, leases, queue, result_checks, review};
 use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
-use crate::limits::repos::CHECK_FAILURES_MAX;
 use crate::reply::Reply;
+use crate::repos;
 use crate::store::Store;
 use crate::wording::RepoText;
-use crate::{repos, tally};
 
-/// Applies a report from a task's worker or merger.
+/// Applies a report from a task's worker, checker or merger.
 pub(crate) fn report(
     context: &mut Context<'_, impl Store>,
     task: u64,
@@ -23,6 +22,10 @@ pub(crate) fn report(
     leases::check_epoch(&card, epoch)?;
     if card.work.stage == Stage::Merging {
         queue::report(context, &mut card, report)?;
+        return card.save(context);
+    }
+    if card.work.awaits_check() {
+        result_checks::report(context, &mut card, report)?;
         return card.save(context);
     }
     card.check_stage(Action::Renew, "nobody is working on it")?;
@@ -51,7 +54,7 @@ fn from_worker(
         Report::Submitted(submission) => submit(context, card, submission)?,
         Report::NotCommitted { why } => {
             card.add_step(context, StepKind::Refused, why, None)?;
-            try_again(context, card)?;
+            result_checks::try_again(context, card)?;
         }
         Report::Blocked { why } => {
             if let Some(code) = &mut card.work.code {
@@ -69,6 +72,7 @@ fn from_worker(
         Report::Landed { .. } | Report::Conflict { .. } | Report::MergeCheckFailed { .. } => {
             return Err(card.conflict("it is not in the merge queue").into());
         }
+        Report::Checked { .. } => return Err(card.conflict("it waits for no check").into()),
     }
     Ok(())
 }
@@ -127,31 +131,11 @@ fn submit(
     code.set_result(base, result);
     card.work.base = Some(base.clone());
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
-        tally::count(context.state, "checks_failed")?;
-        let why = context.render(&RepoText::CheckFailed { check });
-        card.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
-        return try_again(context, card);
+        return result_checks::fail(context, card, check);
     }
     card.work.check_failures = None;
     if let Some(owner) = &card.work.owner {
         card.by.clone_from(owner);
     }
     review::submit(context, card, text, evidence, check.as_ref())
-}
-
-/// Gives the agent another turn after a failed check or commit, or else asks a person.
-fn try_again(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
-    let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
-    card.work.check_failures = Some(failures);
-    if failures > CHECK_FAILURES_MAX {
-        card.work.check_failures = None;
-        card.record_outcome(context.state, false)?;
-        let why = context.render(&RepoText::CheckFailedTooOften);
-        return Ok(card.escalate(context, &why)?);
-    }
-    match leases::over_limit(&card.work) {
-        Some(why) => card.escalate(context, &why)?,
-        None => card.begin(context)?,
-    }
-    Ok(())
 }

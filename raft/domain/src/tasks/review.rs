@@ -7,7 +7,7 @@ use super::card::Card;
 use super::machines::Machines;
 use super::{
     Action, Code, Stage, Step, StepKind, code, evidence, last_submission, leases, notifications,
-    queue, scheduler,
+    queue, result_checks, scheduler,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -45,6 +45,7 @@ pub(super) fn submit(
         return Ok(());
     }
     card.enter(Stage::Review, context.now.tick);
+    result_checks::request(&mut card.work, context.version);
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     let step = card.step(context.now.at, StepKind::Submitted, text);
     let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), ..step };

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::card::stage_of;
 use super::machines::{Machine, Machines, Obstacle};
-use super::{Stage, Task, Work, is_in_project, moved_to};
+use super::{Stage, Task, Work, checker, is_in_project, moved_to};
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
 use crate::entry::NodeId;
@@ -51,6 +51,8 @@ pub enum Waiting {
     Owner,
     /// No worker has the task's project, so an open agent has to become idle or claim it.
     FreeAgent,
+    /// The task is in review, and this machine checks its result; `None` if no machine can.
+    Check(Option<NodeId>),
     /// The task is in the merge queue.
     Queue {
         /// The number of tasks before it.
@@ -58,12 +60,12 @@ pub enum Waiting {
     },
     /// The task is first in the merge queue, but no machine that could merge it is up.
     NoMerger,
-    /// The task's worker or merger is retrying after this error.
+    /// The task's worker, checker or merger is retrying after this error.
     Blocked(String),
 }
 
-/// Returns why a task waits; `None` if it is being worked on, about to be assigned, in review,
-/// escalated or finished.
+/// Returns why a task waits; `None` if it is being worked on, about to be assigned, checked and in
+/// review, escalated or finished.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -76,6 +78,10 @@ pub fn waiting_for(state: &impl Read, task: &Task) -> Result<Option<Waiting>, Fa
         Stage::Ready => assignment(state, work)?,
         Stage::InProgress => blocked,
         Stage::Merging => queue(state, task.id, work)?.or(blocked),
+        Stage::Review if work.awaits_check() => {
+            let checker = checker(state, work)?;
+            checker.and(blocked).or(Some(Waiting::Check(checker)))
+        }
         Stage::Review | Stage::Escalated | Stage::Done | Stage::Cancelled | Stage::Failed => None,
     })
 }

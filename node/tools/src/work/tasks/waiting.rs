@@ -61,6 +61,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
              git repository."
                 .to_owned()
         }
+        Waiting::Check(node) => pending_check(state, node)?,
         Waiting::Queue { ahead: 1 } => "It is merged after the task before it.".to_owned(),
         Waiting::Queue { ahead } => format!("It is merged after the {ahead} tasks before it."),
         Waiting::NoMerger => {
@@ -117,6 +118,13 @@ fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
     let nearest = spelling::nearest(name, known.iter().map(String::as_str));
     let value = nearest.filter(|name| is_plain(name)).unwrap_or("NAME");
     format!("`nexus task edit {id} --{flag} {value}`")
+}
+
+fn pending_check(state: &impl Read, checker: Option<NodeId>) -> Result<String, Fault> {
+    let Some(node) = checker else {
+        return Ok("Its commit is not checked yet: no machine that may check it is available.".into());
+    };
+    Ok(format!("Its commit is being checked on {}.", names(state, &[node], "or")?))
 }
 
 fn broken_workers(state: &impl Read, problems: &[(NodeId, String)]) -> Result<String, Fault> {

@@ -152,6 +152,7 @@ fn report() -> BoxedStrategy<Report> {
         (landing, option::of(check()))
             .prop_map(|(landing, check)| Report::Landed { landing, check }),
         (commit(), texts()).prop_map(|(head, files)| Report::Conflict { head, files }),
+        option::of(check()).prop_map(|check| Report::Checked { check }),
         (commit(), check()).prop_map(|(head, check)| Report::MergeCheckFailed { head, check }),
     ]
     .boxed()

@@ -17,7 +17,7 @@ use nexus_domain::{Entry, Rejection, Reply};
 use super::{Call, base, v9, v10};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 22;
+pub(crate) const COMMANDS: usize = 23;
 
 const ANNA: &str = "person:anna";
 
@@ -47,6 +47,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::Landed { landing: Landing::PullRequest { .. }, .. } => 18,
             Report::Conflict { .. } => 19,
             Report::MergeCheckFailed { .. } => 20,
+            Report::Checked { .. } => 22,
         },
     }
 }
@@ -73,6 +74,20 @@ pub(crate) fn log_v10() -> Vec<Entry> {
     let mut calls = v10::begin();
     calls.push(add(LandMode::Merge));
     calls.push(node(RepoCommand::SetProblem { repo: commit("a"), problem }));
+    let push = RepoCommand::PushResult { task: 1, from: None, base: commit("1"), result: stored("2") };
+    let submit = || step(ANNA, 1, Move::Submit(Evidence::default()));
+    let checked = |epoch, code| report(1, epoch, Report::Checked { check: Some(check("2", code)) });
+    calls.extend([
+        plan(Plan { project: "shop".into(), ..Plan::default() }),
+        step(ANNA, 1, Move::Claim),
+        node(push),
+        submit(),
+        checked(1, 1),
+        submit(),
+        checked(2, 0),
+        step(ANNA, 1, Move::Assign { owner: Some(ANNA.into()), tokens_max: None }),
+        submit(),
+    ]);
     base::entries((2u64..).zip(calls), u64::MAX)
 }
 

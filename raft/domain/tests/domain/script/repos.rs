@@ -155,6 +155,10 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
             }))
         }
         "not-committed" => Report::NotCommitted { why: words(args) },
+        "checked" => {
+            let checked = commit(&words(args));
+            Report::Checked { check: check(args, &checked)? }
+        }
         "blocked" => Report::Blocked { why: args.next_pos().map(text) },
         "interrupted" => Report::Interrupted { why: words(args) },
         "needs-person" => Report::NeedsPerson { why: words(args) },

@@ -1,0 +1,130 @@
+//! The check of a task's result. A worker checks its agent's result before it submits it. From
+//! state version 10 on, a result that a person or open agent has pushed is checked during its
+//! review. Either failure goes back to the task's owner.
+
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::{Stage, StepKind, Work, code, leases};
+use crate::command::presence::NodeState;
+use crate::command::repos::{Check, Report};
+use crate::context::{CommandError, Context};
+use crate::conversations::node_state;
+use crate::entry::NodeId;
+use crate::limits::repos::CHECK_FAILURES_MAX;
+use crate::rejection::Rejection;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::wording::RepoText;
+use crate::{VERSION_NOTIFICATIONS, repos, tables, tally};
+
+impl Work {
+    /// Returns whether the task is in review, and its result has yet to be checked.
+    pub(super) fn awaits_check(&self) -> bool {
+        let is_pending = self.code.as_ref().is_some_and(|code| code.is_check_pending == Some(true));
+        is_pending && self.stage == Stage::Review
+    }
+}
+
+/// Returns the machine that has to check a task's result now, if there is one.
+///
+/// The check runs code that nobody has reviewed. So a worker runs it only for a task that a person
+/// has added or confirmed, and otherwise the machine from which the code was pushed.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn checker(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
+    let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
+    let mut nodes = if work.is_confirmed { repos::workers(state, &repo.id)? } else { Vec::new() };
+    nodes.sort_by_key(|node| code.pushed_from != Some(*node));
+    for node in nodes.into_iter().chain(code.pushed_from) {
+        // A check needs no agent.
+        let has_workspaces = repo.holder(node).is_some_and(|holder| {
+            holder.is_added && holder.problem.as_ref().is_none_or(|it| it.agent.is_some())
+        });
+        if has_workspaces && node_state(state, node)? == NodeState::Up {
+            return Ok(Some(node));
+        }
+    }
+    Ok(None)
+}
+
+/// Requests the check of a result that is being submitted, unless a worker has made it.
+pub(super) fn request(work: &mut Work, version: u32) {
+    if version >= VERSION_NOTIFICATIONS
+        && work.started.is_none()
+        && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
+    {
+        code.is_check_pending = Some(true);
+    }
+}
+
+/// Applies a report on a task that awaits its check.
+pub(super) fn report(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    report: &Report,
+) -> Result<(), CommandError> {
+    if checker(context.state, &card.work)? != Some(context.node) {
+        return Err(card.conflict("this machine does not check it").into());
+    }
+    if let Report::Blocked { why } = report {
+        code::of(card)?.blocked.clone_from(why);
+        return Ok(());
+    }
+    let Report::Checked { check } = report else {
+        return Err(card.conflict("nobody is working on it").into());
+    };
+    let code = code::of(card)?;
+    (code.is_check_pending, code.blocked) = (None, None);
+    let Some(check) = check else { return Ok(()) };
+    if code.result.as_ref().is_none_or(|result| result.commit != check.commit) {
+        return Err(Rejection::invalid("check", "must be of the task's result").into());
+    }
+    if !check.passed() {
+        return fail(context, card, check);
+    }
+    card.work.check_failures = None;
+    Ok(add_to_submission(context.state, card.task.id, check)?)
+}
+
+/// Stores a check with the latest submission, where a worker's check is too.
+fn add_to_submission(state: &mut impl Store, task: u64, check: &Check) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<u64>(task);
+    let latest = tables::STEPS
+        .rows(&*state, range, Direction::Reverse)
+        .find(|row| !row.as_ref().is_ok_and(|(_, step)| step.kind != StepKind::Submitted))
+        .transpose()?;
+    let Some(((_, number), mut step)) = latest else { return Ok(()) };
+    step.check = Some(check.clone());
+    tables::STEPS.put(state, (task, number), &step)
+}
+
+/// Records a failed check, and returns the task to its owner.
+pub(super) fn fail(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    check: &Check,
+) -> Result<(), CommandError> {
+    tally::count(context.state, "checks_failed")?;
+    let why = context.render(&RepoText::CheckFailed { check });
+    card.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
+    try_again(context, card)
+}
+
+/// Gives the owner another turn after a failed check or commit, or else asks a person.
+pub(super) fn try_again(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
+    let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
+    card.work.check_failures = Some(failures);
+    if failures > CHECK_FAILURES_MAX {
+        card.work.check_failures = None;
+        card.record_outcome(context.state, false)?;
+        let why = context.render(&RepoText::CheckFailedTooOften);
+        return Ok(card.escalate(context, &why)?);
+    }
+    match leases::over_limit(&card.work) {
+        Some(why) => card.escalate(context, &why)?,
+        None => card.begin(context)?,
+    }
+    Ok(())
+}
