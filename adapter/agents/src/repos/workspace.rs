@@ -39,6 +39,7 @@ pub use commit::Committed;
 pub use merge::Merged;
 use private_git::{PrivateGit, Record};
 pub use snapshot::Snapshot;
+pub use submodules::MissingSubmodule;
 
 /// The end of the name of the folder with the node's state. The whole name is `.NAME.nexus`.
 const STATE_SUFFIX: &str = ".nexus";

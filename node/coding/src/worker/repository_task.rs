@@ -1,13 +1,15 @@
 //! The flow of a task in a replicated repository: workspace, setup, agent, commit, check, submit.
 //!
 //! Each step can be repeated, so a restarted node runs the flow from its start. `base` chooses the
-//! commit from which a new workspace starts.
+//! commit from which a new workspace starts, and `submodules` stops a task that cannot succeed.
 
 mod base;
+mod submodules;
 
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use nexus_agents::repos::{CommandOutput, Committed, Workspace, run_command};
 use nexus_agents::runs::Fence;
@@ -107,6 +109,7 @@ impl RepositoryTasks {
             }
         };
         steps.run(attempt, || self.save(attempt, repo)).await?;
+        steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
         let check = steps.run(attempt, || self.check(attempt, repo, &commit.id)).await?;
         steps.run(attempt, || self.submit(attempt, repo, &run, &commit, check.as_ref())).await
     }
@@ -163,6 +166,8 @@ impl RepositoryTasks {
         let check = steps.run(attempt, || self.check_command(repo)).await?;
         let mut paragraphs = instructions(check.as_deref());
         paragraphs.extend(continuation(attempt, prepared));
+        let has_failed = AtomicBool::new(false);
+        steps.run(attempt, || self.require_submodules(attempt, repo, &has_failed)).await?;
         paragraphs.extend(steps.run(attempt, || self.set_up(attempt, repo)).await?);
         paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
         paragraphs.extend(prepared.notes.iter().cloned());
@@ -364,8 +369,9 @@ fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
     let interruption = code.and_then(|code| code.interruption.as_ref()).map(|why| {
         format!(
             "The work on this task was interrupted: {why}\nThis folder has the files of the last \
-             checkpoint. Commands that ran after that checkpoint may have to be repeated, and \
-             their effects outside this folder may already exist. Check, then continue."
+             checkpoint, which lacks ignored files and changes inside submodules. Commands that \
+             ran after that checkpoint may have to be repeated, and their effects outside this \
+             folder may already exist. Check, then continue."
         )
     });
     let restart = || prepared.has_session.then(|| prompt::RESUME.to_owned());

@@ -3,18 +3,15 @@
 use std::process::Command;
 
 use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{PROJECT, Team, write_file, write_script};
+use nexus_tests::repos::{Machine, PROJECT, Team, write_file, write_script};
 use nexus_tests::{command, skip, wait};
 
 use super::{
     ADD_CART, DESK, LAP, MINI, assert_has, assert_no_failure, count_commits, team_with_clones,
 };
 
-#[tokio::test(flavor = "multi_thread")]
-async fn agent_and_check_get_setup_included_files_and_submodules() {
-    let files = [(".gitignore", ".env\nbuilt\n"), (".worktreeinclude", ".env\n")];
-    let team = team_with_clones(&files).await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+/// Adds the submodule `library` to the index of a clone.
+async fn add_library(desk: &Machine) {
     let library = desk.home().join("library");
     write_file(&library.join("library.txt"), "submodule\n");
     desk.git_in(&library, &["init"]).await;
@@ -22,6 +19,14 @@ async fn agent_and_check_get_setup_included_files_and_submodules() {
     desk.git_in(&library, &["commit", "-m", "Start the library"]).await;
     let url = library.to_str().unwrap();
     desk.git(&["-c", "protocol.file.allow=always", "submodule", "add", url, "library"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_and_check_get_setup_included_files_and_submodules() {
+    let files = [(".gitignore", ".env\nbuilt\n"), (".worktreeinclude", ".env\n")];
+    let team = team_with_clones(&files).await;
+    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    add_library(desk).await;
     desk.commit("Use the library", &[(".env", "included\n")]).await;
     let read_all = "cat built .env library/library.txt";
     team.add_repository(&["--setup", "echo setup > built", "--check", read_all]).await;
@@ -31,6 +36,41 @@ async fn agent_and_check_get_setup_included_files_and_submodules() {
     mini.pull().await;
     assert_eq!(mini.read("seen.txt").unwrap(), "setup\nincluded\nsubmodule\n");
     assert_eq!(mini.git(&["show", "--format=", "--name-only"]).await, "seen.txt");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_inside_a_submodule_goes_to_a_person_and_is_kept() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    add_library(desk).await;
+    desk.commit("Use the library", &[]).await;
+    team.add_repository(&[]).await;
+
+    let script = "echo fixed > library/library.txt";
+    let id = team.add_task("Fix the library", script, &["--on", "desk"]).await;
+    let task = team.wait_for_stage(&id, "escalated").await;
+    assert_has(&task.steps("escalated")[0], "library/library.txt");
+    assert!(task.steps("handed in").is_empty());
+    let file = desk.workspace(&id).unwrap().join("library/library.txt");
+    assert_eq!(std::fs::read_to_string(file).unwrap(), "fixed\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_waits_without_an_agent_for_a_submodule_that_its_check_needs() {
+    let team = team_with_clones(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    add_library(desk).await;
+    desk.commit("Use the library", &[]).await;
+    team.add_repository(&["--check", "cat library/library.txt"]).await;
+
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "lap"]).await;
+    let task = team.wait_for(&id, "the reason", |task| task.waiting().contains("submodule")).await;
+    assert_has(task.waiting(), "git submodule update --init");
+    assert!(team.agent.turns(&id).is_empty());
+    lap.pull().await;
+    lap.git(&["-c", "protocol.file.allow=always", "submodule", "update", "--init"]).await;
+    assert_no_failure(&team.wait_for_stage(&id, "review").await);
+    assert_eq!(team.agent.turns(&id).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

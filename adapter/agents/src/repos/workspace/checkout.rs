@@ -8,8 +8,8 @@ use nexus_rt::disk::Space;
 use super::history::History;
 use super::private_git::Record;
 use super::staging::{self, Change};
-use super::{Workspace, files, lfs, submodules};
 use crate::git::{GitError, at, check_space, records};
+use super::{MissingSubmodule, Workspace, files, lfs, submodules};
 
 /// The branch of a workspace in which checks run.
 const CHECK_BRANCH: &str = "nexus-check";
@@ -76,6 +76,15 @@ impl Workspace {
         self.move_head(&self.private.required(Record::Branch)?, commit)?;
         self.private.write(Record::Base, commit.as_bytes())?;
         Ok(notes)
+    }
+
+    /// Tries again to check out the submodules that are missing, and returns those that still are.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn complete_submodules(&self) -> Result<Vec<MissingSubmodule>, GitError> {
+        let _lock = self.open()?;
+        submodules::complete(&self.private, &self.owner, &self.private.required(Record::Base)?)
     }
 
     /// Creates the workspace from nothing, with the files of `commit`.

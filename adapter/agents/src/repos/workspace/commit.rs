@@ -1,11 +1,12 @@
 //! Makes a task's result: one commit of the workspace's files, as the owner would have made it.
 
 use std::fs;
+use std::path::PathBuf;
 
 use super::history::History;
 use super::merge::BEFORE_MERGE;
 use super::private_git::Record;
-use super::{Workspace, files, staging, submodules};
+use super::{Workspace, files, staging};
 use crate::git::{GitError, at, listed, scratch_folder};
 
 /// The line above the subjects of the agent's own commits.
@@ -88,6 +89,26 @@ impl Workspace {
         Ok(Committed::Done { base: parent, commit, notes })
     }
 
+    /// Returns the names of the work without which a commit would misrepresent the task: changes
+    /// inside submodules and, if the commit `is_empty`, nested repositories.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn uncommittable_work(&self, is_empty: bool) -> Result<Option<String>, GitError> {
+        let _lock = self.open()?;
+        let mut names = self.submodule_work()?;
+        if is_empty {
+            names.extend(self.untracked()?.0);
+        }
+        Ok(listed(names))
+    }
+
+    /// Returns the nested repositories, and the other files that git could not add.
+    fn untracked(&self) -> Result<(Vec<PathBuf>, Vec<PathBuf>), GitError> {
+        let (untracked, included) = (self.private.git().paths(&staging::UNTRACKED)?, self.included()?);
+        Ok(untracked.difference(&included).cloned().partition(|path| staging::is_repository(path)))
+    }
+
     /// Runs `git commit`, and returns the reason if a hook refuses.
     fn run_commit(
         &self,
@@ -152,11 +173,8 @@ impl Workspace {
                  workspace is removed: {names}."
             )
         });
-        let untracked = self.private.git().paths(&staging::UNTRACKED)?;
-        let included = self.included()?;
-        let (mut nested, others): (Vec<_>, Vec<_>) =
-            untracked.difference(&included).cloned().partition(|path| staging::is_repository(path));
-        nested.extend(submodules::changed(&self.private)?);
+        let (mut nested, others) = self.untracked()?;
+        nested.extend(self.submodule_work()?);
         let nested = listed(nested).map(|names| {
             format!(
                 "Changes inside submodules and nested repositories are not in the commit, and are \

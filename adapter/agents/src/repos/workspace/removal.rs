@@ -18,8 +18,8 @@ use crate::git::{Checkout, GitError, IGNORED, at, records};
 use crate::preserve::{self, SetAside, is_folder};
 
 impl Workspace {
-    /// Records the ignored files as output of `setup`, which [`Self::remove`] may delete. Call it
-    /// before an agent starts. Later calls do nothing.
+    /// Records ignored files and changes inside submodules as output of `setup`, which
+    /// [`Self::remove`] may delete. Call it before an agent starts. Later calls do nothing.
     ///
     /// # Errors
     /// If the workspace does not exist, or git fails.
@@ -32,6 +32,7 @@ impl Workspace {
         for (path, submodule) in submodules::checked_out(&self.private)? {
             ignored.extend(submodule.git().paths(&IGNORED)?.iter().map(|name| path.join(name)));
         }
+        ignored.extend(submodules::changed_files(&self.private, &self.owner)?);
         let output: BTreeSet<_> = ignored.iter().flat_map(|it| leaves(self.folder(), it)).collect();
         self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &output))
     }
@@ -74,6 +75,18 @@ impl Workspace {
         };
         let ignored = self.private.git().paths(&IGNORED)?.into_iter();
         Ok(ignored.filter(|name| leaves(root, name).any(is_work)).collect())
+    }
+
+    /// Returns the changed files inside submodules, except the output of `setup`.
+    pub(super) fn submodule_work(&self) -> Result<Vec<PathBuf>, GitError> {
+        let (root, disposable) = (self.folder(), self.disposable()?);
+        let disposable: BTreeSet<_> = records(&disposable).collect();
+        // A deleted file has no fingerprint.
+        let is_work = |name: PathBuf| {
+            fingerprint(root, &name).is_none_or(|it| !disposable.contains(it.as_slice()))
+        };
+        let changed = submodules::changed_files(&self.private, &self.owner)?.into_iter();
+        Ok(changed.filter(|name| leaves(root, name).any(is_work)).collect())
     }
 
     /// Empties and deletes the work tree.

@@ -4,6 +4,7 @@
 //! would read each submodule's config. So a submodule is treated like a workspace of its own, with
 //! one git directory for the agent and one for the node.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -76,6 +77,92 @@ pub(super) fn changed(parent: &PrivateGit) -> Result<Vec<PathBuf>, GitError> {
         }
     }
     Ok(changed)
+}
+
+/// Returns the files in submodules that neither the node put there, nor belong to the published
+/// commit that the index names. A submodule that cannot be compared is returned as a whole.
+pub(super) fn changed_files(
+    parent: &PrivateGit,
+    owner: &OwnerClone,
+) -> Result<BTreeSet<PathBuf>, GitError> {
+    let (changed, mut found) = (changed(parent)?, BTreeSet::new());
+    if changed.is_empty() {
+        return Ok(found);
+    }
+    let links = parent.git().index()?;
+    for path in changed {
+        // Ordinary files may have replaced the submodule.
+        let Some(link) = links.get(&path).filter(|entry| entry.is_gitlink()) else { continue };
+        let submodule = private_git_of(parent, &path);
+        match owner.submodule(&path).and_then(|source| compare(&submodule, &source, &link.id)) {
+            Ok(names) => found.extend(names.iter().map(|name| path.join(name))),
+            Err(error) if error.is_transient() => return Err(error),
+            Err(_) => drop(found.insert(path)),
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the files that differ from the commit `linked`, or from the one that the node checked
+/// out if only the workspace has that commit.
+fn compare(
+    submodule: &PrivateGit,
+    source: &OwnerClone,
+    linked: &str,
+) -> Result<BTreeSet<PathBuf>, GitError> {
+    let saved = submodule.required(Record::Saved)?;
+    let (git, _) = submodule.git().with_index(Some(&submodule.index()))?;
+    if linked != saved && (source.has_commit(linked)? || source.fetch_commit(linked).is_ok()) {
+        git.run(&["read-tree", linked])?;
+        git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
+    }
+    let mut names = git.paths(&staging::MODIFIED)?;
+    names.extend(git.paths(&staging::UNTRACKED)?);
+    names.extend(changed_files(submodule, source)?);
+    Ok(names)
+}
+
+/// A submodule whose folder is empty, because it cannot be checked out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingSubmodule {
+    /// The submodule's path and the cause.
+    pub why: String,
+    /// True if the owner's clone lacks the submodule too, which may be intended.
+    pub may_be_optional: bool,
+}
+
+/// Checks out the submodules of the commit `base` whose folders are empty, recursively, and returns
+/// those that stay empty. One whose commit the task has changed does not count.
+pub(super) fn complete(
+    parent: &PrivateGit,
+    owner: &OwnerClone,
+    base: &str,
+) -> Result<Vec<MissingSubmodule>, GitError> {
+    let mut missing = Vec::new();
+    if parent.paths(Record::Submodules)?.is_empty() {
+        return Ok(missing);
+    }
+    let git = parent.git();
+    let changed = git.paths(&["diff-index", "--cached", "-z", "--name-only", base, "--"])?;
+    let mut links = git.index()?;
+    links.retain(|path, entry| entry.is_gitlink() && !changed.contains(path));
+    for (path, entry) in &links {
+        let (submodule, source) = (private_git_of(parent, path), owner.submodule(path).ok());
+        let is_empty = !files::has_entries(&submodule.folder);
+        match is_empty.then(|| check_out(parent, owner, path, &entry.id, false)) {
+            Some(Err(error)) if error.is_transient() => return Err(error),
+            Some(Err(error)) => missing.push(MissingSubmodule {
+                why: format!("the submodule {} cannot be checked out: {error}", path.display()),
+                may_be_optional: source.is_none(),
+            }),
+            Some(Ok(_)) | None => {
+                if let Some((source, saved)) = source.zip(submodule.text(Record::Saved)?) {
+                    missing.extend(complete(&submodule, &source, &saved)?);
+                }
+            }
+        }
+    }
+    Ok(missing)
 }
 
 fn has_changes(submodule: &PrivateGit) -> Result<bool, GitError> {

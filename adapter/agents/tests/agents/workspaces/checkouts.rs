@@ -194,10 +194,52 @@ fn submodules_come_from_the_owners_clone_and_changes_in_them_are_kept() {
     assert_eq!(git(folder, &["status", "--short"]), "");
     write(&folder.join("edited/cart.txt"), "edited\n");
     let (_, result, notes) = done(&workspace, &base, &base);
-    assert!(result == base && notes.ends_with(": edited."), "{notes}");
+    assert!(result == base && notes.ends_with(": edited/cart.txt."), "{notes}");
+    assert_eq!(workspace.uncommittable_work(true).unwrap().unwrap(), "edited/cart.txt");
     workspace.remove(&aside).unwrap();
     assert_eq!(read(&aside.join("edited/cart.txt")), "edited\n");
     assert_eq!(fs::read_dir(&aside).unwrap().count(), 1);
+}
+
+#[test]
+fn missing_submodule_is_checked_out_once_the_owners_clone_has_it() {
+    let shop = Shop::new();
+    let library = repository(&shop.root.join("library"));
+    git(&shop.clone, &["submodule", "-q", "add", library.to_str().unwrap(), "sub"]);
+    let base = shop.advance("cart.txt", "with a submodule\n");
+    git(&shop.clone, &["submodule", "-q", "deinit", "-f", "sub"]);
+    let workspace = shop.workspace("one");
+    workspace.create("task/1", &base).unwrap();
+    let missing = workspace.complete_submodules().unwrap();
+    assert!(missing.len() == 1 && missing[0].may_be_optional, "{missing:?}");
+    git(&shop.clone, &["submodule", "-q", "update", "--init"]);
+    assert!(workspace.complete_submodules().unwrap().is_empty());
+    assert_eq!(read(&workspace.folder().join("sub/cart.txt")), "one\n");
+}
+
+#[test]
+fn only_an_agents_unpublished_changes_in_a_submodule_are_uncommittable() {
+    let shop = Shop::new();
+    let library = repository(&shop.root.join("library"));
+    git(&shop.clone, &["submodule", "-q", "add", library.to_str().unwrap(), "sub"]);
+    let base = shop.advance("cart.txt", "with a submodule\n");
+    write(&shop.clone.join("sub/cart.txt"), "newer\n");
+    commit(&shop.clone.join("sub"), "newer");
+    let newer = git(&shop.clone.join("sub"), &["rev-parse", "HEAD"]);
+    let workspace = shop.create(&base);
+    let (folder, sub) = (workspace.folder(), workspace.folder().join("sub"));
+    write(&sub.join("generated"), "by setup\n");
+    workspace.record_setup().unwrap();
+    let uncommittable = || {
+        git(folder, &["add", "sub"]);
+        done(&workspace, &base, &base);
+        workspace.uncommittable_work(false).unwrap()
+    };
+    git(&sub, &["checkout", "-q", newer.trim()]);
+    assert_eq!(uncommittable(), None);
+    write(&sub.join("cart.txt"), "only here\n");
+    commit(&sub, "only here");
+    assert_eq!(uncommittable().unwrap(), "sub/cart.txt");
 }
 
 #[test]
