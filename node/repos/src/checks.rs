@@ -75,7 +75,12 @@ impl Checks {
     ///
     /// # Errors
     /// If the commands are unknown, or the workspace cannot be prepared.
-    pub async fn run(&self, repo: &str, commit: &str, fence: &Fence) -> Result<Option<Check>, RepoError> {
+    pub async fn run(
+        &self,
+        repo: &str,
+        commit: &str,
+        fence: &Fence,
+    ) -> Result<Option<Check>, RepoError> {
         let Some(target) = repository(&self.context.cluster, repo)?.target else { return Ok(None) };
         let commands = self.commands_at(repo, &target).await?;
         let slot = async { self.pool(repo).for_task().await };

@@ -194,7 +194,8 @@ impl Origins {
             return Ok(None);
         }
         let message = format!("Merge origin/{branch} into {branch}");
-        let trial = self.checks.try_merge(repo, &slot, [head, tip], &message, (&inputs.2, None)).await?;
+        let trial =
+            self.checks.try_merge(repo, &slot, [head, tip], &message, (&inputs.2, None)).await?;
         let cause = match trial {
             Trial::Passed { commit, .. } => {
                 return self.move_head(repo, head.to_owned(), &commit).await.map(|()| None);

@@ -120,10 +120,9 @@ async fn queue_lands_only_what_merges_and_passes_the_check() {
     assert_eq!(landed["task"]["board"]["code"]["landed"], first, "a fast-forward");
     shop.submit("2", "c", "").await;
     shop.approve("2", "done").await;
-    for (id, file, content, step) in [
-        ("3", "a", "two", "conflicted"),
-        ("4", "b", "", "check failed"),
-    ] {
+    for (id, file, content, step) in
+        [("3", "a", "two", "conflicted"), ("4", "b", "", "check failed")]
+    {
         shop.submit(id, file, content).await;
         let returned = shop.approve(id, "in_progress").await.to_string();
         assert!(returned.contains(step), "{returned}");

@@ -173,7 +173,8 @@ impl Runner<'_> {
         let arguments = driver.arguments(&turn);
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let (run, fence) = (task.run.as_str(), &*task.fence);
-        let mut launch = Launch { run, fence, is_gated, arguments, folder, program, environment, input };
+        let mut launch =
+            Launch { run, fence, is_gated, arguments, folder, program, environment, input };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {

@@ -44,8 +44,8 @@ pub struct CommandOutput {
 
 /// Runs a shell command in a folder, and keeps the start and the end of its output.
 ///
-/// All of its processes are killed when it exits or times out, and when the future is dropped. While
-/// its fence is closed, the command does not start or is suspended, and its timeout stands still.
+/// All of its processes are killed when it exits or times out, and when the future is dropped.
+/// While its fence is closed, it does not start or is suspended, and its timeout stands still.
 ///
 /// # Errors
 /// If the shell cannot be started.

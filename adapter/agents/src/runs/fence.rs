@@ -3,8 +3,8 @@
 //!
 //! The deadline is in boot time, which includes sleep. While the fence is closed:
 //!
-//! - the agent starts no tool call, even if it wakes before the node does. Claude Code asks the node
-//!   and gets no input, and Codex waits at its [`Gate`](super::gate::Gate);
+//! - the agent starts no tool call, even if it wakes before the node does. Claude Code asks the
+//!   node and gets no input, and Codex waits at its [`Gate`](super::gate::Gate);
 //! - the processes are suspended, by the node or, if that hangs, by the [`Watchdog`];
 //! - a stop kills them without letting them run again.
 //!

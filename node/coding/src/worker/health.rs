@@ -92,7 +92,8 @@ impl Health {
         let folder = self.context.data.join(tasks::WORKTREES);
         let write = move || {
             let file = folder.join(PROBE_FILE);
-            let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&file, "x"));
+            let written =
+                std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&file, "x"));
             std::fs::remove_file(&file).ok();
             written.map_err(|source| GitError::File { path: folder, source })
         };

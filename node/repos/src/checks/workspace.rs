@@ -63,7 +63,8 @@ impl CheckWorkspace {
         let notes = clipped(&notes, NOTE_CHARS_MAX);
         let mut setup_millis = 0;
         if let Some(setup) = setup {
-            let ran = self.run(commit, setup, timeout, fence, format!("{SETUP_FAILED}{notes}")).await?;
+            let ran =
+                self.run(commit, setup, timeout, fence, format!("{SETUP_FAILED}{notes}")).await?;
             if !ran.passed() {
                 return Ok(ran);
             }

@@ -83,7 +83,9 @@ impl<'a> Lander<'a> {
         }
         let message = format!("Merge task {}: {}", job.task, job.title);
         let commits = [head, job.result.commit.as_str()];
-        let trial = checks.try_merge(&job.repo, slot, commits, &message, (&commands, Some(self.fence))).await?;
+        let trial = checks
+            .try_merge(&job.repo, slot, commits, &message, (&commands, Some(self.fence)))
+            .await?;
         self.last = Some((head.to_owned(), commands, trial.clone()));
         Ok(trial)
     }

@@ -428,7 +428,10 @@ pub enum RepoCommand {
 impl RepoCommand {
     /// Returns whether the command needs state version 10.
     pub(super) fn needs_notifications_version(&self) -> bool {
-        matches!(self, Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. })
+        matches!(
+            self,
+            Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. }
+        )
     }
 
     /// Returns the kind of sender that may propose this command.

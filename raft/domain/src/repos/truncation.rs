@@ -57,11 +57,15 @@ fn cut_report(report: &mut Report) {
         Report::Blocked { why: Some(why) }
         | Report::Interrupted { why }
         | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
-        Report::Landed { check: Some(check), .. } | Report::Checked { check: Some(check) } | Report::MergeCheckFailed { check, .. } => {
+        Report::Landed { check: Some(check), .. }
+        | Report::Checked { check: Some(check) }
+        | Report::MergeCheckFailed { check, .. } => {
             cut_check(check);
         }
         Report::Conflict { files, .. } => cut_files(files),
-        Report::Blocked { why: None } | Report::Landed { check: None, .. } | Report::Checked { check: None } => {}
+        Report::Blocked { why: None }
+        | Report::Landed { check: None, .. }
+        | Report::Checked { check: None } => {}
     }
 }
 

@@ -113,7 +113,10 @@ pub(super) fn fail(
 }
 
 /// Gives the owner another turn after a failed check or commit, or else asks a person.
-pub(super) fn try_again(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
+pub(super) fn try_again(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+) -> Result<(), CommandError> {
     let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
     card.work.check_failures = Some(failures);
     if failures > CHECK_FAILURES_MAX {

@@ -8,8 +8,8 @@ use nexus_rt::disk::Space;
 use super::history::History;
 use super::private_git::Record;
 use super::staging::{self, Change};
-use crate::git::{GitError, at, check_space, records};
 use super::{MissingSubmodule, Workspace, files, lfs, submodules};
+use crate::git::{GitError, at, check_space, records};
 
 /// The branch of a workspace in which checks run.
 const CHECK_BRANCH: &str = "nexus-check";

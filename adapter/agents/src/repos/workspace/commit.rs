@@ -105,7 +105,8 @@ impl Workspace {
 
     /// Returns the nested repositories, and the other files that git could not add.
     fn untracked(&self) -> Result<(Vec<PathBuf>, Vec<PathBuf>), GitError> {
-        let (untracked, included) = (self.private.git().paths(&staging::UNTRACKED)?, self.included()?);
+        let (untracked, included) =
+            (self.private.git().paths(&staging::UNTRACKED)?, self.included()?);
         Ok(untracked.difference(&included).cloned().partition(|path| staging::is_repository(path)))
     }
 

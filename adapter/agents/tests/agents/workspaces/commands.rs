@@ -51,7 +51,8 @@ async fn long_output_keeps_its_start_and_end() {
 #[tokio::test]
 async fn a_command_that_floods_and_ignores_sigterm_times_out() {
     let folder = tempfile::tempdir().unwrap();
-    let ran = run_command("trap '' TERM; yes", folder.path(), Duration::from_millis(200), 200, None);
+    let ran =
+        run_command("trap '' TERM; yes", folder.path(), Duration::from_millis(200), 200, None);
     let ran = timeout(TIMEOUT, ran).await.unwrap().unwrap();
     assert!(ran.timed_out && ran.exit_code.is_none() && ran.output.len() <= 200, "{ran:?}");
 }
@@ -59,8 +60,9 @@ async fn a_command_that_floods_and_ignores_sigterm_times_out() {
 #[tokio::test]
 async fn dropping_a_command_kills_its_children() {
     let folder = tempfile::tempdir().unwrap();
+    let command = "sleep 1000 & echo $! >child; wait";
     let id = tokio::select! {
-        ran = run_command("sleep 1000 & echo $! >child; wait", folder.path(), TIMEOUT, 100, None) => {
+        ran = run_command(command, folder.path(), TIMEOUT, 100, None) => {
             panic!("{ran:?}")
         }
         id = child(folder.path()) => id,

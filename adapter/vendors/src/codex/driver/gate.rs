@@ -15,7 +15,8 @@ const TIMEOUT_SECONDS: u64 = 7 * 86_400;
 /// Returns the arguments that define the hook.
 pub(super) fn arguments(command: &str) -> [OsString; 2] {
     // A JSON string is also a TOML string.
-    let hook = format!(r#"{{type="command",command={},timeout={TIMEOUT_SECONDS}}}"#, json!(command));
+    let hook =
+        format!(r#"{{type="command",command={},timeout={TIMEOUT_SECONDS}}}"#, json!(command));
     ["-c".into(), format!("hooks.PreToolUse=[{{hooks=[{hook}]}}]").into()]
 }
 

@@ -39,21 +39,22 @@ impl RepositoryTasks {
         )))
     }
 
-    /// Hands the task to a person if its commit lacks work that the agent did in other repositories.
+    /// Hands the task to a person if its commit lacks the agent's work in other repositories.
     pub(super) async fn require_whole_result(
         &self,
         attempt: &Attempt,
         repo: &str,
         commit: &Commit,
     ) -> Result<(), TaskError> {
-        let (workspace, is_empty) = (self.workspace(attempt, repo).await?, commit.id == commit.base);
+        let (workspace, is_empty) =
+            (self.workspace(attempt, repo).await?, commit.id == commit.base);
         let names = blocking(&self.context.jobs, move || workspace.uncommittable_work(is_empty));
         let Some(names) = names.await? else { return Ok(()) };
         Err(TaskError::Permanent(format!(
-            "nothing was submitted, because nexus cannot merge changes inside a submodule or nested \
-             repository: {names:.500}. The work is in {}. Commit and push it there, and reassign \
-             the task to update the submodule's commit. If the task is cancelled or continues on \
-             another machine, the files move to {}",
+            "nothing was submitted, because nexus cannot merge changes inside a submodule or \
+             nested repository: {names:.500}. The work is in {}. Push it to that repository, and \
+             reassign the task to update the submodule's commit. If the task is cancelled or \
+             continues on another machine, the files move to {}",
             attempt.folder.display(),
             self.folders.aside(&attempt.assignment.task).display(),
         )))

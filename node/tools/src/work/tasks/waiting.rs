@@ -122,7 +122,9 @@ fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
 
 fn pending_check(state: &impl Read, checker: Option<NodeId>) -> Result<String, Fault> {
     let Some(node) = checker else {
-        return Ok("Its commit is not checked yet: no machine that may check it is available.".into());
+        return Ok(
+            "Its commit is not checked yet: no machine that may check it is available.".into()
+        );
     };
     Ok(format!("Its commit is being checked on {}.", names(state, &[node], "or")?))
 }

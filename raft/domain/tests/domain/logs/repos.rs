@@ -74,7 +74,8 @@ pub(crate) fn log_v10() -> Vec<Entry> {
     let mut calls = v10::begin();
     calls.push(add(LandMode::Merge));
     calls.push(node(RepoCommand::SetProblem { repo: commit("a"), problem }));
-    let push = RepoCommand::PushResult { task: 1, from: None, base: commit("1"), result: stored("2") };
+    let push =
+        RepoCommand::PushResult { task: 1, from: None, base: commit("1"), result: stored("2") };
     let submit = || step(ANNA, 1, Move::Submit(Evidence::default()));
     let checked = |epoch, code| report(1, epoch, Report::Checked { check: Some(check("2", code)) });
     calls.extend([
