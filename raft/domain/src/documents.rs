@@ -3,6 +3,8 @@
 //! Their texts are bodies, and the row of a document refers to its body. Lists use an index by the
 //! log position of the last write, so a list reads only the rows that it returns.
 
+pub mod history;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -165,6 +167,9 @@ fn sync(
         return Err(Rejection::full(what).into());
     }
     let by = conversations::mark_active(context)?.id.clone();
+    if let Some(before) = &before {
+        history::keep(context, id, before.body, before.updated_at, &before.updated_by)?;
+    }
     let body = bodies::store_text(context, text, replaced)?;
     match &before {
         Some(before) => tables::DOCUMENT_ORDER.delete(context.state, (before.order, id))?,
@@ -196,6 +201,7 @@ fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Comm
     tables::DOCUMENT_TOTALS.put(context.state, (), &left)?;
     tables::DOCUMENT_ORDER.delete(context.state, (before.order, id))?;
     tables::DOCUMENTS.delete(context.state, id)?;
+    tables::REVISIONS.delete_if_present(context.state, id)?;
     bodies::drop_text(context, before.body)?;
     events::record(context, "doc.delete", Some(id.into()), Some(before.title))?;
     context.events.push(Event::Document { id: id.into() });
@@ -210,6 +216,9 @@ fn set_strategy(
     let replaced = before.as_ref().map(|before| before.body);
     let text = bodies::check_text(context, "content", content, replaced)?;
     let by = conversations::mark_active(context)?.id.clone();
+    if let Some(Strategy { body, updated_at, updated_by }) = &before {
+        history::keep(context, history::STRATEGY, *body, *updated_at, updated_by)?;
+    }
     let body = bodies::store_text(context, text, replaced)?;
     let updated_at = revisions::time(context, before.as_ref().map(|before| before.updated_at));
     let strategy = Strategy { body, updated_at, updated_by: by };

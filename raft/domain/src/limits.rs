@@ -326,6 +326,13 @@ pub const DOCUMENTS_MAX: u64 = 5_000;
 /// Documents in one list; the next call continues after them.
 pub const DOCUMENTS_LIST_MAX: usize = 1_000;
 
+/// Earlier revisions that are kept of one document.
+pub const REVISIONS_MAX: usize = 10;
+
+/// Bytes of text in the earlier revisions of one document. They are one row, which each save
+/// rewrites.
+pub const REVISIONS_BYTES_MAX: u64 = 128 * 1024;
+
 /// Characters of a document's title.
 pub const DOCUMENT_TITLE_CHARS_MAX: usize = 200;
 

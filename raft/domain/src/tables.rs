@@ -25,6 +25,7 @@ use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{EndedTurns, Watch};
 use crate::conversations::{CallerRow, Totals};
 use crate::decisions::Decision;
+use crate::documents::history::Revision;
 use crate::documents::{Document, Strategy};
 use crate::events::{EventRow, Window};
 use crate::keys::{Key, TEXT_END_BYTES};
@@ -141,6 +142,8 @@ pub(crate) const DOCUMENT_ORDER: Table<(u64, String), ()> = Table::new(0x3d);
 pub(crate) const DOCUMENT_TOTALS: Table<(), u64> = Table::new(0x3e);
 /// The strategy, one row.
 pub(crate) const STRATEGY: Table<(), Strategy> = Table::new(0x3f);
+/// The earlier revisions of each document by its id, and those of the strategy by the empty id.
+pub(crate) const REVISIONS: Table<String, Vec<Revision>> = Table::new(0x4f);
 
 /// Meetings by id.
 pub(crate) const MEETINGS: Table<String, Meeting> = Table::new(0x40);

@@ -207,6 +207,12 @@ fn documents(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) ->
     if let Some(strategy) = tables::STRATEGY.get(state, ())? {
         bodies.text(strategy.body, found);
     }
+    for row in rows!(tables::REVISIONS, state) {
+        let (id, _) = row?;
+        if !id.is_empty() && !tables::DOCUMENTS.has(state, &id)? {
+            found.push(format!("document {id}: is deleted, but has revisions"));
+        }
+    }
     let counted = tables::DOCUMENT_TOTALS.get(state, ())?.unwrap_or_default();
     if counted != all || count(state, &tables::DOCUMENT_ORDER)? != all {
         found.push(format!("documents: there are {all}, counted {counted}"));
