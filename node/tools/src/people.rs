@@ -4,6 +4,8 @@
 //! messages and join meetings. This module has the queries that only people need: their sent and
 //! received direct messages, and the drafts and tasks that wait for them.
 
+pub mod rooms;
+
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::Receipt;
 use nexus_contract::meetings::Meeting;
@@ -15,7 +17,7 @@ use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::people::name_of;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, limits, tasks};
+use nexus_domain::{Fault, chat, limits, tasks};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
@@ -51,6 +53,11 @@ pub struct DirectMessageView {
     pub is_open: bool,
     /// The direction and status.
     pub direction: Direction,
+    /// The room or meeting of a mention. `with`, `name` and `text` then are those of the message
+    /// in that room.
+    pub room: Option<String>,
+    /// The number of a mention's message in its room.
+    pub room_message: Option<u64>,
 }
 
 /// The direction and status of a direct message.
@@ -78,7 +85,7 @@ impl DirectMessageView {
 
     /// Returns whether the web UI shows an action card instead of this message.
     pub fn has_card(&self) -> bool {
-        self.with == nexus_domain::chat::CLUSTER && self.is_answered
+        self.with == chat::CLUSTER && self.is_answered
     }
 
     /// Returns whether it is for the person, who has not read it yet.
@@ -174,6 +181,8 @@ fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMe
         is_answered: false,
         is_open: message.post.expects_reply,
         direction: Direction::Sent { state: receipt.state, note: receipt.note },
+        room: None,
+        room_message: None,
     })
 }
 
@@ -202,6 +211,8 @@ fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> 
             is_open: expects_reply && receipt.answered_by.is_none(),
             direction: Direction::Sent { state: from_state(receipt.state), note: None },
             with: receipt.to,
+            room: None,
+            room_message: None,
         });
     }
     Ok(messages)
@@ -218,25 +229,44 @@ fn received(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fau
         if page.is_empty() {
             break;
         }
-        messages.extend(page.into_iter().map(|message| {
-            let envelope = message.envelope;
-            // These requests are answered on a card, which disappears by itself.
-            let is_card = matches!(
-                envelope.subject,
-                Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))
-            );
-            DirectMessageView {
-                id: message_id(envelope.id),
-                with: envelope.from,
-                name: envelope.from_name,
-                at: time::text(envelope.at),
-                text: Some(message.text),
-                is_answered: envelope.answered_by.is_some() || is_card,
-                is_open: envelope.expects_reply && envelope.answered_by.is_none(),
-                direction: Direction::Received { is_unread: message.number > read_upto },
-            }
-        }));
+        for message in page {
+            messages.push(received_view(view, message, read_upto)?);
+        }
         upto = after;
     }
     Ok(messages)
+}
+
+/// Converts a received message. A mention is shown as the message in the room, unless that is gone.
+fn received_view(
+    view: &View<'_>,
+    message: mail::Message,
+    read_upto: u64,
+) -> Result<DirectMessageView, Fault> {
+    let envelope = message.envelope;
+    // These requests are answered on a card, which disappears by itself.
+    let is_card =
+        matches!(envelope.subject, Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..)));
+    let mut shown = DirectMessageView {
+        id: message_id(envelope.id),
+        with: envelope.from,
+        name: envelope.from_name,
+        at: time::text(envelope.at),
+        text: Some(message.text),
+        is_answered: envelope.answered_by.is_some() || is_card,
+        is_open: envelope.expects_reply && envelope.answered_by.is_none(),
+        direction: Direction::Received { is_unread: message.number > read_upto },
+        room: None,
+        room_message: None,
+    };
+    if let Some(Subject::Mention(room, id)) = &envelope.subject
+        && let Some(posted) = chat::after(view, room, id.saturating_sub(1), 1)?.pop()
+        && posted.id == *id
+    {
+        shown.name = name_of(view, &posted.from)?;
+        (shown.with, shown.text) = (posted.from, Some(posted.text));
+        shown.room = Some(nexus_domain::rooms::id_of(room).to_owned());
+        shown.room_message = Some(*id);
+    }
+    Ok(shown)
 }

@@ -461,7 +461,7 @@ async fn peek(
 
 /// Converts messages for their reader, with the current names of their authors, since those are
 /// what `send` accepts.
-fn to_messages(
+pub(crate) fn to_messages(
     view: &View<'_>,
     found: Vec<chat::Message>,
     again: bool,
