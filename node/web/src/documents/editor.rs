@@ -3,80 +3,93 @@
 
 use maud::{Markup, html};
 use nexus_contract::documents::{
-    GetGlobalDoc, GetGlobalDocInput, GetGlobalStrategy, GetGlobalStrategyInput, SyncGlobalDoc,
-    SyncGlobalDocInput, UpdateGlobalStrategy, UpdateGlobalStrategyInput,
+    SyncGlobalDoc, SyncGlobalDocInput, UpdateGlobalStrategy, UpdateGlobalStrategyInput,
 };
 use nexus_contract::{ApiError, ErrorCode};
 
-use crate::actions::Outcome;
-use crate::address::{Form, link, query_link};
-use crate::layout::View;
-use crate::ui;
+use super::{Saved, Subject};
+use crate::address::Form;
+use crate::pages::Outcome;
+use crate::review;
+use crate::strings::chat::documents as strings;
+use crate::strings::{layout, ui as words};
+use crate::ui::{self, Tone};
+use crate::view::View;
 use crate::visit::Visit;
 
-/// The query parameter that opens the editor.
-pub(crate) const EDIT: &str = "edit";
-
 /// A text that is being edited.
-pub(crate) struct Draft<'a> {
-    /// The path of its page.
-    pub(crate) page: &'a [&'a str],
-    /// The form action that saves it.
-    pub(crate) action: &'a str,
-    /// Its title, if it has one.
-    pub(crate) title: Option<&'a str>,
+#[derive(Debug)]
+pub(super) struct Draft<'a> {
+    /// The document or the strategy.
+    pub(super) subject: Subject<'a>,
+    /// Its title.
+    pub(super) title: &'a str,
     /// The text.
-    pub(crate) content: &'a str,
-    /// The time of the revision that it is based on; `None` for a new text.
-    pub(crate) read_at: Option<&'a str>,
-    /// A conflicting revision, which becomes the new base.
-    pub(crate) conflict: Option<Revision>,
+    pub(super) content: &'a str,
+    /// The time of the revision that it is based on; empty for a new text.
+    pub(super) read_at: &'a str,
 }
 
-/// A revision that another author saved.
-pub(crate) struct Revision {
-    by: String,
-    at: String,
-    content: String,
-}
-
-/// Renders the editor form.
-pub(crate) fn editor(visit: &Visit<'_>, draft: &Draft<'_>) -> Markup {
-    let read_at = draft.conflict.as_ref().map(|conflict| conflict.at.as_str()).or(draft.read_at);
-    html! {
-        form.say method="post" action=(query_link(draft.page, &[(EDIT, draft.action)]))
-            data-kept[draft.conflict.is_some()] {
-            @if let Some(conflict) = &draft.conflict { (conflict_notice(visit, conflict)) }
-            @if let Some(title) = draft.title {
-                label { span { "Title" } input name="title" value=(title) required dir="auto"; }
+/// Renders the editor. `conflict` is a revision that another author has saved meanwhile.
+pub(super) fn view(visit: &Visit<'_>, draft: &Draft<'_>, conflict: Option<&Saved>) -> View {
+    let (subject, action) = (draft.subject, draft.subject.action());
+    let body = html! {
+        form #editor.stack.document-editor method="post" action=(subject.link(&[("edit", action)]))
+            data-kept[conflict.is_some()] {
+            @if let Some(saved) = conflict { (conflict_notice(visit, draft, saved)) }
+            @if subject.id().is_some() {
+                (ui::line_field("title", strings::title(), draft.title, true))
             }
-            label {
-                span { "Text (Markdown)" }
-                // Browsers drop a leading newline.
-                textarea name="text" rows="24" dir="auto" { "\n" (draft.content) }
-            }
-            input type="hidden" name="read_at" value=(read_at.unwrap_or_default());
-            div.row {
-                button.main name="do" value=(draft.action) { "Save" }
-                a href=(link(draft.page)) { "Cancel" }
+            (ui::text_field("text", strings::text(), draft.content, false))
+            (ui::hidden("read_at", draft.read_at))
+            div.actions.end {
+                a.button href=(subject.link(&[])) { (words::cancel()) }
+                button.primary name="do" value=(action) { (words::save()) }
             }
         }
+    };
+    View::new(draft.title, body).parent(layout::docs(), "/documents")
+}
+
+/// Renders the conflicting revision, and how the draft differs from it.
+fn conflict_notice(visit: &Visit<'_>, draft: &Draft<'_>, saved: &Saved) -> Markup {
+    let notice = html! {
+        p { b { (strings::conflict()) } }
+        p { (strings::revision()) " " (visit.name_of(&saved.by)) " " (ui::time(&saved.at)) }
+        p { (strings::conflict_hint()) }
+    };
+    let file = format!("{}.md", draft.subject.id().unwrap_or("strategy"));
+    html! {
+        div role="alert" { (ui::callout(Tone::Attention, &notice)) }
+        h2 { (strings::saved_version()) }
+        div #saved { (ui::output(&saved.content)) }
+        h2 { (strings::your_changes()) }
+        (review::edit(&file, &saved.content, draft.content))
     }
 }
 
-/// Renders the link that opens the editor.
-pub(crate) fn edit_link(page: &[&str], action: &str) -> Markup {
-    html! { a href=(query_link(page, &[(EDIT, action)])) { "Edit" } }
+/// Renders the dialog that creates a document.
+pub(super) fn new_dialog() -> Markup {
+    let body = html! {
+        form.stack method="post" action="/documents" {
+            (ui::line_field("title", strings::title(), "", true))
+            (ui::text_field("text", strings::text(), "", false))
+            (ui::line_field("name", strings::id(), "", false))
+            p.muted.small { (strings::id_hint()) }
+            div.actions.end { button.primary name="do" value="create" { (strings::create()) } }
+        }
+    };
+    ui::dialog("new-document", strings::new(), &body)
 }
 
-/// Creates a document, unless its name is taken.
-pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let id = form.get("name").trim().to_owned();
-    match visit.query::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.clone() }).await {
+/// Creates a document, unless its id is taken.
+pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let given = form.optional("name").map(|name| name.trim().to_owned());
+    let id = given.unwrap_or_else(|| id_from(form.get("title")));
+    match Saved::load(visit, Subject::Document(&id)).await {
         // The form may have been submitted twice.
         Ok(there) if there.content != form.get("text") => {
-            let title = there.entry.title;
-            let text = format!("a document with the id {id} already exists: {title}");
+            let text = strings::id_taken(ui::isolated(&id), ui::isolated(&there.title));
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
         Err(error) if error.code != ErrorCode::NotFound => Err(error),
@@ -84,57 +97,61 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     }
 }
 
+/// Derives an id from the first words of a title. A title in another script gets a hash.
+fn id_from(title: &str) -> String {
+    let words = title.split(|character: char| !character.is_ascii_alphanumeric());
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    let start = format!("{:.40}", words.join("-").to_ascii_lowercase());
+    let start = start.trim_end_matches('-');
+    match (start, title.is_ascii()) {
+        ("", _) => format!("doc-{:.8}", crate::layout::version(title)),
+        (_, false) => format!("{start}-{:.8}", crate::layout::version(title)),
+        (_, true) => start.to_owned(),
+    }
+}
+
 /// Saves a document.
-pub(crate) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
-    let page = ["documents", id];
+pub(super) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
     let input = SyncGlobalDocInput {
         doc_id: id.to_owned(),
         title: form.get("title").trim().to_owned(),
         content: form.get("text").to_owned(),
         expected_updated_at: form.optional("read_at"),
     };
+    let subject = Subject::Document(id);
     if is_saved(visit.call::<SyncGlobalDoc>(form.request_id("save"), &input).await)? {
-        return Ok(Outcome::Redirect(link(&page)));
+        return Ok(Outcome::Redirect(subject.link(&[])));
     }
-    let now = visit.query::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
-    let (by, at) = (now.entry.updated_by, now.entry.last_updated);
-    let mine = Draft {
-        page: &page,
-        action: "save",
-        title: Some(&input.title),
-        content: &input.content,
-        read_at: None,
-        conflict: Some(Revision { by, at, content: now.content }),
-    };
-    Ok(Outcome::Page(View::new(input.title.clone(), editor(visit, &mine))))
+    conflict(visit, subject, &input.title, &input.content).await
 }
 
 /// Saves the strategy.
-pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let page = ["documents"];
+pub(super) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let input = UpdateGlobalStrategyInput {
         content: form.get("text").to_owned(),
         expected_updated_at: form.optional("read_at"),
     };
-    let now = visit.query::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    let now = Saved::load(visit, Subject::Strategy).await?;
     // Two people may create the first revision at once, or one may submit it twice.
     let is_first = input.expected_updated_at.is_none();
-    let is_taken = is_first && now.last_updated.is_some() && now.content != input.content;
+    let is_taken = is_first && !now.at.is_empty() && now.content != input.content;
     let request = form.request_id("strategy");
     if !is_taken && is_saved(visit.call::<UpdateGlobalStrategy>(request, &input).await)? {
-        return Ok(Outcome::Redirect(link(&page)));
+        return Ok(Outcome::Redirect(Subject::Strategy.link(&[])));
     }
-    let now = visit.query::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
-    let (by, at) = (now.updated_by.unwrap_or_default(), now.last_updated.unwrap_or_default());
-    let mine = Draft {
-        page: &page,
-        action: "strategy",
-        title: None,
-        content: &input.content,
-        read_at: None,
-        conflict: Some(Revision { by, at, content: now.content }),
-    };
-    Ok(Outcome::Page(View::new("Strategy", editor(visit, &mine))))
+    conflict(visit, Subject::Strategy, &now.title, &input.content).await
+}
+
+/// Returns the editor with the person's text, based on the revision that is saved by now.
+async fn conflict(
+    visit: &Visit<'_>,
+    subject: Subject<'_>,
+    title: &str,
+    content: &str,
+) -> Result<Outcome, ApiError> {
+    let saved = Saved::load(visit, subject).await?;
+    let draft = Draft { subject, title, content, read_at: &saved.at };
+    Ok(Outcome::Page(Box::new(view(visit, &draft, Some(&saved)))))
 }
 
 /// Returns whether a save succeeded; `false` on a conflict.
@@ -146,14 +163,15 @@ fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
     }
 }
 
-/// Renders the conflicting revision and its author.
-fn conflict_notice(visit: &Visit<'_>, conflict: &Revision) -> Markup {
-    html! {
-        p.bad role="alert" {
-            (visit.name_of(&conflict.by)) " changed this at " (ui::time(&conflict.at))
-            ", while you were editing, so nothing was saved. Merge the changes from "
-            "the saved version into your text, then save again."
-        }
-        details open { summary { "Saved version" } pre { (conflict.content) } }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn id_is_derived_from_the_title() {
+        assert_eq!(id_from(" Rounding: half up! "), "rounding-half-up");
+        assert_eq!(id_from(&"a ".repeat(100)).len(), 39);
+        assert!(id_from("发布计划").starts_with("doc-"));
+        assert_ne!(id_from("API 设计"), id_from("API 测试"));
     }
 }

@@ -1,51 +1,69 @@
-//! The list of lessons and principles, with buttons to pin and retire them.
+//! The list of principles and lessons, with buttons to pin and retire them.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::principles::{Principles, PrinciplesInput, Rank};
+use nexus_contract::principles::{Lesson, Principles, PrinciplesInput, Rank};
 
 use crate::address::{Form, link};
-use crate::ui;
+use crate::markdown;
+use crate::pages::Outcome;
+use crate::strings::chat::documents as strings;
+use crate::strings::{errors, layout};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
 
-/// Renders the list, principles first.
-pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+/// The page of principles.
+const PATH: &str = "/documents?view=principles";
+
+/// Renders the page, principles first.
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let mut lessons = visit.query::<Principles>(&PrinciplesInput::default()).await?.lessons;
-    lessons.sort_by_key(|lesson| lesson.rank != Rank::Principle);
-    Ok(html! {
-        section #principles {
-            h2 { "Principles" }
-            p.quiet {
-                "Agents record lessons from their tasks, such as “Run the migrations first”. A "
-                "lesson that two approved tasks record becomes a principle, which new agents see."
-            }
-            @for lesson in &lessons {
-                @let (class, word, action, label) = match lesson.rank {
-                    Rank::Principle => ("good", "principle", "retire", "Retire"),
-                    Rank::Lesson => ("fair", "lesson", "pin", "Make it a principle"),
-                    Rank::Retired => ("away", "retired", "pin", "Restore"),
-                };
-                form.card id={ "lesson-" (lesson.id) } method="post" action="/decisions" {
-                    input type="hidden" name="lesson" value=(lesson.id);
-                    bdi { (lesson.text) }
-                    div.row {
-                        (ui::badge(class, word))
-                        bdi.quiet { (lesson.project.as_deref().unwrap_or("everywhere")) }
-                        @for id in &lesson.tasks { a href=(link(&["tasks", id])) { "#" (id) } }
-                        button name="do" value=(action) { (label) }
-                    }
+    lessons.sort_by_key(|lesson| (lesson.rank != Rank::Principle, lesson.rank == Rank::Retired));
+    let body = html! {
+        @if lessons.is_empty() {
+            (ui::empty(lucide::LuLightbulb, strings::no_principles(), strings::principles_hint(),
+                &html! { a.button href="/tasks" { (errors::all_tasks()) } }))
+        } @else {
+            p.muted { (strings::principles_hint()) }
+            ul #principles.rows.boxed { @for lesson in &lessons { (row(lesson)) } }
+        }
+    };
+    Ok(View::new(layout::docs(), body).toolbar(super::tabs("principles")))
+}
+
+fn row(lesson: &Lesson) -> Markup {
+    let (tone, rank, action, label) = match lesson.rank {
+        Rank::Principle => (Tone::Success, strings::principle(), "retire", strings::retire()),
+        Rank::Lesson => (Tone::Neutral, strings::lesson(), "pin", strings::pin()),
+        Rank::Retired => (Tone::Neutral, strings::retired(), "pin", strings::restore()),
+    };
+    html! {
+        li.row.principle id={ "lesson-" (lesson.id) } data-row {
+            div.principle-text {
+                (markdown::render(&lesson.text))
+                div.actions.small {
+                    (ui::badge(tone, rank))
+                    @let project = lesson.project.as_deref().unwrap_or(strings::all_projects());
+                    (ui::chip(lucide::LuFolder, project))
+                    @for id in &lesson.tasks { a href=(link(&["tasks", id])) { "#" (id) } }
                 }
             }
+            form method="post" action=(PATH) {
+                (ui::hidden("lesson", &lesson.id.to_string()))
+                button.small name="do" value=(action) { (label) }
+            }
         }
-    })
+    }
 }
 
 /// Pins or retires a lesson.
-pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let input = PrinciplesInput {
         action: form.action()?,
         id: form.number("lesson")?,
         ..PrinciplesInput::default()
     };
-    visit.call::<Principles>(form.request_id("rank"), &input).await.map(drop)
+    visit.call::<Principles>(form.request_id("rank"), &input).await?;
+    Ok(Outcome::Redirect(PATH.to_owned()))
 }
