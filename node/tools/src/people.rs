@@ -245,8 +245,10 @@ fn received_view(
 ) -> Result<DirectMessageView, Fault> {
     let envelope = message.envelope;
     // These requests are answered on a card, which disappears by itself.
-    let is_card =
-        matches!(envelope.subject, Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..)));
+    let is_card = matches!(
+        envelope.subject,
+        Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))
+    );
     let mut shown = DirectMessageView {
         id: message_id(envelope.id),
         with: envelope.from,

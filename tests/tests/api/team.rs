@@ -3,6 +3,7 @@
 
 mod approvals;
 mod board;
+mod chat_pages;
 mod documents;
 mod life_cycle;
 mod measure;

@@ -52,7 +52,8 @@ fn script(folder: &Path) -> Value {
 /// Presses the button with that label, once it is there.
 fn press(browser: &mut Browser, label: &str) {
     let button = format!(
-        "[...document.querySelectorAll('button')].find((one) => one.textContent === '{label}')"
+        "[...document.querySelectorAll('button')]\
+         .find((one) => one.textContent.startsWith('{label}'))"
     );
     browser.wait_for(&button);
     browser.run(&format!("{button}.click()"));
@@ -91,18 +92,19 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     let claude = Running::start(clients.installed_claude(&home, &model));
 
     says(&mut browser, "Where do we round?");
-    browser.run("document.querySelector('.letter textarea').value = 'Once, on the total.'");
+    browser
+        .run("document.querySelector('.chat-quick-reply textarea').value = 'Once, on the total.'");
     press(&mut browser, "Send");
     wait::file(&folder.path().join("started"), CLIENT_TIMEOUT).await;
     browser.open(&format!("{}/meetings", of_anna.http().url()));
-    browser.wait_for("document.querySelector('.cards a')");
-    browser.run("document.querySelector('.cards a').click()");
+    browser.wait_for("document.querySelector('#meetings a')");
+    browser.run("document.querySelector('#meetings a').click()");
     press(&mut browser, "Join to post and approve");
-    browser.wait_for("document.querySelector('#say')");
+    browser.wait_for("document.querySelector('#composer')");
     third.kill();
     std::fs::write(folder.path().join("joined"), "").unwrap();
     press(&mut browser, "Endorse");
-    says(&mut browser, "decided");
+    says(&mut browser, "Decided");
 
     browser.open(of_anna.http().url());
     press(&mut browser, "Claim");

@@ -1,4 +1,4 @@
-//! Rooms and meetings as a person reads them: unread counts, and pages of messages with their votes.
+//! Rooms and meetings as a person reads them: unread counts, and pages of messages and votes.
 //!
 //! A person's read position is their cursor in the room, so it is the same on all machines. Only
 //! [`mark_read`] moves it. It is separate from the person's direct messages and mentions.
@@ -80,7 +80,7 @@ pub struct RoomPage {
     pub other_votes: Vec<Decision>,
 }
 
-/// Returns the global chat, the named rooms and the newest active meetings, as this node knows them.
+/// Returns the global chat, the named rooms and the newest active meetings, from the local state.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -89,7 +89,8 @@ pub fn summaries(context: &Context, person: &str) -> Result<Vec<RoomSummary>, Ap
         let mut all = vec![(Room::Global, String::new())];
         all.extend(rooms::list(view)?.into_iter().map(|room| (room.room(), room.topic)));
         let active = meetings::newest(view, Some(Phase::Active), None)?;
-        let unnamed = active.filter(|it| !it.as_ref().is_ok_and(|it| rooms::is_named(&it.meeting.id)));
+        let unnamed =
+            active.filter(|it| !it.as_ref().is_ok_and(|it| rooms::is_named(&it.meeting.id)));
         for found in unnamed.take(MEETINGS_MAX) {
             let meeting = found?.meeting;
             all.push((meeting.room(), meeting.topic));
@@ -219,8 +220,9 @@ fn announced_votes(
     room: &Room,
     messages: &[chat::Message],
 ) -> Result<BTreeMap<u64, Decision>, Fault> {
-    let is_announcement =
-        |message: &&chat::Message| message.from == chat::CLUSTER && message.category == Category::Update;
+    let is_announcement = |message: &&chat::Message| {
+        message.from == chat::CLUSTER && message.category == Category::Update
+    };
     let latest: BTreeMap<u64, u64> = messages
         .iter()
         .filter(is_announcement)
@@ -247,13 +249,20 @@ fn announced_vote(text: &str) -> Option<u64> {
 ///
 /// # Errors
 /// If the room does not exist, or any other error of the log.
-pub async fn mark_read(context: &Context, person: &str, id: &str, upto: u64) -> Result<(), ApiError> {
+pub async fn mark_read(
+    context: &Context,
+    person: &str,
+    id: &str,
+    upto: u64,
+) -> Result<(), ApiError> {
     let room = room_of(id);
     let call = Call::new("read_messages", CallerState::Known(person_caller(person)));
     for _ in 0..TAKES_MAX {
         let limit = context.read(|view| next_take(view, &room, person, upto)).await?.value;
         let Some(limit) = limit else { break };
-        context.propose(&call, Command::Chat(ChatCommand::Take { room: room.clone(), limit })).await?;
+        context
+            .propose(&call, Command::Chat(ChatCommand::Take { room: room.clone(), limit }))
+            .await?;
     }
     Ok(())
 }

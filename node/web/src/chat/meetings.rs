@@ -1,25 +1,32 @@
-//! The pages of meetings: the list, their messages, and the stances on drafts.
+//! The list of meetings, and the members and life cycle of one.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
+use nexus_contract::conversations::Status;
+use nexus_contract::mail::{self, SendInput};
 use nexus_contract::meetings::{
-    Approver, EndReason, ListMeetings, ListMeetingsInput, Meeting, MeetingStatus, Proposal, Remark,
+    Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, EndReason, JoinMeeting,
+    JoinMeetingInput, LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting, MeetingInput,
+    MeetingStatus, Mode, Opinion, ReopenMeeting, Stance, StanceInput, StartMeeting,
+    StartMeetingInput,
 };
 use nexus_domain::rooms::is_named;
-use nexus_node_format::to_u64;
 use nexus_node_tools::messaging::meetings;
 
-use crate::address::{link, query_link};
-use crate::layout::View;
+use super::list::ChatList;
+use super::room_path;
+use crate::address::{Form, query_link};
+use crate::pages;
+use crate::strings::chat as strings;
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
-use crate::{chat, conversations, ui};
 
 /// The number of meetings on a page.
 const PAGE: u32 = 50;
 
-/// `/meetings`
-pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+/// `/chat?view=meetings`
+pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let wanted = visit.address.get("status").unwrap_or_default();
     let status = match wanted {
         "active" => Some(MeetingStatus::Active),
@@ -29,246 +36,215 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let before = visit.address.get("before").map(str::to_owned);
     let input = ListMeetingsInput { status, limit: PAGE, before };
-    let found = visit.query::<ListMeetings>(&input).await?;
-    let section = ["meetings"];
-    let of = |status: &str| query_link(&section, &[("status", status)]);
-    let choices = [
-        ("", link(&section), "All"),
-        ("active", of("active"), "Active"),
-        ("closed", of("closed"), "Ended"),
-        ("archived", of("archived"), "Archived"),
-    ];
-    let last = found.meetings.last().filter(|_| found.more);
-    // The tool lists rooms too, which the Chat page shows.
+    let (found, list) =
+        tokio::try_join!(visit.query::<ListMeetings>(&input), Box::pin(ChatList::load(visit)))?;
+    let filters = [
+        ("", strings::all()),
+        ("active", strings::active()),
+        ("closed", strings::ended()),
+        ("archived", strings::archived()),
+    ]
+    .map(|(status, title)| {
+        (status, query_link(&["chat"], &[("view", "meetings"), ("status", status)]), title)
+    });
+    // The tool lists rooms too.
     let listed: Vec<_> = found.meetings.iter().filter(|it| !is_named(&it.id)).collect();
     let body = html! {
-        div.head { h1 { "Meetings" } (ui::filter_links("Filter", wanted, &choices)) }
-        @if listed.is_empty() && !found.more {
-            p.empty {
-                "No meetings yet. Start one below to discuss a topic and agree on a draft."
+        div.chat-page {
+            (ui::tabs(strings::filter(), wanted, &filters))
+            @if !listed.is_empty() {
+                ul #meetings.rows.boxed { @for meeting in &listed { (row(meeting)) } }
+            } @else if !found.more {
+                (ui::empty(lucide::LuPresentation, strings::no_meetings(), strings::meetings_hint(),
+                    &html! {
+                        button type="button" popovertarget="new-meeting" {
+                            (strings::start_meeting())
+                        }
+                    }))
             }
-        }
-        ul.cards {
-            @for meeting in &listed {
-                li id=(meeting.id) {
-                    a.title href=(link(&["meetings", &meeting.id])) { bdi { (meeting.topic) } }
-                    " " (status_badge(meeting))
-                    div.quiet {
-                        (ui::time(&meeting.start_time)) " · "
-                        (ui::count(to_u64(meeting.members.len()), "member")) " · "
-                        (ui::count(meeting.message_count, "message")) " · "
-                        (ui::count(meeting.decision_count, "decision"))
-                    }
+            @if let Some(last) = found.meetings.last().filter(|_| found.more) {
+                a.button.quiet href=(visit.address.with(&[("before", last.id.as_str())])) {
+                    (strings::earlier_meetings())
                 }
             }
         }
-        @if let Some(last) = last {
-            @let earlier = [("status", wanted), ("before", &last.id)];
-            p { a href=(query_link(&section, &earlier)) { "Earlier meetings" } }
-        }
-        form.say #start method="post" action="/meetings" {
-            (ui::line_field("topic", "Topic of a new meeting", true))
-            div.row { button.main name="do" value="start" { "Start" } }
-        }
     };
-    Ok(View::new("Meetings", body))
+    let view = View::new(strings::meetings(), body).actions(html! {
+        button.primary type="button" popovertarget="new-meeting" data-key="c" {
+            (strings::start_meeting()) (ui::key("c"))
+        }
+    });
+    Ok(list.beside(visit, "/chat?view=meetings", view))
 }
 
-fn status_badge(meeting: &Meeting) -> Markup {
+fn row(meeting: &Meeting) -> Markup {
+    html! {
+        li.row id={ "meeting-" (meeting.id) } data-row {
+            (ui::icon(lucide::LuPresentation))
+            a.row-title href=(room_path(&meeting.id)) { (ui::text(&meeting.topic)) }
+            span.row-detail {
+                (strings::member_count(meeting.members.len())) " · "
+                (strings::message_count(meeting.message_count))
+            }
+            span.row-meta { (badge(meeting)) span.desktop-only { (ui::time(&meeting.start_time)) } }
+        }
+    }
+}
+
+/// Renders the status of a meeting.
+pub(super) fn badge(meeting: &Meeting) -> Markup {
     match (meeting.status, &meeting.proposal) {
-        (MeetingStatus::Active, Some(_)) => ui::badge("fair", "a draft is open"),
-        (MeetingStatus::Active, None) => ui::badge("good", "active"),
+        (MeetingStatus::Active, Some(_)) => ui::badge(Tone::Active, strings::draft_open()),
+        (MeetingStatus::Active, None) => ui::badge(Tone::Active, strings::active()),
         (MeetingStatus::Closed, _) if meeting.end_reason == Some(EndReason::Consensus) => {
-            ui::badge("good", "decided")
+            ui::badge(Tone::Success, strings::decided())
         }
-        (MeetingStatus::Closed, _) => ui::badge("away", "ended"),
-        (MeetingStatus::Archived, _) => ui::badge("away", "archived"),
+        (MeetingStatus::Closed, _) => ui::badge(Tone::Neutral, strings::ended()),
+        (MeetingStatus::Archived, _) => ui::badge(Tone::Neutral, strings::archived()),
     }
 }
 
-/// `/meetings/{id}`
-pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    if is_named(id) {
-        return chat::view(visit, id).await;
-    }
-    let (meeting, marks) = meetings::meeting(&visit.node().context, id).await?;
-    visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
-    let messages = chat::room(visit, id).await?;
-    let draft = draft(visit, &meeting, false).await?;
-    let is_member = meeting.members.iter().any(|member| member.id == visit.person);
-    let is_active = meeting.status == MeetingStatus::Active;
-    let to = link(&["meetings", id]);
-    let body = html! {
-        h1 { bdi { (meeting.topic) } }
-        p {
-            (status_badge(&meeting)) ", started " (ui::time(&meeting.start_time))
-            @if let Some(end) = &meeting.end_time { ", ended " (ui::time(end)) }
-        }
-        (members(&meeting))
-        @if let Some(summary) = &meeting.summary {
-            section.card { h2 { "Outcome" } (ui::user_text(summary)) }
-        }
-        (draft)
-        (chat::messages(visit, &messages, Some(id)))
-        @if is_active && is_member {
-            form.say #say method="post" action=(to) {
-                (ui::text_field("text", "Message to the meeting", ""))
-                div.row {
-                    label.box { input type="checkbox" name="draft"; " as a draft for approval" }
-                    button.main name="do" value="say" { "Post" }
-                }
-            }
-        }
-        @if is_active && is_member { (invite_form(visit, &meeting, &to).await?) }
-        @if is_active { (chat::gates(visit, id)?) }
-        (actions(&meeting, &to, is_member))
-    };
-    Ok(View::new(meeting.topic.clone(), body))
-}
-
-fn members(meeting: &Meeting) -> Markup {
-    html! {
-        @if !meeting.members.is_empty() {
-            ul.people aria-label="Members" {
-                @for member in &meeting.members {
-                    li id=(format!("member-{}", member.id)) {
-                        (ui::name(&member.id, member.name.as_deref().unwrap_or_default()))
-                        @if let Some(status) = member.status { " " (ui::status(status)) }
-                        @if member.approver == Approver::Required {
-                            " " span.quiet { "must approve" }
-                        }
-                    }
-                }
-            }
-        }
+/// Renders the presence of an agent or person.
+pub(super) fn presence(status: Status) -> Markup {
+    match status {
+        Status::Working => ui::badge(Tone::Active, strings::working()),
+        Status::Idle | Status::Listening => ui::badge(Tone::Neutral, strings::online()),
+        Status::Asleep | Status::Offline => ui::badge(Tone::Neutral, strings::offline()),
     }
 }
 
-/// Renders the form that invites an online non-member to the meeting.
-async fn invite_form(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup, ApiError> {
+/// Renders the dialog that lists the members of a room or meeting, and invites others.
+pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
     let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
-    let mut present = conversations::list_others(visit, false).await?;
-    present.retain(|peer| !is_member(&peer.id));
-    let names: Vec<&str> = present.iter().map(|peer| peer.name.as_str()).collect();
-    Ok(html! {
-        @if !names.is_empty() {
-            details #guests {
-                summary { "Invite to the meeting" }
-                form.say method="post" action=(to) {
-                    (ui::name_field("who", "Agent or person", &names))
-                    div.row { button.main name="do" value="ask" { "Invite" } }
-                }
-            }
-        }
-    })
-}
-
-/// Renders the other actions on a meeting.
-fn actions(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
-    html! {
-        div.row #rest {
-            @match meeting.status {
-                MeetingStatus::Active => {
-                    @if is_member { (ui::button(to, "leave", "Leave")) }
-                    @else { (ui::button(to, "join", "Join to post and approve")) }
-                    details {
-                        summary { "End the meeting" }
-                        form.say method="post" action=(to) {
-                            (ui::text_field("summary", "Outcome", ""))
-                            div.row { button name="do" value="end" { "End for everyone" } }
+    let guests = list.reachable().filter(|peer| !is_member(&peer.id) && !peer.name.is_empty());
+    let guests: Vec<_> = guests.map(|peer| (peer.name.as_str(), peer.name.as_str())).collect();
+    let body = html! {
+        div.stack {
+            @if meeting.members.is_empty() {
+                p.muted { (strings::no_members()) }
+            } @else {
+                ul.rows.boxed {
+                    @for member in &meeting.members {
+                        @let name = member.name.as_deref().unwrap_or_default();
+                        li.row id={ "member-" (member.id) } {
+                            (ui::avatar(&member.id, name))
+                            span.row-title { (ui::name(&member.id, name)) }
+                            span.row-meta {
+                                @if member.approver == Approver::Required {
+                                    (strings::must_approve())
+                                }
+                                @if let Some(status) = member.status { (presence(status)) }
+                            }
                         }
                     }
                 }
-                MeetingStatus::Closed => {
-                    (ui::button(to, "reopen", "Reopen"))
-                    (ui::button(to, "archive", "Archive"))
+            }
+            p.muted.small { (strings::started()) " " (ui::time(&meeting.start_time)) }
+            @if meeting.status == MeetingStatus::Active && !guests.is_empty() {
+                form #guests.stack method="post" action=(room_path(&meeting.id)) {
+                    (ui::select_field("who", strings::agent_or_person(), "", &guests))
+                    div.actions.end { button.primary name="do" value="ask" { (strings::invite()) } }
                 }
-                MeetingStatus::Archived => (ui::button(to, "reopen", "Reopen")),
+            }
+        }
+    };
+    ui::dialog("members", strings::members(), &body)
+}
+
+/// Renders the dialog that ends a meeting.
+pub(super) fn end_dialog(meeting: &Meeting) -> Markup {
+    let body = html! {
+        form.stack method="post" action=(room_path(&meeting.id)) {
+            (ui::text_field("summary", strings::outcome(), "", false))
+            p.muted.small { (strings::end_hint()) }
+            div.actions.end { button.primary name="do" value="end" { (strings::end_for_all()) } }
+        }
+    };
+    html! {
+        @if meeting.status == MeetingStatus::Active {
+            (ui::dialog("end-meeting", strings::end_meeting(), &body))
+        }
+    }
+}
+
+/// Renders the buttons in place of the composer, for a person who cannot post in a meeting.
+pub(super) fn footer(meeting: &Meeting) -> Markup {
+    html! {
+        form #chat-closed.chat-closed method="post" action=(room_path(&meeting.id)) {
+            @if meeting.status == MeetingStatus::Active {
+                p.muted { (strings::not_member()) }
+                button.primary name="do" value="join" { (strings::join_meeting()) }
+            } @else {
+                p.muted {
+                    (strings::meeting_ended())
+                    @if let Some(end) = &meeting.end_time { " " (ui::time(end)) }
+                }
+                button name="do" value="reopen" { (strings::reopen()) }
+                @if meeting.status == MeetingStatus::Closed {
+                    button name="do" value="archive" { (strings::archive()) }
+                }
             }
         }
     }
 }
 
-/// Shows a meeting's draft, if it has one, with the stances and the person's own choice.
-pub(crate) async fn draft(
-    visit: &Visit<'_>,
-    meeting: &Meeting,
-    with_topic: bool,
-) -> Result<Markup, ApiError> {
-    let Some(draft) = &meeting.proposal else { return Ok(html! {}) };
-    let input = ReadMessagesInput {
-        count: 1,
-        meeting_id: Some(meeting.id.clone()),
-        after_id: Some(draft.message_id.saturating_sub(1)),
-        ..ReadMessagesInput::default()
-    };
-    let found = visit.query::<ReadMessages>(&input).await?;
-    let text = found.messages.into_iter().find(|message| message.id == draft.message_id);
-    let is_open = meeting.status == MeetingStatus::Active;
-    let is_asked = is_open && draft.approvals.required.iter().any(|id| id == visit.person);
-    let waits = is_open && draft.approvals.waiting.iter().any(|id| id == visit.person);
-    let to = link(&["meetings", &meeting.id]);
-    let name = |id: &str| {
-        let member = meeting.members.iter().find(|member| member.id == id);
-        member.and_then(|member| member.name.clone()).unwrap_or_default()
-    };
-    Ok(html! {
-        section.card.draft id=(format!("draft-{}-{}", meeting.id, draft.message_id)) {
-            h2 {
-                @if with_topic { a href=(to) { bdi { (meeting.topic) } } }
-                @else if is_open { "Draft" } @else { "Last draft" }
-                @if waits { " " (ui::badge("fair", "waits for you")) }
-            }
-            @if let Some(message) = text { (ui::user_text(&message.text)) }
-            (stances(draft, name))
-            @if is_asked {
-                div.row {
-                    form method="post" action=(to) {
-                        input type="hidden" name="message" value=(draft.message_id);
-                        @if with_topic { input type="hidden" name="stays" value="yes"; }
-                        button.main name="do" value="endorse" { "Endorse" }
-                    }
-                    details {
-                        summary { "Object" }
-                        form.say method="post" action=(to) {
-                            input type="hidden" name="message" value=(draft.message_id);
-                            @if with_topic { input type="hidden" name="stays" value="yes"; }
-                            (ui::text_field("note", "Reason", ""))
-                            div.row { button name="do" value="object" { "Object" } }
-                        }
-                    }
-                }
-            }
-        }
-    })
+/// Starts a meeting, and returns its path.
+pub(super) async fn start(visit: &Visit<'_>, form: &Form) -> Result<String, ApiError> {
+    let input = StartMeetingInput { topic: form.get("topic").trim().to_owned() };
+    let started = visit.call::<StartMeeting>(form.request_id("start"), &input).await?;
+    Ok(room_path(&started.meeting_id))
 }
 
-fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
-    let approvals = &draft.approvals;
-    let remarks = |word: &str, all: &[Remark]| {
-        html! {
-            @for remark in all {
-                li {
-                    (ui::name(&remark.id, &name(&remark.id))) " " (ui::badge("bad", word)) ": "
-                    bdi { (remark.note) }
-                }
-            }
+/// Performs an action on a meeting, or invites to a room.
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    let meeting_id = id.to_owned();
+    let input = MeetingInput { meeting_id: meeting_id.clone() };
+    let action = form.get("do");
+    let request = form.request_id(action);
+    match action {
+        "join" => {
+            let approver = Some(Approver::Required);
+            let input = JoinMeetingInput { meeting_id, mode: Mode::Active, approver, since: None };
+            visit.call::<JoinMeeting>(request, &input).await.map(drop)
         }
-    };
-    html! {
-        ul.stances {
-            @for id in &approvals.endorsed {
-                li { (ui::name(id, &name(id))) " " (ui::badge("good", "endorses")) }
-            }
-            (remarks("objects", &approvals.objections))
-            (remarks("has doubts", &approvals.reservations))
-            @for id in &approvals.waiting {
-                li { (ui::name(id, &name(id))) " " (ui::badge("away", "has not responded")) }
-            }
+        "ask" => {
+            let (meeting, _marks) = meetings::meeting(&visit.node().context, id).await?;
+            let (to, text) = (form.get("who").trim().to_owned(), invitation(&meeting));
+            let input =
+                SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+            visit.call::<mail::Send>(request, &input).await.map(drop)
         }
-        // Otherwise the list says it.
-        @if approvals.waiting.is_empty() && approvals.objections.is_empty() {
-            @if let Some(why) = &approvals.undecided { p.quiet { (why) } }
+        "leave" => visit.call::<LeaveMeeting>(request, &input).await.map(drop),
+        "archive" => visit.call::<ArchiveMeeting>(request, &input).await.map(drop),
+        "reopen" => visit.call::<ReopenMeeting>(request, &input).await.map(drop),
+        "end" => {
+            let summary = form.optional("summary");
+            let input = EndMeetingInput { meeting_id: Some(meeting_id), summary };
+            visit.call::<EndMeeting>(request, &input).await.map(drop)
         }
+        "endorse" | "object" => {
+            let stance = if action == "endorse" { Opinion::Endorse } else { Opinion::Object };
+            let message_id =
+                form.number("message")?.ok_or_else(|| pages::unknown_action(action))?;
+            let input = StanceInput { meeting_id, message_id, stance, note: form.optional("note") };
+            visit.call::<Stance>(request, &input).await.map(drop)
+        }
+        _ => Err(pages::unknown_action(action)),
+    }
+}
+
+/// Returns the text of an invitation. Models read it, so it is in English.
+fn invitation(meeting: &Meeting) -> String {
+    let Meeting { id, topic, .. } = meeting;
+    if is_named(id) {
+        format!(
+            "Please join the room {id}: call room with action join and name {id:?}, or open it in \
+             the web UI."
+        )
+    } else {
+        format!(
+            "Please join the meeting about \"{topic}\": call join_meeting with meetingId {id:?}, \
+             or open it in the web UI."
+        )
     }
 }

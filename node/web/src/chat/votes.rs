@@ -1,121 +1,237 @@
-//! The page of decisions, with forms to open, vote on and settle them.
+//! Votes: their cards, the list of all, and the forms that ask, cast, settle and reopen them.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::chat::GLOBAL;
 use nexus_contract::decisions::{Decide, DecideInput, Decision, State};
+use nexus_domain::rooms::is_named;
 use nexus_node_format::names::shown_name;
 
+use super::list::ChatList;
+use super::{room_label, room_path};
 use crate::address::Form;
-use crate::layout::View;
+use crate::markdown;
+use crate::strings::chat as strings;
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
-use crate::{principles, ui};
 
-/// `/decisions`
-pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+/// The page of all votes, to which their forms post.
+const PATH: &str = "/chat?view=votes";
+/// The number of options that have a key.
+const KEYS_MAX: usize = 9;
+
+/// `/chat?view=votes`
+pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let all = DecideInput::default();
-    let (found, principles) =
-        tokio::try_join!(visit.query::<Decide>(&all), principles::list(visit))?;
+    let (found, list) =
+        tokio::try_join!(visit.query::<Decide>(&all), Box::pin(ChatList::load(visit)))?;
+    let rooms = list.rooms.iter().map(|room| match room.id.as_str() {
+        GLOBAL => (GLOBAL, strings::everyone().to_owned()),
+        id if is_named(id) => (id, room_label(id)),
+        id => (id, ui::isolated(&room.topic)),
+    });
+    let rooms: Vec<(&str, String)> = rooms.collect();
+    let rooms: Vec<(&str, &str)> = rooms.iter().map(|(id, title)| (*id, title.as_str())).collect();
     let body = html! {
-        h1 { "Votes" }
-        details #new {
-            summary { "New vote" }
-            form.say method="post" action="/decisions" {
-                (ui::line_field("question", "Question", true))
-                (ui::text_field("options", "Options (one per line; the first is the default)", ""))
-                div.fields {
-                    (ui::line_field("room", "Room (empty: everybody votes)", false))
-                    (ui::line_field("within", "Time to vote (empty: 5m)", false))
-                    (ui::line_field("percent", "Percent who must agree (empty: 51)", false))
-                }
-                div.row { button.main name="do" value="open" { "Start the vote" } }
+        div.chat-page {
+            @if found.decisions.is_empty() {
+                (ui::empty(lucide::LuVote, strings::no_votes(), strings::votes_hint(), &html! {
+                    button type="button" popovertarget="new-vote" { (strings::ask_vote()) }
+                }))
+            }
+            @for decision in &found.decisions {
+                (render(visit, decision, &decision.id.to_string(), Place::List))
             }
         }
-        @if found.decisions.is_empty() {
-            p.empty {
-                "No votes yet. Use New vote to ask agents and people to choose an option."
-            }
-        }
-        @for decision in &found.decisions { (card(visit, decision, "")) }
-        (principles)
+        (ask_dialog(&ui::select_field("room", strings::room(), GLOBAL, &rooms), PATH))
     };
-    Ok(View::new("Votes", body))
+    let view = View::new(strings::votes(), body).actions(html! {
+        button.primary type="button" popovertarget="new-vote" data-key="c" {
+            (strings::ask_vote()) (ui::key("c"))
+        }
+    });
+    Ok(list.beside(visit, PATH, view))
 }
 
-/// Renders the decisions that wait for the person.
-pub(crate) fn waiting(visit: &Visit<'_>, decisions: &[Decision]) -> Markup {
+/// Renders the dialog that opens a vote. `room` is the field that names its room.
+pub(super) fn ask_dialog(room: &Markup, back: &str) -> Markup {
+    let body = html! {
+        form.stack method="post" action=(PATH) {
+            (ui::hidden("back", back))
+            (ui::line_field("question", strings::question(), "", true))
+            (ui::text_field("options", strings::options(), "", true))
+            p.muted.small { (strings::options_hint()) }
+            (room)
+            div.fields {
+                label.field {
+                    span { (strings::time_to_vote()) }
+                    input name="within" list="vote-times" placeholder="5m" autocomplete="off";
+                }
+                (ui::line_field("percent", strings::percent(), "51", false))
+            }
+            datalist #vote-times {
+                @for time in ["5m", "30m", "2h", "1d"] { option value=(time) {} }
+            }
+            div.actions.end { button.primary name="do" value="open" { (strings::start_vote()) } }
+        }
+    };
+    ui::dialog("new-vote", strings::ask_vote(), &body)
+}
+
+/// The surroundings of a vote's card.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// Its room.
+    Room,
+    /// The list of votes, where it links to its room.
+    List,
+    /// A row of the Inbox, where its options also have keys.
+    Inbox,
+}
+
+/// Renders a vote for the Inbox. Its forms return to the current page.
+pub(crate) fn vote_form(visit: &Visit<'_>, decision: &Decision) -> Markup {
+    render(visit, decision, &format!("form-{}", decision.id), Place::Inbox)
+}
+
+/// Renders a vote in its room, with the element id `vote-{key}`.
+pub(super) fn card(visit: &Visit<'_>, decision: &Decision, key: &str) -> Markup {
+    render(visit, decision, key, Place::Room)
+}
+
+fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Markup {
+    let is_asked = decision.missing.iter().any(|who| who.id == visit.person);
+    let (tone, state, action) = match decision.state {
+        State::Voting if is_asked => (Tone::Attention, strings::waits_for_you(), Some("vote")),
+        State::Voting => (Tone::Active, strings::voting(), None),
+        State::Escalated => (Tone::Attention, strings::needs_person(), Some("settle")),
+        State::Decided => (Tone::Success, strings::decided(), None),
+    };
+    // An earlier page of a room is only a part of the page that the person is on.
+    let back = visit.address.with(&[("before", "")]);
+    let fields = |action: &str| {
+        html! {
+            (ui::hidden("id", &decision.id.to_string()))
+            (ui::hidden("round", &decision.round.to_string()))
+            (ui::hidden("do", action)) (ui::hidden("back", &back))
+        }
+    };
+    let dialog = format!("vote-{key}-dialog");
     html! {
-        @if !decisions.is_empty() {
-            section #to-settle aria-labelledby="decisions" {
-                h2 #decisions { "Votes" }
-                @for decision in decisions { (card(visit, decision, "yes")) }
+        section.card.chat-card.vote id={ "vote-" (key) } {
+            div.chat-card-head {
+                (ui::icon(lucide::LuVote)) (strings::vote_number(decision.id))
+                (ui::badge(tone, state))
+                @if place != Place::Room {
+                    a.push href=(room_path(&decision.room)) {
+                        (strings::in_room(room_label(&decision.room)))
+                    }
+                }
+            }
+            p.vote-question { (ui::text(&decision.question)) }
+            @if let Some(criterion) = &decision.criterion { (markdown::render(criterion)) }
+            @for why in &decision.reopened {
+                p.muted.small { (strings::reopened_by(ui::isolated(why))) }
+            }
+            @if let Some(action) = action {
+                form.vote-options method="post" action=(PATH) {
+                    (fields(action)) (options(decision, true, place == Place::Inbox))
+                }
+            } @else {
+                div.vote-options { (options(decision, false, false)) }
+            }
+            (voters(decision))
+            div.actions {
+                p.muted.small { (status_line(decision)) }
+                @if decision.state == State::Decided {
+                    button.small.push type="button" popovertarget=(dialog) { (strings::reopen()) }
+                } @else if action.is_none() {
+                    button.small.push type="button" popovertarget=(dialog) { (strings::settle()) }
+                }
+            }
+            @if decision.state == State::Decided {
+                (reopen_dialog(&dialog, &fields("reopen")))
+            } @else if action.is_none() {
+                (settle_dialog(&dialog, &fields("settle"), decision))
             }
         }
     }
 }
 
-fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
-    let is_asked = decision.missing.iter().any(|who| who.id == visit.person);
-    let (action, label) = match decision.state {
-        State::Voting if is_asked => ("vote", "Vote for"),
-        State::Voting | State::Escalated => ("settle", "Decide it yourself"),
-        State::Decided => ("reopen", "Reopen"),
-    };
+/// Renders the options with their numbers of votes.
+fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
     html! {
-        form.card.decision id={ "decision-" (decision.id) } method="post" action="/decisions" {
-            input type="hidden" name="id" value=(decision.id);
-            input type="hidden" name="round" value=(decision.round);
-            input type="hidden" name="do" value=(action);
-            input type="hidden" name="stays" value=(stays);
-            p {
-                b { bdi { (decision.question) } }
-                span.quiet { " #" (decision.id) " in " (decision.room) }
-            }
-            @if let Some(criterion) = &decision.criterion { (ui::user_text(criterion)) }
-            @for why in &decision.reopened { p.quiet { "Reopened by " bdi { (why) } } }
-            ul.plain {
-                @for vote in &decision.votes {
-                    li {
-                        (ui::actor(&vote.by)) ": " bdi { (vote.option) } " "
-                        bdi.quiet { (vote.why) }
-                    }
-                }
-            }
-            p { (status_line(decision)) }
-            @if decision.state == State::Decided {
-                details {
-                    summary { (label) }
-                    (ui::line_field("text", "New evidence", true))
-                    button { "Vote again" }
-                }
+        @for (index, option) in decision.options.iter().enumerate() {
+            @let count = decision.votes.iter().filter(|vote| vote.option == *option).count();
+            @let is_chosen = decision.decided.as_ref() == Some(option);
+            @let key = (has_keys && index < KEYS_MAX).then(|| (index + 1).to_string());
+            @let label = html! {
+                @if is_chosen { (ui::icon(lucide::LuCheck)) }
+                @if let Some(key) = &key { (ui::key(key)) }
+                (ui::text(option))
+                @if count > 0 { span.vote-count { (strings::vote_count(count)) } }
+            };
+            @if are_buttons {
+                button.vote-option name="option" value=(option) data-key=[key] { (label) }
             } @else {
-                div.row {
-                    (label) ":"
-                    @for option in &decision.options {
-                        button name="option" value=(option) { bdi { (option) } }
-                    }
+                div.vote-option.vote-chosen[is_chosen] { (label) }
+            }
+        }
+    }
+}
+
+fn voters(decision: &Decision) -> Markup {
+    let missing = decision.missing.iter().filter(|_| decision.state != State::Decided);
+    html! {
+        ul.chat-stances {
+            @for vote in &decision.votes {
+                li {
+                    (ui::actor(&vote.by)) " " (ui::text(&vote.option))
+                    @if !vote.why.is_empty() { span.muted { " · " (ui::text(&vote.why)) } }
                 }
             }
+            @for who in missing { li { (ui::actor(who)) " " span.muted { (strings::no_vote()) } } }
         }
     }
 }
 
 fn status_line(decision: &Decision) -> Markup {
-    let until = ui::time(decision.until.as_deref().unwrap_or_default());
+    let sentence = match (decision.state, decision.decided_by.as_deref().unwrap_or_default()) {
+        (State::Voting, _) => strings::votes_needed(decision.needed),
+        (State::Escalated, _) => strings::default_applies(ui::isolated(&decision.default)),
+        (State::Decided, "quorum") => strings::decided_by_votes().to_owned(),
+        (State::Decided, "default") => strings::decided_by_default().to_owned(),
+        (State::Decided, by) => strings::decided_by(ui::isolated(shown_name(by, by))),
+    };
     html! {
-        @if let Some((option, by)) = decision.decided.as_ref().zip(decision.decided_by.as_ref()) {
-            (ui::badge("good", "decided")) " by " (shown_name(by, by)) ": " b { bdi { (option) } }
-        } @else if decision.state == State::Voting {
-            (ui::badge("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
-            @for who in &decision.missing { " · " (ui::actor(who)) " has not voted" }
-        } @else {
-            (ui::badge("bad", "needs a person")) " by " (until) ", or the default "
-            b { bdi { (decision.default) } } " applies"
-        }
+        (sentence)
+        @if let Some(until) = &decision.until { " " (strings::deadline()) " " (ui::time(until)) }
     }
 }
 
-/// Opens a decision, or acts on one.
-pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+fn reopen_dialog(id: &str, fields: &Markup) -> Markup {
+    let body = html! {
+        form.stack method="post" action=(PATH) {
+            (fields) (ui::line_field("text", strings::new_evidence(), "", true))
+            div.actions.end { button.primary { (strings::vote_again()) } }
+        }
+    };
+    ui::dialog(id, strings::reopen_vote(), &body)
+}
+
+fn settle_dialog(id: &str, fields: &Markup, decision: &Decision) -> Markup {
+    let body = html! {
+        form.stack method="post" action=(PATH) {
+            (fields) p.muted { (strings::settle_hint()) }
+            div.vote-options { (options(decision, true, false)) }
+        }
+    };
+    ui::dialog(id, strings::settle(), &body)
+}
+
+/// Opens a vote or acts on one, and returns the path of the list.
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<String, ApiError> {
     let input = DecideInput {
         action: form.action()?,
         id: form.number("id")?,
@@ -129,5 +245,6 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         percent: form.number("percent")?,
         room: form.optional("room"),
     };
-    visit.call::<Decide>(form.request_id("decide"), &input).await.map(drop)
+    visit.call::<Decide>(form.request_id("decide"), &input).await?;
+    Ok(PATH.to_owned())
 }

@@ -25,8 +25,9 @@ async fn meetings_page_does_not_list_rooms() {
     let node = desk().await;
     anna(&node, &["room", "join", "backend"]).await;
     anna(&node, &["meeting", "start", "Release plan"]).await;
-    let page = sign_in(&node).await.get("/meetings").await.1;
-    assert!(page.contains("Release plan") && !page.contains("backend"), "{page}");
+    let page = sign_in(&node).await.get("/chat?view=meetings").await.1;
+    let (_rooms, list) = page.split_once("id=\"meetings\"").unwrap();
+    assert!(list.contains("Release plan") && !list.contains("/chat/backend"), "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

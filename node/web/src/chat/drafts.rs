@@ -1,0 +1,107 @@
+//! The card of a meeting's draft, with the stances on it and the person's own choice.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
+use nexus_contract::meetings::{Approvals, EndReason, Meeting, MeetingStatus};
+
+use super::room_path;
+use crate::markdown;
+use crate::strings::chat as strings;
+use crate::ui::{self, Tone, lucide};
+use crate::visit::Visit;
+
+/// Renders a meeting's draft with its buttons, which return to the current page.
+pub(crate) async fn draft_form(visit: &Visit<'_>, meeting: &Meeting) -> Result<Markup, ApiError> {
+    let Some(draft) = &meeting.proposal else { return Ok(html! {}) };
+    let input = ReadMessagesInput {
+        count: 1,
+        meeting_id: Some(meeting.id.clone()),
+        after_id: Some(draft.message_id.saturating_sub(1)),
+        ..ReadMessagesInput::default()
+    };
+    let found = visit.query::<ReadMessages>(&input).await?;
+    let message = found.messages.iter().find(|message| message.id == draft.message_id);
+    Ok(card(visit, meeting, message.map(|message| message.text.as_str())))
+}
+
+/// Renders a meeting's draft, whose text is `text`.
+pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> Markup {
+    let Some(draft) = &meeting.proposal else { return html! {} };
+    let is_open = meeting.status == MeetingStatus::Active;
+    let has_person = |ids: &[String]| is_open && ids.iter().any(|id| id == visit.person);
+    let approvals = &draft.approvals;
+    let (tone, state) = if has_person(&approvals.waiting) {
+        (Tone::Attention, strings::waits_for_you())
+    } else if is_open {
+        (Tone::Active, strings::awaiting_approval())
+    } else if meeting.end_reason == Some(EndReason::Consensus) {
+        (Tone::Success, strings::adopted())
+    } else {
+        (Tone::Neutral, strings::not_adopted())
+    };
+    let id = format!("draft-{}-{}", meeting.id, draft.message_id);
+    let (to, dialog) = (room_path(&meeting.id), format!("{id}-object"));
+    let fields = html! {
+        (ui::hidden("message", &draft.message_id.to_string()))
+        (ui::hidden("back", &visit.address.url()))
+    };
+    let objection = html! {
+        form.stack method="post" action=(to) {
+            (fields) (ui::text_field("note", strings::reason(), "", true))
+            div.actions.end { button.primary name="do" value="object" { (strings::object()) } }
+        }
+    };
+    html! {
+        section.card.chat-card id=(id) {
+            div.chat-card-head {
+                (ui::icon(lucide::LuFilePen)) (strings::draft()) (ui::badge(tone, state))
+            }
+            @if let Some(text) = text { (markdown::render(text)) }
+            (stances(meeting, approvals))
+            @if has_person(&approvals.required) {
+                form.actions method="post" action=(to) {
+                    (fields)
+                    @if !has_person(&approvals.endorsed) {
+                        button.primary name="do" value="endorse" data-key="a" {
+                            (strings::endorse()) (ui::key("a"))
+                        }
+                    }
+                    button type="button" popovertarget=(dialog) { (strings::object()) }
+                }
+                (ui::dialog(&dialog, strings::object_title(), &objection))
+            }
+        }
+    }
+}
+
+fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
+    let stance = |id: &str, tone: Tone, label: &str, note: &str| {
+        let member = meeting.members.iter().find(|member| member.id == id);
+        let name = member.and_then(|member| member.name.as_deref()).unwrap_or_default();
+        html! {
+            li {
+                (ui::name(id, name)) " " (ui::badge(tone, label))
+                @if !note.is_empty() { (markdown::render(note)) }
+            }
+        }
+    };
+    html! {
+        ul.chat-stances {
+            @for id in &approvals.endorsed { (stance(id, Tone::Success, strings::endorses(), "")) }
+            @for it in &approvals.objections {
+                (stance(&it.id, Tone::Danger, strings::objects(), &it.note))
+            }
+            @for it in &approvals.reservations {
+                (stance(&it.id, Tone::Neutral, strings::has_doubts(), &it.note))
+            }
+            @for id in &approvals.waiting {
+                (stance(id, Tone::Neutral, strings::no_response(), ""))
+            }
+        }
+        // Otherwise the list says it.
+        @if approvals.waiting.is_empty() && approvals.objections.is_empty() {
+            @if let Some(why) = &approvals.undecided { p.muted.small { (ui::text(why)) } }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! The list of rooms, meetings and direct messages, which stands beside every page of Chat. On a
+//! phone it is a page of its own.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::chat::GLOBAL;
+use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
+use nexus_domain::rooms::is_named;
+use nexus_node_format::names::shown_name;
+use nexus_node_tools::messaging::conversations::list_for_people;
+use nexus_node_tools::people::DirectMessageView;
+use nexus_node_tools::people::rooms::{self, RoomSummary};
+use serde_json::Value;
+
+use super::{direct, room_path};
+use crate::address::link;
+use crate::strings::{chat as strings, layout};
+use crate::ui::{self, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+
+/// The number of direct conversations above which only those with unread messages are listed.
+const CONVERSATIONS_MAX: usize = 20;
+/// The highest unread count that is shown as a number.
+const COUNT_MAX: u64 = 99;
+
+/// Everything that the person can chat in or with.
+#[derive(Debug)]
+pub(super) struct ChatList {
+    /// The global chat, the rooms and the active meetings.
+    pub(super) rooms: Vec<RoomSummary>,
+    /// The agents and people that were online in the last day, without the person.
+    pub(super) peers: Vec<Profile>,
+    /// The person's direct messages, oldest first.
+    pub(super) messages: Vec<DirectMessageView>,
+}
+
+impl ChatList {
+    /// Loads the list.
+    pub(super) async fn load(visit: &Visit<'_>) -> Result<Self, ApiError> {
+        let context = &visit.node().context;
+        let (peers, messages) = tokio::try_join!(
+            Box::pin(list_for_people(context, true)),
+            Box::pin(direct::load(visit))
+        )?;
+        let found: PeersOutput = serde_json::from_value(Value::Object(peers))
+            .map_err(|error| ApiError::internal(error.to_string()))?;
+        let peers = found.peers.into_iter().filter(|peer| peer.id != visit.person).collect();
+        Ok(Self { rooms: rooms::summaries(context, visit.person)?, peers, messages })
+    }
+
+    /// Returns the agents that are online, and all people.
+    pub(super) fn reachable(&self) -> impl Iterator<Item = &Profile> {
+        self.peers.iter().filter(|it| it.status != Status::Offline || it.client == Program::Person)
+    }
+
+    /// Returns the names that `@` completes.
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.reachable().map(|peer| peer.name.as_str()).filter(|name| !name.is_empty()).collect()
+    }
+
+    /// Renders the list as a page.
+    pub(super) fn view(&self, visit: &Visit<'_>) -> View {
+        let body = html! {
+            div.chat.chat-overview {
+                (self.navigation(visit, ""))
+                div.chat-main {
+                    (ui::empty(lucide::LuMessagesSquare, strings::choose_chat(),
+                        strings::choose_chat_hint(), &html! {
+                            a.button.primary href="/chat" { (strings::open_global_chat()) }
+                        }))
+                }
+            }
+            (self.dialogs())
+        };
+        View::new(layout::chat(), body).full_width()
+    }
+
+    /// Renders a page with the list beside it. `current` is the page's link in the list.
+    pub(super) fn beside(&self, visit: &Visit<'_>, current: &str, view: View) -> View {
+        let body = html! {
+            div.chat { (self.navigation(visit, current)) div #chat-main.chat-main { (view.body) } }
+            (self.dialogs())
+        };
+        View { body, ..view }.parent(layout::chat(), "/chat?view=list").full_width()
+    }
+
+    fn navigation(&self, visit: &Visit<'_>, current: &str) -> Markup {
+        let entry = |path: &str, symbol: Markup, title: &str, unread: u64| {
+            entry(path, path == current, &symbol, title, unread)
+        };
+        let is_room = |room: &&RoomSummary| is_named(&room.id);
+        html! {
+            nav #chat-list.chat-list aria-label=(strings::all_chats()) {
+                (heading(strings::rooms(), "new-room", strings::new_room()))
+                @for room in self.rooms.iter().filter(is_room) {
+                    @if room.id == GLOBAL {
+                        @let symbol = ui::icon(lucide::LuGlobe);
+                        (entry("/chat", symbol, strings::everyone(), room.unread))
+                    } @else {
+                        @let symbol = ui::icon(lucide::LuHash);
+                        (entry(&room_path(&room.id), symbol, &room.id, room.unread))
+                    }
+                }
+                (entry("/chat?view=votes", ui::icon(lucide::LuVote), strings::votes(), 0))
+                (heading(strings::meetings(), "new-meeting", strings::start_meeting()))
+                @for room in self.rooms.iter().filter(|room| !is_room(room)) {
+                    @let symbol = ui::icon(lucide::LuPresentation);
+                    (entry(&room_path(&room.id), symbol, &room.topic, room.unread))
+                }
+                (entry("/chat?view=meetings", ui::icon(lucide::LuList), strings::all_meetings(), 0))
+                (heading(strings::direct_messages(), "new-message", strings::new_message()))
+                @for (id, name, unread) in self.conversations(visit) {
+                    @let path = link(&["chat", "with", id]);
+                    (entry(&path, ui::avatar(id, name), shown_name(id, name), unread))
+                }
+            }
+        }
+    }
+
+    /// Returns the id, name and unread count of each direct conversation, newest first, and then
+    /// the people with whom there is none.
+    fn conversations(&self, visit: &Visit<'_>) -> Vec<(&str, &str, u64)> {
+        let mut unread: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut others = Vec::new();
+        let messages = self.messages.iter().rev().filter(|message| direct::is_direct(message));
+        let written = messages.map(|it| (it.with.as_str(), it.name.as_str(), it.is_unread()));
+        let people = self.peers.iter().filter(|peer| peer.client == Program::Person);
+        let people = people.map(|peer| (peer.id.as_str(), peer.name.as_str(), false));
+        for (id, name, is_unread) in written.chain(people).filter(|it| it.0 != visit.person) {
+            if !unread.contains_key(id) {
+                others.push((id, name));
+            }
+            *unread.entry(id).or_default() += u64::from(is_unread);
+        }
+        let listed = others.into_iter().enumerate().filter_map(|(index, (id, name))| {
+            let count = unread.get(id).copied().unwrap_or_default();
+            (index < CONVERSATIONS_MAX || count > 0).then_some((id, name, count))
+        });
+        listed.collect()
+    }
+
+    fn dialogs(&self) -> Markup {
+        let peers: Vec<(&str, &str)> =
+            self.peers.iter().map(|it| (it.id.as_str(), shown_name(&it.id, &it.name))).collect();
+        let new_room = html! {
+            form.stack method="post" action="/chat" {
+                (ui::line_field("name", strings::room_name(), "", true))
+                p.muted.small { (strings::room_name_hint()) }
+                div.actions.end { button.primary name="do" value="open" { (strings::create()) } }
+            }
+        };
+        let new_meeting = html! {
+            form.stack method="post" action="/chat?view=meetings" {
+                (ui::line_field("topic", strings::topic(), "", true))
+                p.muted.small { (strings::meetings_hint()) }
+                div.actions.end { button.primary name="do" value="start" { (strings::start()) } }
+            }
+        };
+        let new_message = html! {
+            @if peers.is_empty() {
+                div.stack {
+                    p.muted { (strings::nobody_online()) }
+                    a.button.primary href="/agents#start" { (crate::strings::ui::start_agent()) }
+                }
+            } @else {
+                form.stack method="post" action="/chat" {
+                    (ui::select_field("with", strings::agent_or_person(), "", &peers))
+                    div.actions.end {
+                        button.primary name="do" value="direct" { (strings::open()) }
+                    }
+                }
+            }
+        };
+        html! {
+            (ui::dialog("new-room", strings::new_room(), &new_room))
+            (ui::dialog("new-meeting", strings::start_meeting(), &new_meeting))
+            (ui::dialog("new-message", strings::new_message(), &new_message))
+        }
+    }
+}
+
+/// Renders the heading of a group, with the button that opens `dialog`.
+fn heading(title: &str, dialog: &str, action: &str) -> Markup {
+    html! {
+        div.chat-list-head {
+            h2 { (title) }
+            button.icon-button type="button" popovertarget=(dialog) aria-label=(action)
+                title=(action) { (ui::icon(lucide::LuPlus)) }
+        }
+    }
+}
+
+fn entry(path: &str, is_current: bool, symbol: &Markup, title: &str, unread: u64) -> Markup {
+    let has_unread = unread > 0 && !is_current;
+    html! {
+        a.chat-entry.chat-unread[has_unread] href=(path)
+            aria-current=[is_current.then_some("page")] {
+            (symbol) span.truncate { (ui::text(title)) }
+            @if has_unread {
+                span.count aria-hidden="true" {
+                    (unread.min(COUNT_MAX)) @if unread > COUNT_MAX { "+" }
+                }
+                span.visually-hidden { (strings::unread(unread)) }
+            }
+        }
+    }
+}

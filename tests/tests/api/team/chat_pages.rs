@@ -1,0 +1,195 @@
+//! The Chat and Docs sections of the web UI.
+
+use nexus_tests::browser::Browser;
+use nexus_tests::process::{Node, text};
+use nexus_tests::skip;
+use nexus_tests::web::Session;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::team::{Agent, anna, assert_has, desk};
+
+async fn login_link(node: &Node) -> String {
+    let link: Value = anna(node, &["open", "--json"]).await.parse().unwrap();
+    text(&link["url"])
+}
+
+/// Returns a node with the agent `one`, and a session of anna, whom the cluster knows.
+async fn start() -> (Node, Session) {
+    let node = desk().await;
+    anna(&node, &["room", "join", "dev"]).await;
+    Agent::start(&node, "one").await;
+    let session = Session::sign_in(&login_link(&node).await).await;
+    (node, session)
+}
+
+async fn page(session: &Session, path: &str) -> String {
+    let (status, page) = session.get(path).await;
+    assert_eq!(status, 200, "{path}: {page}");
+    page
+}
+
+/// Posts an encoded form, and returns the status and the text of the response.
+async fn post(session: &Session, path: &str, form: &str) -> (u16, String) {
+    let (origin, _prefix) = session.base.split_once("/session/").unwrap();
+    let request = session.request(Method::POST, path).header("origin", origin);
+    let request = request.header("content-type", "application/x-www-form-urlencoded");
+    let response = request.body(form.to_owned()).send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
+}
+
+async fn submit(session: &Session, path: &str, form: &str) {
+    let (status, page) = post(session, path, form).await;
+    assert_eq!(status, 303, "{path} {form}: {page}");
+}
+
+/// Returns the text between two others.
+fn between<'a>(page: &'a str, before: &str, after: &str) -> &'a str {
+    let (_, rest) = page.split_once(before).unwrap_or_else(|| panic!("no {before} in {page}"));
+    rest.split(after).next().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn room_stays_unread_until_the_page_reports_it_seen() {
+    let (node, session) = start().await;
+    let one = Agent(&node, "one");
+    one.join(false).await;
+    one.say("**Staging** is <b>slow</b>\u{202e}").await.unwrap();
+    one.say("Found it, @anna").await.unwrap();
+    let room = page(&session, "/chat/dev").await;
+    assert_has(&room, "<strong>Staging</strong> is &lt;b&gt;slow&lt;/b&gt;\\u202e");
+    assert_has(&room, "chat-continued");
+    assert_has(&page(&session, "/chat").await, ">2 unread<");
+    submit(&session, "/chat/dev", "do=seen&upto=1").await;
+    assert_has(&page(&session, "/chat").await, ">1 unread<");
+    submit(&session, "/chat/dev", "do=seen&upto=2").await;
+    assert!(!page(&session, "/chat").await.contains(" unread<"));
+
+    // The mention is still in the Inbox, and is answered in its room.
+    let inbox = page(&session, "/").await;
+    assert_has(&inbox, "/chat/dev?message=2#message-2");
+    let mention = between(&inbox, "name=\"mention\" value=\"", "\"");
+    submit(&session, "/chat/dev", &format!("do=say&text=Thanks&author=one&mention={mention}"))
+        .await;
+    assert_has(&one.messages().await.concat(), "@one Thanks");
+    assert!(!page(&session, "/").await.contains("name=\"mention\""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn earlier_messages_are_loaded_on_demand() {
+    let (node, session) = start().await;
+    for number in 1..=101 {
+        let message = json!({"meetingId": "global", "message": format!("Step {number}")});
+        Agent(&node, "one").call("send_message", message).await;
+    }
+    let has = |page: &str, id: u64| page.contains(&format!("id=\"message-{id}\""));
+    let newest = page(&session, "/chat").await;
+    assert!(has(&newest, 51) && has(&newest, 101) && !has(&newest, 50), "{newest}");
+    assert_has(&newest, "data-part=\"/chat?before=51\"");
+    let earlier = page(&session, "/chat?before=51").await;
+    assert!(has(&earlier, 1) && has(&earlier, 50) && !has(&earlier, 51), "{earlier}");
+    let around = page(&session, "/chat?message=20").await;
+    assert!(has(&around, 20) && !has(&around, 101) && around.contains("chat-target"), "{around}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vote_is_settled_and_reopened_in_its_room() {
+    let (node, session) = start().await;
+    Agent(&node, "one").join(false).await;
+    let votes = "/chat?view=votes";
+    submit(&session, votes, "do=open&room=dev&question=Which%3F&options=a%0Ab").await;
+    let room = page(&session, "/chat/dev").await;
+    assert!(room.matches("id=\"vote-1\"").count() == 1 && !room.contains("Options: a"), "{room}");
+    submit(&session, votes, "do=settle&id=1&round=1&option=b").await;
+    assert_has(&page(&session, "/chat/dev").await, "Decided by anna.");
+    assert_eq!(post(&session, votes, "do=settle&id=1&round=1&option=a").await.0, 409);
+    submit(&session, votes, "do=reopen&id=1&text=New+numbers").await;
+    assert_eq!(page(&session, "/chat/dev").await.matches("id=\"vote-1\"").count(), 1);
+    assert_has(&page(&session, votes).await, "New numbers");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn draft_appears_once_before_and_after_its_adoption() {
+    let (node, session) = start().await;
+    let one = Agent(&node, "one");
+    let id = text(&one.call("start_meeting", json!({"topic": "Rounding"})).await["meetingId"]);
+    let path = format!("/chat/meetings/{id}");
+    submit(&session, &path, "do=join").await;
+    let draft = json!({"meetingId": id, "message": "Round half up.", "draft": true});
+    let number = one.call("send_message", draft).await["messageId"].clone();
+    one.call("stance", json!({"meetingId": id, "messageId": number, "stance": "endorse"})).await;
+    assert_eq!(page(&session, &path).await.matches("Round half up.").count(), 1);
+    submit(&session, &path, &format!("do=endorse&message={number}")).await;
+    let ended = page(&session, &path).await;
+    assert!(ended.matches("Round half up.").count() == 1 && ended.contains("Adopted"), "{ended}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn opening_a_conversation_leaves_its_question_unread() {
+    let (node, session) = start().await;
+    let (one, path) = (Agent(&node, "one"), "/chat/with/codex:one");
+    one.call("send", json!({"to": "anna", "text": "Done.", "expectsReply": false})).await;
+    let question = json!({"to": "anna", "text": "Deploy?", "expectsReply": true});
+    let question = text(&one.call("send", question).await["messageId"]);
+    assert_has(&page(&session, path).await, "Replying to “Deploy?”");
+    assert_has(&page(&session, "/chat").await, ">2 unread<");
+    submit(&session, path, &format!("do=seen&upto={question}")).await;
+    assert_has(&page(&session, "/chat").await, ">1 unread<");
+    submit(&session, path, &format!("do=reply&message={question}&text=Yes")).await;
+    assert!(!page(&session, "/chat").await.contains(" unread<"));
+    assert_eq!(one.messages().await, ["Yes"]);
+    assert_eq!(session.get("/chat/with/codex:nobody").await.0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn document_keeps_its_revisions_until_it_is_deleted() {
+    let (node, session) = start().await;
+    let path = "/documents/rounding-rules";
+    submit(&session, "/documents", "do=create&title=Rounding+rules&text=Upwards").await;
+    let editor = page(&session, &format!("{path}?edit=save")).await;
+    let first = between(&editor, "name=\"read_at\" value=\"", "\"");
+    let theirs = json!({"docId": "rounding-rules", "title": "Rounding rules", "content": "Even"});
+    Agent(&node, "one").call("sync_global_doc", theirs).await;
+    let stale = format!("do=save&title=Rounding+rules&text=Mine&read_at={first}");
+    let (_, conflict) = post(&session, path, &stale).await;
+    for part in ["nothing was saved", ">Even</pre>", ">Mine</textarea>"] {
+        assert_has(&conflict, part);
+    }
+
+    let current = page(&session, path).await;
+    assert_eq!(current.matches("?revision=").count(), 2, "{current}");
+    let newest = between(&current, "?revision=", "\"");
+    assert_has(&page(&session, &format!("{path}?revision={newest}")).await, "Upwards");
+    let restored = page(&session, &format!("{path}?edit=save&revision={first}")).await;
+    assert_has(&restored, ">Upwards</textarea>");
+    assert_has(&page(&session, "/documents?q=RULES").await, path);
+    assert!(!page(&session, "/documents?q=other").await.contains(path));
+
+    submit(&session, path, "do=delete").await;
+    submit(&session, "/documents", "do=create&title=Rounding+rules&text=Again").await;
+    assert_eq!(session.get(&format!("{path}?revision={first}")).await.0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn enter_completes_a_name_and_then_sends() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("the composer", why),
+    };
+    let (node, _session) = start().await;
+    browser.open(&login_link(&node).await);
+    browser.wait_for("document.querySelector('main h1')");
+    browser.open(&format!("{}/chat/dev", node.http().url()));
+    browser.wait_for("document.readyState === 'complete' && document.querySelector('#composer')");
+    browser.run(
+        "window.field = document.querySelector('#composer textarea'); field.focus(); \
+         window.enter = (more) => field.dispatchEvent(new KeyboardEvent('keydown', \
+         { key: 'Enter', bubbles: true, cancelable: true, ...more })); \
+         field.value = 'Look, @o'; field.dispatchEvent(new Event('input', { bubbles: true }))",
+    );
+    assert_eq!(browser.run("enter({}); field.value"), json!("Look, @one "));
+    assert_eq!(browser.run("enter({ shiftKey: true }) && enter({ isComposing: true })"), true);
+    browser.run("enter({})");
+    browser.wait_for("document.querySelector('#message-1 .mention')?.textContent === '@one'");
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
