@@ -79,6 +79,7 @@ pub mod repos;
 pub mod rights;
 pub mod rooms;
 mod schema;
+pub mod search;
 pub mod spelling;
 pub mod stop;
 pub mod tasks;

@@ -1,0 +1,184 @@
+//! The search over tasks, chat, documents, projects and the sessions of all machines.
+
+use std::ops::Range;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// `GET` the [`Results`] for `words=`, with `in=` and `limit=`.
+pub const PATH_SEARCH: &str = "/api/search";
+/// The default number of hits.
+pub const HITS_DEFAULT: usize = 20;
+/// The maximum number of hits.
+pub const HITS_MAX: usize = 200;
+/// The number of characters of a query that count. The rest is ignored.
+pub const QUERY_CHARS_MAX: usize = 500;
+
+/// A kind of content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// A task, with its criteria and comments.
+    Task,
+    /// A message in the global chat, a room or a meeting; or the topic of a room or meeting.
+    Chat,
+    /// A document.
+    Document,
+    /// A project, with its notes.
+    Project,
+    /// A session of a coding agent, with its commands.
+    Session,
+}
+
+impl Kind {
+    /// All kinds.
+    pub const ALL: [Self; 5] =
+        [Self::Task, Self::Chat, Self::Document, Self::Project, Self::Session];
+
+    /// Returns the name in JSON and in queries.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Task => "task",
+            Self::Chat => "chat",
+            Self::Document => "document",
+            Self::Project => "project",
+            Self::Session => "session",
+        }
+    }
+}
+
+impl FromStr for Kind {
+    type Err = &'static str;
+
+    /// Accepts a name in the singular or plural, and `docs`.
+    fn from_str(given: &str) -> Result<Self, Self::Err> {
+        let given = given.trim().to_ascii_lowercase();
+        let name = given.strip_suffix('s').unwrap_or(&given);
+        let name = if name == "doc" { "document" } else { name };
+        let kind = Self::ALL.into_iter().find(|kind| kind.as_str() == name);
+        kind.ok_or("use tasks, chat, docs, projects or sessions")
+    }
+}
+
+/// One line of plain text, in which the matched words are marked.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The text.
+    pub text: String,
+    /// The matched words, as ascending ranges of UTF-8 bytes.
+    pub matches: Vec<Range<usize>>,
+}
+
+impl Excerpt {
+    /// Splits the text into parts, each with whether it is a match. Invalid ranges are ignored.
+    #[must_use]
+    pub fn parts(&self) -> Vec<(&str, bool)> {
+        let (mut parts, mut end) = (Vec::new(), 0);
+        for range in &self.matches {
+            let texts = self.text.get(end..range.start).zip(self.text.get(range.clone()));
+            if let Some((before, matched)) = texts {
+                parts.extend([(before, false), (matched, true)]);
+                end = range.end;
+            }
+        }
+        parts.push((self.text.get(end..).unwrap_or_default(), false));
+        parts.retain(|(text, _)| !text.is_empty());
+        parts
+    }
+}
+
+/// A search result.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Hit {
+    /// The kind of content.
+    pub kind: Kind,
+    /// The id of the task, room, meeting, document or project. A session's is `AGENT:ID`.
+    pub id: String,
+    /// The number of a chat message, or the index of a session's message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<u64>,
+    /// The title. A chat message has the name of its room, or the topic of its meeting.
+    pub title: Excerpt,
+    /// The text around the best match.
+    pub snippet: Excerpt,
+    /// The name of a chat message's sender.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
+    /// A session's machine, if it is not the local one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+    /// The time of the last change.
+    pub at: String,
+    /// The relevance; higher is better. Scores of different machines can be compared.
+    pub score: f32,
+}
+
+/// The reason why results of a machine may be missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "reason", rename_all = "lowercase")]
+pub enum Cause {
+    /// The machine is still building its index.
+    Indexing {
+        /// The progress, from 0 to 99.
+        percent: u8,
+    },
+    /// The machine is offline, or did not answer in time.
+    Offline,
+    /// The caller lacks the permission to read the machine's sessions.
+    Refused,
+    /// The machine runs a version of nexus without this search.
+    Outdated,
+    /// Some session files cannot be read.
+    Unreadable,
+    /// The search failed there.
+    Failed,
+}
+
+/// A machine whose results may be missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    /// The machine's name.
+    pub machine: String,
+    /// The reason.
+    #[serde(flatten)]
+    pub cause: Cause,
+    /// The reason in English, with the fix.
+    pub message: String,
+}
+
+/// The results of a search.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Results {
+    /// The hits, best first. A session appears once, with its best message.
+    pub hits: Vec<Hit>,
+    /// True if there are more hits than the limit.
+    pub more: bool,
+    /// The machines whose results may be missing. Empty if everything was searched.
+    pub gaps: Vec<Gap>,
+    /// The time of the local data, if no majority confirmed that it is current.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kinds_are_accepted_in_the_singular_and_plural() {
+        for kind in Kind::ALL {
+            assert_eq!(kind.as_str().parse(), Ok(kind));
+            assert_eq!(format!("{}s", kind.as_str()).parse(), Ok(kind));
+        }
+        assert_eq!("Docs".parse(), Ok(Kind::Document));
+        assert!("mail".parse::<Kind>().is_err() && "".parse::<Kind>().is_err());
+    }
+
+    #[test]
+    fn invalid_ranges_lose_no_text() {
+        let excerpt = Excerpt { text: "ä b c".to_owned(), matches: vec![1..2, 3..4, 0..2, 5..99] };
+        assert_eq!(excerpt.parts(), [("ä ", false), ("b", true), (" c", false)]);
+    }
+}
