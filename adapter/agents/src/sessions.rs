@@ -3,6 +3,7 @@
 //! Everything here blocks on file reads. A session is found only by an id that is a file name in
 //! its agent's folder. The agents' databases are not read.
 
+mod bookmarks;
 mod cache;
 mod describe;
 mod ledger;
@@ -29,6 +30,7 @@ pub use nexus_vendors::sessions::Answer;
 use nexus_vendors::sessions::files::{self, SessionFile};
 use nexus_vendors::sessions::{Activity, OpenSession};
 
+pub use bookmarks::{Bookmark, Labels, Unread};
 use cache::{Cache, Scanned};
 pub use describe::ACTIVE_WINDOW;
 use describe::Describer;
@@ -291,7 +293,8 @@ impl Sessions {
     }
 
     /// Returns the files of sessions, the newest ones first.
-    fn files(&self, agent: Option<AgentKind>) -> Vec<SessionFile> {
+    #[must_use]
+    pub fn files(&self, agent: Option<AgentKind>) -> Vec<SessionFile> {
         let agents = self.agents().filter(|kind| agent.is_none_or(|only| only == *kind));
         let mut files: Vec<_> =
             agents.flat_map(|agent| segments::current(&self.homes, agent)).collect();

@@ -5,9 +5,9 @@ use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
-use nexus_vendors::sessions::Lookup;
 use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::text::one_line;
+use nexus_vendors::sessions::{Lookup, Metadata};
 use nexus_vendors::{Homes, VendorRef};
 
 use super::FolderOverride;
@@ -66,6 +66,12 @@ impl<'a> Describer<'a> {
             device: None,
             open: false,
         }
+    }
+
+    /// Returns the title that the user chose, if the agent keeps it outside the session's file.
+    pub(super) fn external_title(&self, file: &SessionFile) -> String {
+        let label = file.reader().label(self.lookup(file), file, &Metadata::default());
+        one_line(&label.user_title, TITLE_CHARS)
     }
 
     /// Returns the working directory of a session, given the one that its lines record.

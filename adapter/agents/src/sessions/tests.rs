@@ -1,5 +1,6 @@
 //! Tests that read the agents' session formats through the public functions.
 
+mod bookmarks;
 mod claude;
 mod codex;
 mod cursor;
