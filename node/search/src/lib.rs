@@ -1,1 +1,41 @@
-//! The local search index over tasks, chat, documents and sessions.
+//! The local search indexes, in the folder `search` of the data folder.
+//!
+//! [`StateIndex`] covers the replicated tasks, chat, documents and projects, and [`SessionIndex`]
+//! this machine's sessions. Only a search updates an index, so writes never wait for one, and a
+//! node on which nobody searches has none. An index is derived data: if it is deleted, damaged or
+//! of another format, the next search builds it again.
+//!
+//! Start with `updater.rs`, which brings an index up to date with its source (`state.rs` or
+//! `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type, `ranking.rs` orders
+//! the matches, and `snippet.rs` marks them. `index.rs` has the files and the schema.
+
+mod index;
+mod query;
+mod ranking;
+mod sessions;
+mod snippet;
+mod state;
+#[cfg(test)]
+mod tests;
+mod updater;
+mod words;
+
+use nexus_contract::search::Hit;
+use serde::{Deserialize, Serialize};
+pub use sessions::{Scope, SessionIndex};
+pub use state::StateIndex;
+
+/// The folder of the indexes, in the data folder.
+const FOLDER: &str = "search";
+
+/// The answer of one index. Nodes exchange it as JSON.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Matches {
+    /// The hits, best first.
+    pub hits: Vec<Hit>,
+    /// The progress in percent, if the index does not cover everything yet.
+    pub progress: Option<u8>,
+    /// Some of the sessions that could not be read, as `codex:ID`.
+    pub unreadable: Vec<String>,
+}

@@ -312,6 +312,11 @@ pub fn meeting(state: &impl Read, id: &str) -> Result<Option<Meeting>, Fault> {
     tables::MEETINGS.get(state, id)
 }
 
+/// Returns all meetings and named rooms by id, without reading their members.
+pub fn rows(state: &impl Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
+    tables::MEETINGS.rows(state, tables::MEETINGS.all(), Direction::Forward).map(|row| Ok(row?.1))
+}
+
 /// Returns the id of the default meeting: the active one that was last started or reopened.
 ///
 /// # Errors

@@ -1,0 +1,102 @@
+//! Parses what a user types. Every text is a valid query, and quotes are its only syntax.
+
+use nexus_contract::search::QUERY_CHARS_MAX;
+
+use crate::words::{Shape, Word, words};
+
+/// Maximum number of clauses. Further ones are ignored.
+const CLAUSES_MAX: usize = 16;
+
+/// Words that must follow each other: a quoted phrase, or the parts of `src/cart.py`.
+#[derive(Debug, Clone)]
+pub(crate) struct Clause {
+    /// The words; at least one.
+    pub(crate) words: Vec<Word>,
+    /// True if the last word also matches the beginning of a longer one.
+    pub(crate) is_prefix: bool,
+}
+
+impl Clause {
+    /// Returns `None` for a text without words. `is_last` is set if the user may still be typing.
+    fn new(text: &str, is_last: bool) -> Option<Self> {
+        let mut words = words(text);
+        // The pair covers the last character, which in a longer text starts another pair.
+        if matches!(words.as_slice(), [.., before, _] if before.shape == Shape::Pair) {
+            words.pop();
+        }
+        let last = words.last()?;
+        let is_prefix = match last.shape {
+            // A single letter is the beginning of too many words.
+            Shape::Letters => is_last && (last.text.len() > 1 || words.len() > 1),
+            Shape::Character => true,
+            Shape::Pair => false,
+        };
+        Some(Self { words, is_prefix })
+    }
+
+    /// Returns true if a text's words start with those of the clause.
+    pub(crate) fn starts(&self, found: &[Word]) -> bool {
+        let fits = |(index, (wanted, word)): (usize, (&Word, &Word))| {
+            let is_prefix = self.is_prefix && index + 1 == self.words.len();
+            let mut forms = std::iter::once(&word.text).chain(&word.parts);
+            forms.any(|form| *form == wanted.text || (is_prefix && form.starts_with(&wanted.text)))
+        };
+        found.len() >= self.words.len() && self.words.iter().zip(found).enumerate().all(fits)
+    }
+}
+
+/// The clauses of a query, all of which must match.
+#[derive(Debug, Clone)]
+pub(crate) struct Query(pub(crate) Vec<Clause>);
+
+impl Query {
+    /// Parses a query; `None` if it has no words.
+    pub(crate) fn parse(typed: &str) -> Option<Self> {
+        let typed: String = typed.chars().take(QUERY_CHARS_MAX).collect();
+        let is_gap = |letter: char| letter.is_whitespace() || "，。、；".contains(letter);
+        let mut texts = Vec::new();
+        for (index, part) in typed.trim_end().split(['"', '“', '”']).enumerate() {
+            if index.is_multiple_of(2) {
+                // After a closing quote this adds an empty text, so the phrase is not the last.
+                texts.extend(part.split(is_gap));
+            } else {
+                texts.push(part);
+            }
+        }
+        let numbered = texts.iter().zip(1..);
+        let clauses =
+            numbered.filter_map(|(text, number)| Clause::new(text, texts.len() == number));
+        let clauses: Vec<_> = clauses.take(CLAUSES_MAX).collect();
+        (!clauses.is_empty()).then_some(Self(clauses))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn clauses(typed: &str) -> Vec<String> {
+        let show = |clause: Clause| {
+            let words: Vec<_> = clause.words.into_iter().map(|word| word.text).collect();
+            format!("{}{}", words.join(" "), if clause.is_prefix { "*" } else { "" })
+        };
+        Query::parse(typed).into_iter().flat_map(|query| query.0).map(show).collect()
+    }
+
+    #[test]
+    fn last_word_is_a_prefix_unless_it_is_quoted() {
+        assert_eq!(clauses("Staging is slo "), ["staging", "is", "slo*"]);
+        assert_eq!(clauses("\"is slow\" src/cart.p"), ["is slow", "src cart p*"]);
+        assert_eq!(clauses("a “is slow”"), ["a", "is slow"]);
+        assert_eq!(clauses("\"is slo"), ["is slo*"]);
+        assert_eq!(clauses("plan b"), ["plan", "b"]);
+        assert_eq!(clauses("订单表，单 x"), ["订单 单表", "单*", "x"]);
+    }
+
+    #[test]
+    fn operators_are_plain_text() {
+        assert_eq!(clauses("title:(a OR -b)"), ["title a", "or", "b"]);
+        assert!(clauses("\" * \\ ~ \u{202e}").is_empty());
+        assert_eq!(clauses(&"ab ".repeat(1_000)).len(), CLAUSES_MAX);
+    }
+}

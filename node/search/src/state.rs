@@ -1,0 +1,249 @@
+//! The index of the replicated state: tasks, chat, documents and projects. Direct messages are
+//! private, and are never read here.
+//!
+//! An update compares a revision of every source with the indexed one. So it needs no log, and
+//! snapshots, restores, pruning and deletions are changes like any other. The index stores no
+//! texts: each hit is read from the current state, so deleted content is never shown.
+
+mod items;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use items::Item;
+use nexus_contract::ApiError;
+use nexus_contract::search::{Hit, Kind};
+use nexus_domain::command::Room;
+use nexus_domain::{Fault, Read, chat, digest, documents, meetings, projects, rooms, tasks};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::time;
+use nexus_raft::{Cluster, View};
+
+use crate::index::{Batch, Cursors, Entry, Error, hash};
+use crate::query::Query;
+use crate::ranking::Ranking;
+use crate::snippet::{heading, snippet};
+use crate::updater::{Change, Content, Searchable, Updater};
+use crate::{FOLDER, Matches};
+
+/// The number of consecutive messages that form one source. A new message indexes its block again.
+const BLOCK_MESSAGES: u64 = 256;
+
+/// The revision of each source. A key is `KIND/ID`, or `chat/ROOM/BLOCK` for messages.
+type Revisions = Cursors<u64>;
+
+/// Searches the tasks, chat, documents and projects.
+#[derive(Debug)]
+pub struct StateIndex(Arc<Updater<State>>);
+
+impl StateIndex {
+    /// Creates the index of a node, without touching any file.
+    #[must_use]
+    pub fn new(context: &Context) -> Self {
+        let state = State { cluster: context.cluster.clone(), listed: Mutex::default() };
+        Self(Updater::new(state, context.data.join(FOLDER).join("state"), &context.jobs))
+    }
+
+    /// Returns the best `limit` hits in the local state. It waits at most `wait` for the index to
+    /// catch up. `now` is in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// If the state cannot be read, or the index cannot be built.
+    pub async fn search(
+        &self,
+        words: &str,
+        limit: usize,
+        kind: Option<Kind>,
+        now: u64,
+        wait: Duration,
+    ) -> Result<Matches, ApiError> {
+        let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
+        let ranking = Ranking { kind, now, uses_rarity: true };
+        let search = move |state: &State, index: Searchable<State>| {
+            state.search(&index, &query, limit, ranking)
+        };
+        self.0.search(wait, search).await
+    }
+}
+
+/// The replicated state as the content of an index.
+struct State {
+    cluster: Cluster,
+    /// The state's digest at the last listing, and the hash of that listing.
+    listed: Mutex<Option<([u8; 32], u64)>>,
+}
+
+impl State {
+    /// Runs one short read, because a view expires.
+    fn read<T>(&self, query: impl FnOnce(&View<'_>) -> Result<T, Fault>) -> Result<T, Error> {
+        Ok(self.cluster.read_local(query).map_err(errors::read_failed)?)
+    }
+
+    fn search(
+        &self,
+        index: &Searchable<Self>,
+        query: &Query,
+        limit: usize,
+        ranking: Ranking,
+    ) -> Result<Matches, Error> {
+        let mut matches = Matches::default();
+        for found in ranking.find(&index.snapshot.searcher, query)? {
+            if matches.hits.len() >= limit {
+                break;
+            }
+            let found = found?;
+            let item = self.read(|view| items::load(view, found.kind, &found.id, found.place))?;
+            matches.hits.extend(item.map(|item| Hit {
+                kind: found.kind,
+                id: found.id,
+                place: found.place,
+                title: heading(query, &item.title),
+                snippet: snippet(query, &item.text),
+                author: item.author,
+                machine: None,
+                at: time::text(item.at),
+                score: found.score,
+            }));
+        }
+        Ok(matches)
+    }
+
+    fn list(&self) -> Result<Revisions, Error> {
+        let mut revisions = Revisions::new();
+        let mut before = None;
+        loop {
+            let page = self.read(|view| tasks::list(view, None, before, usize::MAX))?;
+            for task in &page.tasks {
+                revisions.insert(key(Kind::Task, task.id), hash(&(task.updated_at, &task.title)));
+            }
+            before = page.tasks.last().map(|task| task.id).filter(|_| page.more);
+            if before.is_none() {
+                break;
+            }
+        }
+        self.read(|view| list_documents(view, &mut revisions))?;
+        self.read(|view| list_projects(view, &mut revisions))?;
+        self.read(|view| list_messages(view, &Room::Global, &mut revisions))?;
+        for meeting in self.read(|view| meetings::rows(view).collect::<Result<Vec<_>, _>>())? {
+            let revision = hash(&(&meeting.topic, &meeting.summary, meeting.ended_at));
+            revisions.insert(key(Kind::Chat, &meeting.id), revision);
+            self.read(|view| list_messages(view, &meeting.room(), &mut revisions))?;
+        }
+        Ok(revisions)
+    }
+
+    /// Adds the messages of one block.
+    fn add_messages(
+        &self,
+        key: &str,
+        id: &str,
+        block: u64,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
+        let (room, end) = (items::room(id), (block + 1) * BLOCK_MESSAGES);
+        let mut after = end - BLOCK_MESSAGES;
+        while after < end {
+            let count = usize::try_from(end - after).unwrap_or(usize::MAX);
+            let page = self.read(|view| chat::after(view, &room, after, count))?;
+            after = page.last().map_or(end, |message| message.id);
+            for message in page.iter().filter(|message| message.id <= end) {
+                let (place, text, at) = (Some(message.id), message.text.as_str(), message.at);
+                batch.add(&[key], Entry { kind: Kind::Chat, id, place, titles: &[], text, at })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Content for State {
+    type Cursor = u64;
+    /// Empty if nothing has changed.
+    type Listing = Revisions;
+
+    fn changes(&self, indexed: &Revisions) -> Result<(Revisions, Vec<Change>), Error> {
+        let digest = self.read(|view| Ok(digest::read(view)?.content))?;
+        if *nexus_rt::lock(&self.listed) == Some((digest, hash(indexed))) {
+            return Ok((Revisions::new(), Vec::new()));
+        }
+        let current = self.list()?;
+        *nexus_rt::lock(&self.listed) = Some((digest, hash(&current)));
+        let gone = indexed.keys().filter(|key| !current.contains_key(key.as_str()));
+        // In reverse order, the many messages come last.
+        let changed =
+            current.iter().rev().filter(|(key, it)| indexed.get(key.as_str()) != Some(*it));
+        let work = |key: &str| if key.matches('/').count() > 1 { BLOCK_MESSAGES } else { 1 };
+        let keys = gone.chain(changed.map(|(key, _)| key));
+        let changes = keys.map(|key| (key.clone(), work(key))).collect();
+        Ok((current, changes))
+    }
+
+    fn index(
+        &self,
+        current: &Revisions,
+        key: &str,
+        indexed: Option<&u64>,
+        batch: &mut Batch,
+    ) -> Result<Option<u64>, Error> {
+        if indexed.is_some() {
+            batch.delete(key)?;
+        }
+        // The content may be newer than this revision. The next update then indexes it again.
+        let Some(revision) = current.get(key) else { return Ok(None) };
+        let mut parts = key.split('/');
+        let kind = parts.next().and_then(|kind| kind.parse::<Kind>().ok());
+        let Some((kind, id)) = kind.zip(parts.next()) else { return Ok(None) };
+        if let Some(block) = parts.next().and_then(|block| block.parse().ok()) {
+            self.add_messages(key, id, block, batch)?;
+        } else if let Some(item) = self.read(|view| items::load(view, kind, id, None))? {
+            let Item { title, text, at, .. } = item;
+            // The id of a meeting is a time and a part of its topic.
+            let titles = [title.as_str(), if kind == Kind::Chat { "" } else { id }];
+            batch.add(&[key], Entry { kind, id, place: None, titles: &titles, text: &text, at })?;
+        }
+        Ok(Some(*revision))
+    }
+}
+
+fn key(kind: Kind, id: impl std::fmt::Display) -> String {
+    format!("{}/{id}", kind.as_str())
+}
+
+fn list_documents(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fault> {
+    let mut before = None;
+    loop {
+        let page = documents::list(state, before, usize::MAX)?;
+        let Some(last) = page.last() else { return Ok(()) };
+        before = Some(last.order);
+        for document in page {
+            let revision = hash(&(document.order, document.updated_at));
+            revisions.insert(key(Kind::Document, &document.id), revision);
+        }
+    }
+}
+
+fn list_projects(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fault> {
+    for id in projects::ids(state) {
+        let Some(project) = projects::project(state, &id?)? else { continue };
+        let manifest = &project.manifest;
+        let texts = (&manifest.name, &manifest.description, &manifest.tech_stack);
+        let revision = hash(&(project.updated_at, project.docs.number, texts));
+        revisions.insert(key(Kind::Project, &manifest.id), revision);
+    }
+    Ok(())
+}
+
+/// Lists the blocks of a room. Messages never change, so their range identifies a block's content.
+/// The time of the last one tells it from that of another history, as after a restore.
+fn list_messages(state: &impl Read, room: &Room, revisions: &mut Revisions) -> Result<(), Fault> {
+    let newest = chat::last_id(state, room)?;
+    let mut after = newest.saturating_sub(chat::count(state, room)?);
+    while after < newest {
+        let block = after / BLOCK_MESSAGES;
+        let last = newest.min((block + 1) * BLOCK_MESSAGES);
+        let at = chat::after(state, room, last - 1, 1)?.first().map(|message| message.at);
+        let id = format!("{}/{block}", rooms::id_of(room));
+        revisions.insert(key(Kind::Chat, id), hash(&(after, last, at)));
+        after = last;
+    }
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! The titles and texts of the things in the replicated state that can be found.
+
+use nexus_contract::search::Kind;
+use nexus_domain::command::Room;
+use nexus_domain::tasks::StepKind;
+use nexus_domain::{Fault, Read, chat, documents, meetings, projects, rooms, tasks};
+use nexus_node_format::names::shown_name;
+
+/// The steps of a task whose text a person or an agent wrote.
+const WRITTEN_STEPS: [StepKind; 6] = [
+    StepKind::Commented,
+    StepKind::Submitted,
+    StepKind::Returned,
+    StepKind::Reopened,
+    StepKind::Accepted,
+    StepKind::Cancelled,
+];
+
+/// A task, a message, a meeting, a document or a project.
+pub(super) struct Item {
+    pub(super) title: String,
+    pub(super) text: String,
+    pub(super) author: Option<String>,
+    /// The time of the last change, in milliseconds since 1970.
+    pub(super) at: u64,
+}
+
+/// Returns an item; `None` if it does not exist.
+pub(super) fn load(
+    state: &impl Read,
+    kind: Kind,
+    id: &str,
+    place: Option<u64>,
+) -> Result<Option<Item>, Fault> {
+    match (kind, place) {
+        (Kind::Task, _) => id.parse().map_or(Ok(None), |id| task(state, id)),
+        (Kind::Chat, Some(number)) => message(state, id, number),
+        (Kind::Chat, None) => meeting(state, id),
+        (Kind::Document, _) => document(state, id),
+        (Kind::Project, _) => project(state, id),
+        (Kind::Session, _) => Ok(None),
+    }
+}
+
+/// Returns the room with an id.
+pub(super) fn room(id: &str) -> Room {
+    if id == rooms::id_of(&Room::Global) { Room::Global } else { Room::Meeting(id.to_owned()) }
+}
+
+fn task(state: &impl Read, id: u64) -> Result<Option<Item>, Fault> {
+    let Some(task) = tasks::task(state, id)? else { return Ok(None) };
+    let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
+    texts.extend(task.work.into_iter().flat_map(|work| work.criteria));
+    texts.extend(task.error_message);
+    for step in tasks::steps(state, id) {
+        let step = step?;
+        if WRITTEN_STEPS.contains(&step.kind) {
+            texts.extend(step.file);
+            texts.push(step.text);
+        }
+    }
+    // A task without a title is described by its metadata.
+    texts.extend(task.metadata.filter(|_| task.title.is_none()));
+    let title = task.title.unwrap_or_default();
+    Ok(Some(Item { title, text: texts.join("\n"), author: None, at: task.updated_at }))
+}
+
+fn message(state: &impl Read, id: &str, number: u64) -> Result<Option<Item>, Fault> {
+    let next = chat::after(state, &room(id), number.saturating_sub(1), 1)?.pop();
+    let Some(message) = next.filter(|message| message.id == number) else { return Ok(None) };
+    let title = meeting(state, id)?.map_or_else(|| id.to_owned(), |meeting| meeting.title);
+    let name = message.sender_name.as_deref().unwrap_or_default();
+    let author = Some(shown_name(&message.from, name).to_owned());
+    Ok(Some(Item { title, text: message.text, author, at: message.at }))
+}
+
+fn meeting(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+    Ok(meetings::meeting(state, id)?.map(|meeting| {
+        let (title, mut text) = if rooms::is_named(id) {
+            (meeting.id, format!("{}\n", meeting.topic))
+        } else {
+            (meeting.topic, String::new())
+        };
+        text.extend(meeting.summary);
+        Item { title, text, author: None, at: meeting.ended_at.unwrap_or(meeting.started_at) }
+    }))
+}
+
+fn document(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+    let Some(document) = documents::document(state, id)? else { return Ok(None) };
+    let text = documents::content(state, document.body)?;
+    Ok(Some(Item { title: document.title, text, author: None, at: document.updated_at }))
+}
+
+fn project(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+    let Some(project) = projects::project(state, id)? else { return Ok(None) };
+    let notes = projects::internal_docs(state, id)?.unwrap_or_default();
+    let manifest = project.manifest;
+    let text = [manifest.description, manifest.tech_stack.join(", "), notes].join("\n");
+    Ok(Some(Item { title: manifest.name, text, author: None, at: project.updated_at }))
+}
