@@ -31,6 +31,7 @@ use crate::runs::launcher::RunLauncher;
 use crate::runs::recorder::RunRecorder;
 use crate::runs::remote::RemoteRuns;
 use crate::runs::shared_home::Claims;
+use crate::search::ClusterSearch;
 use crate::sessions::terminals::Terminals;
 use crate::tool::CodingTool;
 use crate::usage::Usage;
@@ -45,6 +46,8 @@ pub struct Agents {
     pub router: Arc<Router>,
     /// Session lists and searches across machines.
     pub lists: Arc<ClusterLists>,
+    /// The ranked search of the replicated content and of all sessions.
+    pub search: ClusterSearch,
     /// The `coding_agents` tool.
     pub tool: Arc<CodingTool>,
     /// The event stream of runs.
@@ -120,6 +123,7 @@ impl Agents {
             mover: Mover::new(&components, &router),
             worker: Worker::new(&components, &router),
             usage_reports: UsageReports::new(&components, &router),
+            search: ClusterSearch::new(&components, &router),
             router,
             lists,
             grants,

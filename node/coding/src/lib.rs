@@ -9,7 +9,7 @@
 //! compiler then asks for its permission, its audit entry and its handler.
 //!
 //! Layers: agents → approver, events, grants, hooks, mover, tool, `usage_reports`, watch, worker
-//! → lists → router → overview, queries, transfer → runs → copies → archives → components
+//! → lists, search → router → overview, queries, transfer → runs → copies → archives → components
 //! → approvals, `remote_agents` → access, models, usage → sessions → peers
 //! → protocol, persisted, `log_entries`.
 
@@ -35,6 +35,7 @@ mod queries;
 mod remote_agents;
 mod router;
 mod runs;
+mod search;
 mod sessions;
 mod tool;
 mod transfer;
@@ -47,6 +48,7 @@ pub use agents::Agents;
 pub use approver::Approver;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use router::Router;
+pub use search::SearchRequest;
 pub use tool::CodingTool;
 pub use watch::WatchTarget;
 pub use worker::Worker;

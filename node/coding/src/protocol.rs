@@ -22,6 +22,11 @@ pub(crate) const PAGE_MAX: usize = 500;
 /// The timeout of a long poll.
 pub(crate) const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Returns the time that a search waits for an index to catch up.
+pub(crate) fn index_wait(is_quick: bool) -> Duration {
+    Duration::from_millis(if is_quick { 250 } else { 4_000 })
+}
+
 /// A request about coding agents. Each variant names its response type.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -57,6 +62,16 @@ pub enum AgentRequest {
         /// Asks for a page, as [`SessionFilter::skip`] does.
         #[serde(default)]
         skip: Option<usize>,
+    },
+    /// Searches the index of sessions: [`nexus_node_search::Matches`].
+    RankedSearch {
+        /// The words, as they were typed.
+        words: String,
+        /// Maximum number of hits.
+        limit: usize,
+        /// Waits only briefly for the index to catch up.
+        #[serde(rename = "quick")]
+        is_quick: bool,
     },
     /// Reads a run: [`nexus_contract::coding::RunUpdate`].
     Run {
@@ -294,6 +309,7 @@ impl AgentRequest {
             Self::Sessions(_)
             | Self::Session { .. }
             | Self::Search { .. }
+            | Self::RankedSearch { .. }
             | Self::Changes { .. }
             | Self::Usage { .. } => &[Access::Read],
             Self::Run { .. } => &[Access::Read, Access::Send],

@@ -11,7 +11,8 @@ use nexus_agents::sessions::{self, Page, Sessions, Visible};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Changes, Hit, Run, Session, Transcript};
 use nexus_contract::rights::Access;
-use nexus_rt::Jobs;
+use nexus_node_search::{Matches, Scope, SessionIndex};
+use nexus_rt::{Clock, Jobs};
 use tokio::time::{Instant, timeout};
 
 use crate::access::control::AccessControl;
@@ -19,7 +20,7 @@ use crate::access::permissions::Permissions;
 use crate::components::Components;
 use crate::protocol::{
     LISTED_RUNS_MAX, LONG_POLL_TIMEOUT, PAGE_MAX, PageResponse, Requester, SessionFilter,
-    internal_error, with_short_output,
+    index_wait, internal_error, with_short_output,
 };
 use crate::sessions::ids::{no_session_error, without_prefix};
 use crate::sessions::status::{LiveStatus, belongs_to};
@@ -34,7 +35,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(crate) struct SessionQueries {
     jobs: Jobs,
+    clock: Arc<dyn Clock>,
     runs: Runs,
+    index: SessionIndex,
     sessions: Arc<Sessions>,
     control: Arc<AccessControl>,
     store: Arc<SessionStore>,
@@ -43,9 +46,12 @@ pub(crate) struct SessionQueries {
 
 impl SessionQueries {
     pub(crate) fn new(components: &Components) -> Self {
+        let context = &components.context;
         Self {
-            jobs: components.context.jobs.clone(),
+            jobs: context.jobs.clone(),
+            clock: Arc::clone(&context.clock),
             runs: components.runs.clone(),
+            index: SessionIndex::new(&components.sessions, &context.data, &context.jobs),
             sessions: Arc::clone(&components.sessions),
             control: Arc::clone(&components.control),
             store: Arc::clone(&components.store),
@@ -93,6 +99,29 @@ impl SessionQueries {
         let mut hits = self.store.read(search).await?;
         self.status.apply_to(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
         Ok(PageResponse::new(hits, skip))
+    }
+
+    /// Returns the best matches in the index, among the sessions that the requester may read.
+    pub(crate) async fn search_index(
+        &self,
+        requester: Requester<'_>,
+        words: &str,
+        limit: usize,
+        is_quick: bool,
+    ) -> Result<Matches, ApiError> {
+        let permissions = self.control.check(requester, &[Access::Read])?;
+        let granted = permissions.clone();
+        let covers: Scope = Arc::new(move |agent: AgentKind, folder: &str| {
+            granted.covers(Access::Read, agent, folder)
+        });
+        let scope = (!permissions.has_unscoped(Access::Read)).then_some(covers);
+        let (limit, now) = (limit.min(PAGE_MAX), self.clock.wall_millis());
+        let matches = self.index.search(words, limit, scope, now, index_wait(is_quick)).await?;
+        // Check again: the permission may have been revoked or narrowed during the wait.
+        if self.control.check(requester, &[Access::Read])?.0 != permissions.0 {
+            return Err(ApiError::busy("the permissions changed during the search: try again"));
+        }
+        Ok(matches)
     }
 
     /// Returns a page of a session's messages. With `since`, first waits until the session's

@@ -185,7 +185,7 @@ pub(crate) fn request_entry(request: &AgentRequest) -> Option<AuditEntry> {
     Some(match request {
         AgentRequest::Overview { .. } => entry("agents"),
         AgentRequest::Sessions(_) => entry("sessions"),
-        AgentRequest::Search { .. } => entry("search"),
+        AgentRequest::Search { .. } | AgentRequest::RankedSearch { .. } => entry("search"),
         AgentRequest::Usage { .. } => entry("usage"),
         AgentRequest::Transfer(step) => {
             let (action, session) = step_action(step);

@@ -16,6 +16,7 @@ fn peer_requests_keep_their_wire_names() {
     for request in [
         json!({"choose": {"id": "a", "answers": {}}}),
         json!({"atWork": {"agent": "codex", "id": "a"}}),
+        json!({"rankedSearch": {"words": "a", "limit": 9, "quick": true}}),
         json!({"move": "copies"}),
     ] {
         let envelope = json!({"by": "person:anna", "question": request, "insists": true});

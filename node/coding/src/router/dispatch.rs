@@ -124,6 +124,9 @@ impl Dispatcher {
             AgentRequest::Search { words, agent, limit, skip } => {
                 encode(&self.queries.search(permissions, words, agent, (skip, limit)).await?)
             }
+            AgentRequest::RankedSearch { words, limit, is_quick } => {
+                encode(&self.queries.search_index(requester, &words, limit, is_quick).await?)
+            }
             AgentRequest::Changes { agent, id } => {
                 encode(&self.queries.changes(requester, agent, &id).await?)
             }
