@@ -18,8 +18,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles,
-    quota, receipts, remind, repo, report, restart, room, runs, send, service, sessions, setup,
-    status, task, upgrade, usage, version,
+    quota, receipts, remind, repo, report, restart, room, runs, search, send, service, sessions,
+    setup, status, task, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -62,6 +62,8 @@ enum Verb {
     Send(send::SendArgs),
     /// Show your new messages and everything that waits for you
     Inbox(inbox::InboxArgs),
+    /// Search tasks, chat, documents and sessions
+    Search(search::SearchArgs),
     /// Read or post in the global chat or a room
     Chat(chat::ChatArgs),
     /// Create, assign and review tasks
@@ -266,6 +268,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Peers(args) => peers::run(args, out).await,
         Verb::Send(args) => send::run(args, out).await,
         Verb::Inbox(args) => inbox::run(args, out).await,
+        Verb::Search(args) => search::run(args, out).await,
         Verb::Chat(args) => chat::run(args, out).await,
         Verb::Task(args) => task::run(args, out).await,
         Verb::Repo(args) => repo::run(args, out).await,
@@ -327,6 +330,7 @@ impl Verb {
             Self::Peers(args) => args.json,
             Self::Send(args) => args.json,
             Self::Inbox(args) => args.json,
+            Self::Search(args) => args.json,
             Self::Chat(args) => args.json,
             Self::Task(args) => args.caller.json,
             Self::Repo(args) => args.caller.json,

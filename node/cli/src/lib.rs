@@ -44,6 +44,7 @@ pub mod repo;
 pub mod restart;
 pub mod room;
 pub mod runs;
+pub mod search;
 pub mod send;
 pub mod service;
 mod session_labels;

@@ -96,6 +96,17 @@ impl Out {
         writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(&text)).ok();
     }
 
+    /// Writes one line of data. The parts marked `true` stand out if the terminal supports it.
+    pub(crate) fn highlighted(&mut self, parts: &[(&str, bool)]) {
+        let style = AnsiColor::Yellow.on_default().bold();
+        let show = |(text, is_marked): &(&str, bool)| {
+            let text = escaped(text);
+            if *is_marked { format!("{style}{text}{style:#}") } else { text.into_owned() }
+        };
+        // A closed pipe is not an error.
+        writeln!(anstream::stdout(), "{}", parts.iter().map(show).collect::<String>()).ok();
+    }
+
     /// Writes a value as JSON, in one document.
     pub fn value(&mut self, value: &impl Serialize) {
         match serde_json::to_string_pretty(value) {

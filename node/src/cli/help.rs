@@ -23,8 +23,8 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         heading: "Work with agents and people",
-        everyday: &["inbox", "peers", "send", "chat", "room", "meeting", "task", "repo"],
-        rare: &["doc", "decide", "remind", "principles", "receipts"],
+        everyday: &["inbox", "peers", "send", "chat", "meeting", "task", "repo", "search"],
+        rare: &["room", "doc", "decide", "remind", "principles", "receipts"],
     },
     Group {
         heading: "Control coding agents",
@@ -79,7 +79,7 @@ const REFERENCE: [(&str, &str); 3] = [
 ];
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them.
-const GUESSES: [(&[&str], &str); 13] = [
+const GUESSES: [(&[&str], &str); 14] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (&["stop"], "did you mean `nexus down`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
@@ -89,6 +89,7 @@ const GUESSES: [(&[&str], &str); 13] = [
     (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
     (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
     (&["machines", "nodes"], "did you mean `nexus status`?"),
+    (&["find", "grep"], "did you mean `nexus search WORDS`?"),
     (&["vote", "votes"], "did you mean `nexus decide`?"),
     (&["task delete"], "did you mean `nexus task cancel ID`?"),
     (&["task update", "task rename"], "did you mean `nexus task edit ID`?"),

@@ -213,7 +213,7 @@ fn non_empty(value: String) -> Option<String> {
 }
 
 /// Returns the given caller, or else the person who runs this node.
-fn caller_or_owner(by: Option<String>) -> String {
+pub(crate) fn caller_or_owner(by: Option<String>) -> String {
     by.filter(|by| !by.is_empty())
         .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::person()))
 }

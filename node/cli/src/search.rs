@@ -1,0 +1,119 @@
+//! `nexus search`: one search over tasks, chat, documents, projects and sessions.
+
+use nexus_contract::search::{
+    Cause, Excerpt, HITS_DEFAULT, HITS_MAX, Hit, Kind, PATH_SEARCH, QUERY_CHARS_MAX, Results,
+};
+use nexus_node_config::value;
+use nexus_node_format::time;
+
+use crate::out::{Out, age_cell};
+use crate::person::PersonArgs;
+use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+
+const AFTER_HELP: &str = "\
+All words must match, in any order; the last one may be incomplete. Case and accents do not matter.
+Sessions are searched on every machine whose agents you may see, commands included. Direct messages
+are not searched.
+
+Examples:
+  nexus search coupon expiry
+  nexus search '\"staging is slow\"' --in chat
+  nexus search src/cart.py --in sessions";
+
+/// Arguments of `nexus search`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct SearchArgs {
+    /// The words to find; put a phrase in double quotes
+    #[arg(required = true)]
+    words: Vec<String>,
+    /// Search only tasks, chat, docs, projects or sessions
+    #[arg(long = "in", value_name = "KIND", value_parser = str::parse::<Kind>)]
+    kind: Option<Kind>,
+    /// The maximum number of results, up to 200
+    #[arg(short = 'n', long, value_name = "COUNT", default_value_t = HITS_DEFAULT)]
+    #[arg(value_parser = parse_limit)]
+    limit: usize,
+    #[command(flatten)]
+    person: PersonArgs,
+    #[command(flatten)]
+    local: LocalArgs,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Searches, and prints the hits, best first.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let words: String = args.words.join(" ").trim().chars().take(QUERY_CHARS_MAX).collect();
+    if words.is_empty() {
+        return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
+    }
+    let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id()));
+    let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
+    let path = format!("{PATH_SEARCH}?words={words}&limit={}&by={by}{kind}", args.limit);
+    let results: Results = args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&results);
+        return Ok(Exit::Done);
+    }
+    if results.hits.is_empty() {
+        out.line(if results.gaps.is_empty() {
+            "No matches."
+        } else {
+            "No matches, but not everything could be searched."
+        });
+    }
+    for hit in &results.hits {
+        print_hit(hit, out);
+    }
+    for gap in &results.gaps {
+        if gap.cause == Cause::Refused {
+            out.hint(&gap.message);
+        } else {
+            out.warning(&gap.message);
+        }
+    }
+    if let Some(as_of) = &results.as_of {
+        out.warning(&time::stale_notice(Some(as_of.as_str())));
+    }
+    if results.more {
+        out.hint(&if args.limit < HITS_MAX {
+            format!("add `--limit {}` for more", HITS_MAX.min(args.limit * 5))
+        } else {
+            "there are more matches: add a word, or use --in".to_owned()
+        });
+    }
+    Ok(Exit::Done)
+}
+
+/// Prints a hit under the id that the command of its kind accepts.
+fn print_hit(hit: &Hit, out: &mut Out) {
+    let machine = hit.machine.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
+    let label = format!("{} {}{machine}  ", hit.kind.as_str(), hit.id);
+    // The title of a room is its id.
+    let title = Some(&hit.title).filter(|title| title.text != hit.id && !title.text.is_empty());
+    let age = format!("{}({})", if title.is_some() { "  " } else { "" }, age_cell(&hit.at));
+    let mut line = vec![(label.as_str(), false)];
+    line.extend(title.into_iter().flat_map(Excerpt::parts));
+    line.push((age.as_str(), false));
+    out.highlighted(&line);
+    if !hit.snippet.text.is_empty() {
+        let author = hit.author.as_deref().map(|name| format!("{name}: ")).unwrap_or_default();
+        let mut line = vec![("  ", false), (author.as_str(), false)];
+        line.extend(hit.snippet.parts());
+        out.highlighted(&line);
+    }
+}
+
+fn parse_limit(text: &str) -> Result<usize, String> {
+    let limit = value::count(text)?;
+    if (1..=HITS_MAX).contains(&limit) {
+        Ok(limit)
+    } else {
+        Err(format!("use a number from 1 to {HITS_MAX}"))
+    }
+}
