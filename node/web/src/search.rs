@@ -1,0 +1,309 @@
+//! The search page, and the results of the command palette.
+//!
+//! The page loads its results as a part. So it appears before other machines have answered, and
+//! live updates neither repeat the search nor reorder the list under the reader.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::search::{Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
+use nexus_domain::command::Room;
+use nexus_domain::rooms;
+use nexus_node_coding::SearchRequest;
+use nexus_rt::terminal::escaped;
+
+use crate::address::{link, query_link};
+use crate::strings::search as strings;
+use crate::ui::{self, Load, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+
+/// The number of results on the page, until the reader asks for more.
+const PAGE_HITS: usize = 40;
+/// The number of results in the palette.
+const PALETTE_HITS: usize = 8;
+
+/// The search that a URL asks for.
+#[derive(Debug, Clone, Copy)]
+struct Search<'a> {
+    words: &'a str,
+    kind: Option<Kind>,
+    limit: usize,
+}
+
+impl Search<'_> {
+    /// Returns the URL of the page, or of one of its views.
+    fn url(self, view: &str) -> String {
+        let kind = self.kind.map_or("", Kind::as_str);
+        let limit = if self.limit == PAGE_HITS { String::new() } else { self.limit.to_string() };
+        let query = [("q", self.words), ("in", kind), ("limit", limit.as_str()), ("view", view)];
+        query_link(&["search"], &query)
+    }
+
+    async fn run(self, visit: &Visit<'_>, is_quick: bool) -> Results {
+        if self.words.is_empty() {
+            return Results::default();
+        }
+        let Self { words, kind, limit } = self;
+        let request = SearchRequest { words, kind, limit, is_quick };
+        Box::pin(visit.node().agents.search.search(visit.person, request)).await
+    }
+}
+
+/// Renders the page, its results (`view=results`), or the items of the palette (`view=palette`).
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let address = visit.address;
+    let words: String =
+        address.get("q").unwrap_or_default().chars().take(QUERY_CHARS_MAX).collect();
+    let limit = address.number("limit").and_then(|limit| usize::try_from(limit).ok());
+    let search = Search {
+        words: words.trim(),
+        kind: address.get("in").and_then(|kind| kind.parse().ok()),
+        limit: limit.map_or(PAGE_HITS, |limit| limit.clamp(1, HITS_MAX)),
+    };
+    let body = match address.get("view") {
+        Some("palette") => {
+            let results = Search { limit: PALETTE_HITS, ..search }.run(visit, true).await;
+            html! { @for hit in &results.hits { (palette_item(hit)) } }
+        }
+        _ if search.words.is_empty() => ui::empty(
+            lucide::LuSearch,
+            strings::start_title(),
+            strings::start_explanation(),
+            &html! { label.button for="search-words" { (strings::title()) } },
+        ),
+        Some("results") => {
+            let results = search.run(visit, false).await;
+            visit.note_stale(results.as_of.clone());
+            result_list(search, &results)
+        }
+        _ => ui::part("results", &search.url("results"), strings::show_results(), Load::Visible),
+    };
+    Ok(View::new(strings::title(), body).toolbar(toolbar(search)))
+}
+
+fn toolbar(search: Search<'_>) -> Markup {
+    let tab = |kind: Option<Kind>| {
+        let title = match kind {
+            None => strings::all(),
+            Some(Kind::Task) => strings::tasks(),
+            Some(Kind::Chat) => strings::chat(),
+            Some(Kind::Document) => strings::documents(),
+            Some(Kind::Project) => strings::projects(),
+            Some(Kind::Session) => strings::sessions(),
+        };
+        (kind.map_or("", Kind::as_str), Search { kind, limit: PAGE_HITS, ..search }.url(""), title)
+    };
+    let tabs: Vec<_> = std::iter::once(None).chain(Kind::ALL.map(Some)).map(tab).collect();
+    let current = search.kind.map_or("", Kind::as_str);
+    html! {
+        div.search-bar {
+            form.search-form #search-form method="get" action="/search" role="search" {
+                (ui::icon(lucide::LuSearch))
+                input #search-words type="search" name="q" value=(search.words) dir="auto"
+                    maxlength=(QUERY_CHARS_MAX) autocomplete="off" data-key="c"
+                    autofocus[search.words.is_empty()] enterkeyhint="search"
+                    aria-label=(strings::prompt()) placeholder=(strings::prompt());
+                @if search.kind.is_some() { (ui::hidden("in", current)) }
+            }
+            (ui::tabs(strings::filters(), current, &tabs))
+        }
+    }
+}
+
+fn result_list(search: Search<'_>, results: &Results) -> Markup {
+    let count = results.hits.len();
+    let summary = if results.more { strings::best(count) } else { strings::count(count) };
+    let is_indexing = |gap: &&Gap| matches!(gap.cause, Cause::Indexing { .. });
+    let (indexing, others): (Vec<&Gap>, Vec<&Gap>) = results.gaps.iter().partition(is_indexing);
+    let more = Search { limit: HITS_MAX, ..search }.url("");
+    html! {
+        div.stack {
+            @for gap in &indexing { (ui::callout(Tone::Active, &gap_note(search, gap))) }
+            @if count == 0 {
+                (no_results(search))
+            } @else {
+                p.muted.small role="status" { (summary) }
+                ul.rows.boxed {
+                    @for (index, hit) in results.hits.iter().enumerate() { (row(index, hit)) }
+                }
+            }
+            @if results.more && search.limit < HITS_MAX {
+                div.actions { a.button href=(more) { (strings::show_more()) } }
+            }
+            @for gap in &others { (ui::callout(Tone::Neutral, &gap_note(search, gap))) }
+        }
+    }
+}
+
+fn no_results(search: Search<'_>) -> Markup {
+    let all = Search { kind: None, ..search }.url("");
+    let action = html! {
+        @if search.kind.is_some() { a.button href=(all) { (strings::search_all_kinds()) } }
+        @else { label.button for="search-words" { (strings::change_words()) } }
+    };
+    let title = strings::nothing_title(ui::isolated(search.words));
+    ui::empty(lucide::LuSearchX, &title, strings::nothing_explanation(), &action)
+}
+
+/// Renders the reason why a machine's results may be missing, and the next step.
+fn gap_note(search: Search<'_>, gap: &Gap) -> Markup {
+    let machine = ui::isolated(&gap.machine);
+    let again = html! { a href=(search.url("")) { (strings::search_again()) } };
+    let (text, action) = match gap.cause {
+        Cause::Indexing { percent } => {
+            let label = strings::progress();
+            let bar = html! { progress max="100" value=(percent) aria-label=(label) {} (again) };
+            (strings::indexing(machine, percent), bar)
+        }
+        Cause::Offline => (strings::offline(machine), again),
+        Cause::Refused => (
+            strings::refused(machine),
+            html! { a href="/permissions" { (strings::permissions()) } },
+        ),
+        Cause::Outdated => (strings::outdated(machine), html! {}),
+        Cause::Unreadable => (strings::unreadable(machine), html! {}),
+        Cause::Failed => (strings::failed(machine), again),
+    };
+    html! { div.search-gap title=(ui::isolated(&gap.message)) { span { (text) } (action) } }
+}
+
+fn row(index: usize, hit: &Hit) -> Markup {
+    let id = format!("result-{index}");
+    html! {
+        li.row.search-hit id=(id) data-row {
+            (symbol(hit))
+            a.row-title href=(url(hit)) { (title(hit)) }
+            span.row-meta {
+                @if let Some(machine) = &hit.machine { (ui::chip(lucide::LuServer, machine)) }
+                span.search-kind { (kind_name(hit.kind)) }
+                (ui::time(&hit.at))
+            }
+            @if !hit.snippet.text.is_empty() { p.search-snippet { (snippet(hit)) } }
+        }
+    }
+}
+
+fn palette_item(hit: &Hit) -> Markup {
+    html! {
+        a.palette-item.search-option role="option" href=(url(hit)) {
+            (symbol(hit)) span { (title(hit)) } span.muted { (snippet(hit)) }
+        }
+    }
+}
+
+fn symbol(hit: &Hit) -> Markup {
+    ui::icon(match hit.kind {
+        Kind::Task => lucide::LuSquareKanban,
+        Kind::Chat => lucide::LuMessagesSquare,
+        Kind::Document => lucide::LuFileText,
+        Kind::Project => lucide::LuFolder,
+        Kind::Session => lucide::LuBot,
+    })
+}
+
+fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Task => strings::task(),
+        Kind::Chat => strings::chat(),
+        Kind::Document => strings::document(),
+        Kind::Project => strings::project(),
+        Kind::Session => strings::session(),
+    }
+}
+
+fn title(hit: &Hit) -> Markup {
+    html! {
+        @if hit.kind == Kind::Task { span.search-number { "#" (hit.id) } " " }
+        @if is_global_chat(hit) { (strings::global_chat()) }
+        @else if hit.title.text.is_empty() { (strings::untitled()) }
+        @else { (marked(&hit.title)) }
+    }
+}
+
+fn snippet(hit: &Hit) -> Markup {
+    html! {
+        @if let Some(author) = &hit.author { span.name { (ui::text(author)) } " " }
+        (marked(&hit.snippet))
+    }
+}
+
+/// Renders a user's text as `ui::text` does, with its matches highlighted.
+fn marked(excerpt: &Excerpt) -> Markup {
+    html! {
+        bdi {
+            @for (text, is_match) in excerpt.parts() {
+                @let text = escaped(text).into_owned();
+                @if is_match { mark { (text) } } @else { (text) }
+            }
+        }
+    }
+}
+
+fn is_global_chat(hit: &Hit) -> bool {
+    hit.kind == Kind::Chat && hit.id == rooms::id_of(&Room::Global)
+}
+
+/// Returns the page of a hit, scrolled to its message.
+fn url(hit: &Hit) -> String {
+    let id = hit.id.as_str();
+    let (page, anchor) = match hit.kind {
+        Kind::Task => return link(&["tasks", id]),
+        Kind::Document => return link(&["documents", id]),
+        Kind::Project => return link(&["projects", id]),
+        Kind::Chat if is_global_chat(hit) => (link(&["chat"]), "message"),
+        Kind::Chat if rooms::is_named(id) => (link(&["chat", id]), "message"),
+        Kind::Chat => (link(&["chat", "meetings", id]), "message"),
+        Kind::Session => {
+            let machine = hit.machine.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
+            (link(&["agents", &format!("{id}{machine}")]), "turn")
+        }
+    };
+    match hit.place {
+        Some(place) => format!("{page}?{anchor}={place}#{anchor}-{place}"),
+        None => page,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hit(kind: Kind, id: &str, text: &str) -> Hit {
+        let excerpt = Excerpt { text: text.to_owned(), matches: vec![0..3, 4..5] };
+        Hit {
+            kind,
+            id: id.to_owned(),
+            place: Some(7),
+            title: excerpt.clone(),
+            snippet: excerpt,
+            author: Some(text.to_owned()),
+            machine: (kind == Kind::Session).then(|| "desk".to_owned()),
+            at: text.to_owned(),
+            score: 1.0,
+        }
+    }
+
+    #[test]
+    fn hits_link_to_their_message() {
+        for (kind, id, expected) in [
+            (Kind::Task, "12", "/tasks/12"),
+            (Kind::Chat, "global", "/chat?message=7#message-7"),
+            (Kind::Chat, "dev", "/chat/dev?message=7#message-7"),
+            (Kind::Chat, "2026-plan", "/chat/meetings/2026-plan?message=7#message-7"),
+            (Kind::Session, "codex:a", "/agents/codex:a@desk?turn=7#turn-7"),
+        ] {
+            assert_eq!(url(&hit(kind, id, "")), expected);
+        }
+    }
+
+    #[test]
+    fn highlighted_text_is_escaped() {
+        let mut hit = hit(Kind::Task, "<b>", "<b> <script>\u{202e}");
+        hit.at.clear();
+        for shown in [row(0, &hit).into_string(), palette_item(&hit).into_string()] {
+            assert!(shown.contains("<mark>&lt;b&gt;</mark>"), "{shown}");
+            assert!(!shown.contains("<b>") && !shown.contains("<script"), "{shown}");
+            assert!(!shown.contains('\u{202e}'), "{shown}");
+        }
+    }
+}
