@@ -20,6 +20,7 @@ mod meetings;
 mod node;
 mod projects;
 mod rate_limits;
+mod search;
 mod suggestions;
 mod task_code;
 mod task_edits;

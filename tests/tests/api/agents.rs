@@ -11,6 +11,7 @@ mod own_machines;
 mod permissions;
 mod remote;
 mod revocation;
+mod search;
 mod tokenless;
 mod web_sessions;
 

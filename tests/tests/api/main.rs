@@ -12,5 +12,6 @@ mod projects;
 mod repo_speed;
 mod repos;
 mod restarts;
+mod search_speed;
 mod status;
 mod team;

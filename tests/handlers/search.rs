@@ -1,0 +1,114 @@
+//! The search of the replicated content: what is found, and that it follows every change.
+
+use nexus_tests::api::bus::person_call;
+use nexus_tests::api::projects::{create_project, manifest};
+use nexus_tests::api::{call, codex, instance};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
+
+/// Returns the first complete results. `query` is the words, and may have further parameters.
+async fn search(node: &Node, query: &str) -> Value {
+    let path = format!("/api/search?words={query}");
+    wait::until("a complete index", TIMEOUT, async || {
+        let results = node.http().get(&path).await.unwrap();
+        let is_indexing = results["gaps"].to_string().contains("indexing");
+        if is_indexing { Err(results) } else { Ok(results) }
+    })
+    .await
+}
+
+/// Returns the kind and id of each hit, best first.
+async fn found(node: &Node, query: &str) -> Vec<String> {
+    let name = |hit: &Value| format!("{} {}", text(&hit["kind"]), text(&hit["id"]));
+    search(node, query).await["hits"].as_array().unwrap().iter().map(name).collect()
+}
+
+async fn write_document(node: &Node, title: &str, content: &str) {
+    let document = json!({"docId": "rules", "title": title, "content": content});
+    call(node, &instance("writer"), "sync_global_doc", document).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kind_is_found_on_another_node_right_after_its_write() {
+    let [node, other, _third] = &three_voters(["one", "two", "three"]).await;
+    assert!(found(other, "Austria").await.is_empty());
+    let task = json!({"title": "Ship to Austria", "criteria": ["VAT is 20 percent"]});
+    person_call(node, "create_task", task).await;
+    assert_eq!(found(other, "vat+percent").await, ["task 1"]);
+    let comment = json!({"action": "comment", "taskId": "1", "text": "ask the 海关 first"});
+    person_call(node, "board", comment).await;
+    assert_eq!(found(other, "海关").await, ["task 1"]);
+
+    let writer = instance("writer");
+    call(node, &writer, "send_message", json!({"message": "Staging is slow in Austria"})).await;
+    let hit = search(other, "%22staging+is+slow%22").await["hits"][0].take();
+    assert_eq!((&hit["id"], &hit["place"]), (&json!("global"), &json!(1)));
+    assert_eq!(hit["snippet"]["matches"], json!([{"start": 0, "end": 15}]));
+    let meeting = call(node, &writer, "start_meeting", json!({"topic": "Coupon codes"})).await;
+    let meeting = format!("chat {}", text(&meeting["meetingId"]));
+    call(node, &writer, "send_message", json!({"message": "they expire"})).await;
+    assert!(found(other, "coupon").await.contains(&meeting));
+    assert_eq!(found(other, "expire").await, [meeting]);
+
+    write_document(node, "Rules", "Austria has rules").await;
+    create_project(node, &manifest("web_kiln")).await;
+    assert_eq!(found(other, "web_kiln").await, ["project web_kiln"]);
+    let all = found(other, "austr").await;
+    assert_eq!((all.len(), all[0].as_str()), (3, "task 1"), "a title ranks first");
+    assert_eq!(found(other, "austria&in=docs").await, ["document rules"]);
+    assert_eq!(search(other, "austria&limit=2").await["more"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaced_deleted_and_pruned_content_is_not_found() {
+    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    write_document(&node, "Rules", "feed the walrus").await;
+    assert_eq!(found(&node, "walrus").await, ["document rules"]);
+    write_document(&node, "Rules", "feed the otter").await;
+    assert!(found(&node, "walrus").await.is_empty());
+    let http = node.http();
+    let delete = http.client().delete(format!("{}/api/documents/rules?by=person:pat", http.url()));
+    http.send(delete.bearer_auth(http.token())).await.unwrap();
+    assert!(found(&node, "otter").await.is_empty());
+
+    for message in ["old seal", "new seal"] {
+        call(&node, &writer, "send_message", json!({"message": message})).await;
+    }
+    assert_eq!(found(&node, "seal").await.len(), 2);
+    call(&node, &writer, "host_maintenance", json!({"action": "prune", "count": 1})).await;
+    let results = search(&node, "seal").await;
+    assert_eq!(results["hits"].as_array().unwrap().len(), 1);
+    assert_eq!(results["hits"][0]["snippet"]["text"], "new seal");
+
+    // This search waits until the previous one's writer has ended.
+    assert!(found(&node, "old").await.is_empty());
+    std::fs::remove_dir_all(node.data().join("search")).unwrap();
+    assert_eq!(found(&node, "seal").await, ["chat global"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn direct_messages_are_not_searchable() {
+    let node = Node::bootstrap("sole").await;
+    call(&node, &codex("reader"), "set_profile", json!({"name": "ada"})).await;
+    call(&node, &codex("writer"), "send", json!({"to": "ada", "text": "walrus"})).await;
+    assert!(found(&node, "walrus").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_words_are_accepted_and_bad_parameters_are_explained() {
+    let node = Node::bootstrap("sole").await;
+    write_document(&node, "Rules", &format!("{} needle", "x".repeat(200_000))).await;
+    let hit = search(&node, "needle").await["hits"][0].take();
+    assert!(text(&hit["snippet"]["text"]).len() < 400, "{hit}");
+    for words in ["%22", "a:(b", "*", "%00%ff", "-NOT+OR", "%E2%80%AE", "ab+".repeat(500).as_str()]
+    {
+        assert!(found(&node, words).await.is_empty(), "{words}");
+    }
+    for query in ["", "words=+", "words=a&in=mail", "words=a&limit=0", "words=a&limit=201", "q=a"] {
+        let refused = node.http().get(&format!("/api/search?{query}")).await.unwrap_err();
+        assert_eq!(refused.code(), "bad_request", "{query}");
+    }
+}
