@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 /// `GET` the [`Results`] for `words=`, with `in=` and `limit=`.
-pub const PATH_SEARCH: &str = "/api/search";
+pub const PATH_SEARCH_ALL: &str = "/api/search";
 /// The default number of hits.
 pub const HITS_DEFAULT: usize = 20;
 /// The maximum number of hits.

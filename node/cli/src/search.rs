@@ -1,7 +1,7 @@
 //! `nexus search`: one search over tasks, chat, documents, projects and sessions.
 
 use nexus_contract::search::{
-    Cause, Excerpt, HITS_DEFAULT, HITS_MAX, Hit, Kind, PATH_SEARCH, QUERY_CHARS_MAX, Results,
+    Cause, Excerpt, HITS_DEFAULT, HITS_MAX, Hit, Kind, PATH_SEARCH_ALL, QUERY_CHARS_MAX, Results,
 };
 use nexus_node_config::value;
 use nexus_node_format::time;
@@ -54,7 +54,7 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id()));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
-    let path = format!("{PATH_SEARCH}?words={words}&limit={}&by={by}{kind}", args.limit);
+    let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
     let results: Results = args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
         out.value(&results);

@@ -57,7 +57,7 @@ use nexus_contract::http::{
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
-use nexus_contract::search::PATH_SEARCH;
+use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_rt::Jobs;
@@ -116,7 +116,7 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         // GET: List the delivery states of an agent's messages (`of`, `message`, `before`)
         .route(PATH_RECEIPTS, get(receipts::list))
         // GET: Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)
-        .route(PATH_SEARCH, get(search::get))
+        .route(PATH_SEARCH_ALL, get(search::get))
         // GET: Check that the node runs; needs no token
         .route(PATH_HEALTH, get(health::health))
         // GET: Check that the node can read and write (200 or 503); needs no token

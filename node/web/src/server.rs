@@ -25,7 +25,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
-use nexus_contract::search::PATH_SEARCH;
+use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
@@ -159,7 +159,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_PEERS,
         PATH_RECEIPTS,
         PATH_INBOX,
-        PATH_SEARCH,
+        PATH_SEARCH_ALL,
         PATH_CLUSTER,
         PATH_DIGEST,
         PATH_MEMBERS,
