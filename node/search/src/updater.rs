@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_rt::{Jobs, lock};
+use nexus_rt::{Jobs, disk, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
@@ -23,6 +23,8 @@ use crate::index::{Batch, Cursors, Error, Snapshot, fingerprint, invalid};
 
 /// The interval between the commits of a long update.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The disk space that the next commit may need, besides the reserve of the log.
+const COMMIT_BYTES: u64 = 32 * 1024 * 1024;
 /// The progress of an update that is about to end.
 const PERCENT_MAX: u8 = 99;
 /// The time for which an index stays open after a search.
@@ -232,6 +234,11 @@ impl<C: Content> Updater<C> {
                 let percent = u8::try_from(done.saturating_mul(100) / total.max(1)).ok();
                 self.progress.send_replace(percent.map(|percent| percent.min(PERCENT_MAX)));
                 committed_at = Instant::now();
+            }
+            if !batch.is_dirty {
+                disk::check_space(&self.folder, COMMIT_BYTES).map_err(|error| {
+                    ApiError::internal(format!("cannot update the search index: {error}"))
+                })?;
             }
             let old = cursors.remove(&key);
             let new = self.content.index(&listing, &key, old.as_ref(), &mut batch)?;
