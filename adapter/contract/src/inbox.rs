@@ -29,15 +29,9 @@ pub struct Pending {
     /// in `tasks` for as long as it waits, so an inbox hides them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub review_notifications: Vec<String>,
-}
-
-impl Pending {
-    /// Returns the number of items.
-    #[must_use]
-    pub fn count(&self) -> usize {
-        let Self { approvals, access_requests, drafts, tasks, decisions, .. } = self;
-        approvals.len() + access_requests.len() + drafts.len() + tasks.len() + decisions.len()
-    }
+    /// The rows of the Inbox, worst first: the above, and the unread messages.
+    #[serde(default)]
+    pub items: Vec<Item>,
 }
 
 /// The kind of an [`Item`], the most urgent first.
@@ -66,8 +60,7 @@ pub enum ItemKind {
     Assignment,
 }
 
-/// A row of the Inbox, and the subject of a notification. It has nothing that only the machine of
-/// an agent knows, such as the command to approve.
+/// A row of the Inbox, and the subject of a notification. It never has the command to approve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Item {
@@ -76,7 +69,7 @@ pub struct Item {
     pub key: String,
     /// The kind.
     pub kind: ItemKind,
-    /// True for a high-risk task.
+    /// True for a high-risk task, and for a command that is known and looks destructive.
     pub is_risky: bool,
     /// The subject on one line: a tool, a title, a question, or the beginning of a message.
     pub title: String,

@@ -2,11 +2,12 @@
 
 use nexus_contract::board::{Action, Stage};
 use nexus_contract::decisions::State;
-use nexus_contract::inbox::{PATH_INBOX, Pending};
+use nexus_contract::inbox::{Item, PATH_INBOX, Pending};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ErrorCode, limits};
+use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use serde_json::json;
@@ -28,7 +29,7 @@ pub struct InboxArgs {
     pub json: bool,
 }
 
-/// Shows the new messages and marks them as read, then shows the pending items.
+/// Shows the pending items, worst first, then shows the new messages and marks them as read.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -44,6 +45,10 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
+        let entries = inbox::entries(pending, &args.person.id());
+        if !entries.is_empty() {
+            show_pending(&entries, out);
+        }
     }
     if read.messages.is_empty() {
         out.line(&format!("No new messages for {}.", args.person.name()));
@@ -54,9 +59,6 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     if read.remaining > 0 {
         out.hint(&format!("{} more are unread: run `nexus inbox` again", read.remaining));
-    }
-    if let Some(pending) = pending.filter(|pending| pending.count() > 0) {
-        show_pending(&pending, out);
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
@@ -78,30 +80,34 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
     }
 }
 
-fn show_pending(pending: &Pending, out: &mut Out) {
+fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
+    out.line(&format!("Waiting for you: {}", entries.len()));
+    for (item, subject) in entries {
+        if item.is_risky {
+            out.line("High risk:");
+        }
+        match subject {
+            Subject::Approval(approval) => agents::show_approval(approval, out),
+            Subject::AccessRequest(AccessRequestView { machine, by, access }) => {
+                let access = access.as_str();
+                out.line(&format!("{by} on {machine} requests the permission {access}"));
+                out.hint(&format!("grant it with `nexus agents allow {machine} {access}`"));
+            }
+            Subject::Draft(meeting) => {
+                let id = short_id(&meeting.id);
+                out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));
+                out.hint(&format!("nexus meeting show {id}"));
+            }
+            Subject::Task(task) => show_task(task, out),
+            Subject::Vote(decision) => {
+                let (id, options) = (decision.id, decision.options.join(" | "));
+                let verb = if decision.state == State::Voting { "vote" } else { "settle" };
+                out.line(&format!("Vote {id} is open: {} ({options})", decision.question));
+                out.hint(&format!("nexus decide {verb} {id} OPTION"));
+            }
+        }
+    }
     out.line("");
-    out.line(&format!("Waiting for you: {}", pending.count()));
-    for approval in &pending.approvals {
-        agents::show_approval(approval, out);
-    }
-    for AccessRequestView { machine, by, access } in &pending.access_requests {
-        out.line(&format!("{by} on {machine} requests the permission {}", access.as_str()));
-        out.hint(&format!("grant it with `nexus agents allow {machine} {}`", access.as_str()));
-    }
-    for meeting in &pending.drafts {
-        let id = short_id(&meeting.id);
-        out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));
-        out.hint(&format!("nexus meeting show {id}"));
-    }
-    for task in &pending.tasks {
-        show_task(task, out);
-    }
-    for decision in &pending.decisions {
-        let (id, options) = (decision.id, decision.options.join(" | "));
-        let verb = if decision.state == State::Voting { "vote" } else { "settle" };
-        out.line(&format!("Vote {id} is open: {} ({options})", decision.question));
-        out.hint(&format!("nexus decide {verb} {id} OPTION"));
-    }
 }
 
 fn show_task(task: &Task, out: &mut Out) {

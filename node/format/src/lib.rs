@@ -2,6 +2,7 @@
 
 pub mod approval;
 pub mod health;
+pub mod inbox;
 pub mod names;
 pub mod tasks;
 pub mod time;

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use nexus_contract::ApiError;
 use nexus_contract::inbox::Pending;
-use nexus_node_tools::inbox;
+use nexus_node_tools::inbox::Inbox;
 
 use crate::Shared;
 use crate::node::Node;
@@ -36,9 +36,11 @@ pub(super) async fn get(
     Query(InboxQuery { by }): Query<InboxQuery>,
 ) -> Result<Json<Pending>, ErrorResponse> {
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
-    let Node { context, agents, .. } = &*shared.node;
+    let Node { context, agents, notifier, .. } = &*shared.node;
     let approver = &agents.approver;
-    let pending = inbox::pending(context, approver, &person).await?;
-    let approvals = approver.with_details(&person, pending.approvals).await;
-    Ok(Json(Pending { approvals, ..pending }))
+    let mut inbox = Inbox::load(context, approver, &person).await?;
+    inbox.pending.approvals = approver.with_details(&person, inbox.pending.approvals).await;
+    let items = inbox.items();
+    notifier.mark_seen(&person, items.iter().map(|item| item.key.clone()).collect());
+    Ok(Json(Pending { items, ..inbox.pending }))
 }

@@ -1,31 +1,86 @@
-//! The items that wait for a person, apart from direct messages. The web UI and `nexus inbox` both
-//! show this list.
+//! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
 use nexus_contract::ApiError;
-use nexus_contract::inbox::Pending;
+use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_node_coding::Approver;
 use nexus_node_core::Context;
+use nexus_node_format::inbox::{self, link};
+use nexus_node_format::names::shown_name;
+use nexus_rt::terminal::plain;
 
-use crate::people;
+use crate::people::{self, DirectMessageView};
 use crate::work::decisions;
 
-/// Returns the items that wait for a person. Approvals come without their contents, which
-/// [`Approver::with_details`] fetches from their machines.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub async fn pending(
-    context: &Context,
-    approver: &Approver,
-    person: &str,
-) -> Result<Pending, ApiError> {
-    let (drafts, tasks) = people::pending_items(context, person).await?;
-    Ok(Pending {
-        approvals: approver.pending_approvals(person)?,
-        access_requests: approver.access_requests(),
-        drafts,
-        tasks,
-        decisions: decisions::decisions_for(context, person),
-        review_notifications: people::review_notifications(context, person)?,
-    })
+/// The Inbox of a person.
+#[derive(Debug, Default)]
+pub struct Inbox {
+    /// The person: `person:NAME`.
+    pub person: String,
+    /// Everything but the messages. Approvals come without their contents, which
+    /// [`Approver::with_details`] fetches from their machines.
+    pub pending: Pending,
+    /// The unread direct messages and mentions, oldest first.
+    pub messages: Vec<DirectMessageView>,
+}
+
+impl Inbox {
+    /// Loads the Inbox of a person.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn load(
+        context: &Context,
+        approver: &Approver,
+        person: &str,
+    ) -> Result<Self, ApiError> {
+        // Without a quorum, each read waits for its timeout.
+        let (work, messages) = tokio::join!(
+            people::pending_items(context, person),
+            people::direct_messages(context, person)
+        );
+        let ((drafts, tasks), (mut messages, _marks)) = (work?, messages?);
+        messages.retain(|message| message.is_unread() && !message.has_card());
+        let pending = Pending {
+            approvals: approver.pending_approvals(person)?,
+            access_requests: approver.access_requests(),
+            drafts,
+            tasks,
+            decisions: decisions::decisions_for(context, person),
+            review_notifications: people::review_notifications(context, person)?,
+            items: Vec::new(),
+        };
+        Ok(Self { person: person.to_owned(), pending, messages })
+    }
+
+    /// Returns all items, worst first.
+    pub fn items(&self) -> Vec<Item> {
+        let pending = inbox::entries(&self.pending, &self.person).into_iter().map(|(item, _)| item);
+        let mut items: Vec<_> = pending.chain(self.messages.iter().map(message_item)).collect();
+        items.sort_by(|one, other| inbox::rank(one).cmp(&inbox::rank(other)));
+        items
+    }
+
+    /// Returns the number of items.
+    pub fn count(&self) -> usize {
+        inbox::entries(&self.pending, &self.person).len() + self.messages.len()
+    }
+}
+
+/// Returns the key of an approval's item.
+pub fn approval_key(id: &str) -> String {
+    inbox::key("approval", id)
+}
+
+/// Returns the item of an unread message.
+pub fn message_item(message: &DirectMessageView) -> Item {
+    let key = inbox::key("message", &message.id);
+    let item = inbox::item(ItemKind::Message, key, message.text.as_deref().unwrap_or_default());
+    let is_direct = message.room.is_none() && message.with.contains(':');
+    Item {
+        from_id: message.with.clone(),
+        from: plain(shown_name(&message.with, &message.name)),
+        at: message.at.clone(),
+        link: if is_direct { link(&["chat", "with", &message.with]) } else { item.link.clone() },
+        ..item
+    }
 }

@@ -5,12 +5,9 @@ use std::str::FromStr;
 
 use axum::http::Uri;
 use nexus_contract::{ApiError, ErrorCode};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+pub(crate) use nexus_node_format::inbox::link;
+use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-
-/// The characters to escape in a path segment. Colons are kept, so that ids stay readable.
-const SEGMENT_ESCAPES: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b':').remove(b'@');
 
 /// The URL of a page: its path segments and its query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,13 +57,6 @@ impl Address {
         query.extend(changes.iter().copied());
         query_link(&self.parts(), &query.into_iter().collect::<Vec<_>>())
     }
-}
-
-/// Returns a link to a page.
-pub(crate) fn link(parts: &[&str]) -> String {
-    let part = |part: &&str| format!("/{}", utf8_percent_encode(part, SEGMENT_ESCAPES));
-    let path: String = parts.iter().map(part).collect();
-    if path.is_empty() { "/".to_owned() } else { path }
 }
 
 /// Returns a link to a page with a query. An empty value is left out.

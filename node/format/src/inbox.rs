@@ -1,0 +1,223 @@
+//! The order and the wording of a person's Inbox, shared by the web UI, the command line and
+//! notifications.
+
+use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
+use nexus_contract::board::{Risk, Stage};
+use nexus_contract::decisions::{Decision, State};
+use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_contract::meetings::Meeting;
+use nexus_contract::rights::AccessRequestView;
+use nexus_contract::tasks::Task;
+use nexus_rt::terminal::plain;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::approval;
+use crate::names::shown_name;
+
+/// The maximum length of an item's title.
+const TITLE_CHARS_MAX: usize = 160;
+/// The characters to escape in a path segment. Colons are kept, so that ids stay readable.
+const SEGMENT_ESCAPES: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b':').remove(b'@');
+
+/// The thing that an item is about.
+#[derive(Debug, Clone, Copy)]
+pub enum Subject<'a> {
+    /// A permission request or a question.
+    Approval(&'a ApprovalView),
+    /// A request for access.
+    AccessRequest(&'a AccessRequestView),
+    /// A meeting with a draft.
+    Draft(&'a Meeting),
+    /// A task.
+    Task(&'a Task),
+    /// A vote.
+    Vote(&'a Decision),
+}
+
+/// Returns the items that wait for `person`, worst first.
+pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>)> {
+    let approvals = pending.approvals.iter().map(|it| (approval_item(it), Subject::Approval(it)));
+    let requests =
+        pending.access_requests.iter().map(|it| (access_item(it), Subject::AccessRequest(it)));
+    let drafts = pending.drafts.iter().map(|it| (draft_item(it), Subject::Draft(it)));
+    let tasks =
+        pending.tasks.iter().filter_map(|it| Some((task_item(it, person)?, Subject::Task(it))));
+    let votes = pending.decisions.iter().map(|it| (vote_item(it), Subject::Vote(it)));
+    let mut all: Vec<_> = approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).collect();
+    all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
+    all
+}
+
+/// Returns the position of an item: risky ones first, then by kind, then the longest waiting.
+pub fn rank(item: &Item) -> (bool, ItemKind, &str) {
+    (!item.is_risky, item.kind, &item.at)
+}
+
+/// Returns the first line of a notification.
+pub fn headline(item: &Item) -> String {
+    let from = &item.from;
+    let text = match item.kind {
+        ItemKind::Approval => format!("{from} needs approval"),
+        ItemKind::Question => format!("{from} has a question"),
+        ItemKind::Escalation => "A task needs a person".to_owned(),
+        ItemKind::Confirmation => "A task needs confirmation".to_owned(),
+        ItemKind::AccessRequest => format!("{from} requests access"),
+        ItemKind::Review => "A task is ready for review".to_owned(),
+        ItemKind::Vote => "A vote is open".to_owned(),
+        ItemKind::Draft => "A draft needs your opinion".to_owned(),
+        ItemKind::Message => format!("Message from {from}"),
+        ItemKind::Assignment => "A task is assigned to you".to_owned(),
+    };
+    if item.is_risky { format!("High risk: {text}") } else { text }
+}
+
+/// Creates an item without a sender and a time. Its link opens it in the Inbox.
+pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
+    let (link, title) = (format!("/#{key}"), one_line(title));
+    let (from_id, from, at) = (String::new(), String::new(), String::new());
+    Item { key, kind, is_risky: false, title, from_id, from, at, link }
+}
+
+/// Returns the key of an item. An id that does not fit into a key is replaced by its hash.
+pub fn key(prefix: &str, id: &str) -> String {
+    let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    if is_plain && id.len() <= 60 { format!("{prefix}-{id}") } else { format!("{prefix}-{}", hash(id)) }
+}
+
+/// Returns the path of a page of the web UI.
+pub fn link(parts: &[&str]) -> String {
+    let part = |part: &&str| format!("/{}", utf8_percent_encode(part, SEGMENT_ESCAPES));
+    let path: String = parts.iter().map(part).collect();
+    if path.is_empty() { "/".to_owned() } else { path }
+}
+
+fn approval_item(request: &ApprovalView) -> Item {
+    let key = key("approval", &request.id);
+    let base = if request.tool == QUESTION_TOOL {
+        let question = request.input.pointer("/questions/0/question").and_then(|it| it.as_str());
+        item(ItemKind::Question, key, question.unwrap_or_default())
+    } else {
+        item(ItemKind::Approval, key, &approval::tool(request))
+    };
+    Item {
+        is_risky: approval::looks_destructive(request),
+        from_id: format!("{}:{}@{}", request.agent, request.session_id, request.device),
+        from: one_line(shown_name(&request.agent, request.name.as_deref().unwrap_or_default())),
+        at: request.asked_at.clone(),
+        ..base
+    }
+}
+
+fn access_item(request: &AccessRequestView) -> Item {
+    let AccessRequestView { machine, by, access } = request;
+    let key = key("access", &hash(&format!("{machine} {by} {}", access.as_str())));
+    Item { from: one_line(machine), ..item(ItemKind::AccessRequest, key, access.as_str()) }
+}
+
+fn draft_item(meeting: &Meeting) -> Item {
+    let draft = meeting.proposal.as_ref();
+    let key = key("draft", &format!("{}-{}", meeting.id, draft.map_or(0, |it| it.message_id)));
+    Item {
+        from_id: draft.map(|it| it.author.clone()).unwrap_or_default(),
+        link: link(&["chat", "meetings", &meeting.id]),
+        ..item(ItemKind::Draft, key, &meeting.topic)
+    }
+}
+
+/// Returns the item of a task; `None` if the person is working on it already.
+fn task_item(task: &Task, person: &str) -> Option<Item> {
+    let work = task.board.as_ref();
+    let (kind, prefix) = match task.stage() {
+        Stage::Escalated => (ItemKind::Escalation, "escalation"),
+        Stage::PendingApproval => (ItemKind::Confirmation, "confirmation"),
+        Stage::Review => (ItemKind::Review, "review"),
+        Stage::InProgress if task.updated_by == person => return None,
+        Stage::Waiting | Stage::Ready | Stage::InProgress => (ItemKind::Assignment, "task"),
+        Stage::Merging | Stage::Done | Stage::Cancelled | Stage::Failed => return None,
+    };
+    // A comment leaves the key alone, and another submission changes it.
+    let round = work.map(|work| {
+        let commit = work.code.as_ref().and_then(|code| code.commit.as_deref()).unwrap_or_default();
+        format!("{} {} {commit}", work.epoch, work.seconds)
+    });
+    let key = key(prefix, &format!("{}-{}", task.id, hash(&round.unwrap_or_default())));
+    let owner = work.and_then(|work| work.owner.as_ref()).filter(|owner| owner.id != person);
+    let page: &[&str] =
+        if kind == ItemKind::Review { &["tasks", &task.id, "review"] } else { &["tasks", &task.id] };
+    Some(Item {
+        is_risky: work.is_some_and(|work| work.risk == Risk::High),
+        from_id: owner.map(|owner| owner.id.clone()).unwrap_or_default(),
+        from: owner.map(|owner| one_line(shown_name(&owner.id, &owner.name))).unwrap_or_default(),
+        at: task.updated_at.clone(),
+        link: link(page),
+        ..item(kind, key, &task.display_title())
+    })
+}
+
+fn vote_item(decision: &Decision) -> Item {
+    let prefix = if decision.state == State::Voting { "vote" } else { "settle" };
+    let key = key(prefix, &format!("{}-{}", decision.id, decision.round));
+    item(ItemKind::Vote, key, &decision.question)
+}
+
+/// Returns the beginning of a text on one line.
+fn one_line(text: &str) -> String {
+    let text = text.trim();
+    let end = text.char_indices().nth(TITLE_CHARS_MAX).map_or(text.len(), |(at, _)| at);
+    let (start, rest) = text.split_at(end);
+    let line = plain(start).split_whitespace().collect::<Vec<_>>().join(" ");
+    if rest.is_empty() { line } else { format!("{line}…") }
+}
+
+/// Returns a short hash that is the same on all nodes.
+fn hash(text: &str) -> String {
+    format!("{:08x}", crc32c::crc32c(text.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn task(id: &str, stage: &str, risk: &str, updated_by: &str) -> Task {
+        let work = json!({"stage": stage, "criteria": [], "risk": risk, "epoch": 1, "seconds": 0});
+        let task = json!({
+            "id": id, "title": "A\n\u{202e}b", "status": "running", "progress": 0, "board": work,
+            "created_at": "", "created_by": "", "updated_at": id, "updated_by": updated_by,
+        });
+        serde_json::from_value(task).unwrap()
+    }
+
+    #[test]
+    fn risky_items_come_first_and_own_work_is_left_out() {
+        let approval = json!({
+            "id": "a/b", "device": "desk", "agent": "codex", "session_id": "s", "tool": "shell",
+            "asked_at": "9",
+        });
+        let pending = Pending {
+            approvals: vec![serde_json::from_value(approval).unwrap()],
+            tasks: vec![
+                task("1", "in_progress", "low", "person:ben"),
+                task("2", "in_progress", "low", "person:ann"),
+                task("4", "review", "low", ""),
+                task("3", "review", "low", ""),
+                task("5", "pending_approval", "high", ""),
+            ],
+            ..Pending::default()
+        };
+        let items: Vec<_> = entries(&pending, "person:ann").into_iter().map(|it| it.0).collect();
+        let links: Vec<_> = items.iter().map(|item| item.link.as_str()).collect();
+        let approval = format!("/#approval-{}", hash("a/b"));
+        assert_eq!(links, ["/tasks/5", &approval, "/tasks/3/review", "/tasks/4/review", "/tasks/1"]);
+        assert_eq!(headline(&items[0]), "High risk: A task needs confirmation");
+        assert_eq!(items[0].title, "A b");
+    }
+
+    #[test]
+    fn long_title_ends_in_an_ellipsis() {
+        let title = one_line(&"ü".repeat(1 << 20));
+        assert!(title.ends_with('…') && title.chars().count() == TITLE_CHARS_MAX + 1);
+    }
+}
