@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::agents::AgentKind;
 use crate::http::Body;
+use crate::marks::is_false;
 use crate::schema;
 
 /// `POST` an [`AskCall`]; returns an [`AskAnswer`], at once or when there is an answer. Only hooks
@@ -68,6 +69,9 @@ pub struct AskAnswer {
     pub output: Option<Value>,
     /// True if there is nothing more to wait for.
     pub ended: bool,
+    /// True if the output is a denial with a reason that a person wrote.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub explained: bool,
 }
 
 /// An agent's pending request for approval.
@@ -113,6 +117,14 @@ pub struct AnswerRequest {
     /// The answers to the agent's questions, keyed by question.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub answers: Map<String, Value>,
+    /// With an approval: also approve the same call, or edits of the same files, for the rest of
+    /// the agent's session.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub for_session: bool,
+    /// With a denial: the reason, which the agent reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = crate::limits::REMARK_CHARS_MAX))]
+    pub reason: Option<String>,
     /// The answering person, as `person:NAME`. Default: the node's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,

@@ -138,6 +138,11 @@ pub trait Protocol: Debug + Send {
         None
     }
 
+    /// Returns the line to send before a denial, if the denial itself cannot carry its reason.
+    fn explain_denial(&self, _id: &str, _reason: &str) -> Option<String> {
+        None
+    }
+
     /// Returns the line that answers an [`ApprovalRequest`].
     fn answer(&mut self, _id: &str, _decision: &Decision) -> Option<String> {
         None

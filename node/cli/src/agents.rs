@@ -84,6 +84,12 @@ struct AnswerArgs {
     allow: bool,
     /// Your answers, one for each question that the agent asks
     choices: Vec<String>,
+    /// Also approve the same command, or edits of the same files, for the rest of the session
+    #[arg(long, conflicts_with = "reason")]
+    for_session: bool,
+    /// Tell the agent why you deny the request
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     #[command(flatten)]
     machine: MachineArgs,
 }
@@ -226,6 +232,8 @@ async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
         id: given.id,
         allow: given.allow,
         answers: texts.zip(given.choices.into_iter().map(Value::from)).collect(),
+        for_session: given.for_session,
+        reason: given.reason,
         by: Some(given.machine.person.id()),
     };
     Ok(show_done(&node.post(PATH_APPROVALS, &request).await?, out))

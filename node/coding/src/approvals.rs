@@ -2,3 +2,4 @@
 
 pub(crate) mod pending;
 pub(crate) mod prompts;
+mod session_rules;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::AccessRequestView;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason, limits};
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
 use nexus_domain::conversations::caller_row;
@@ -145,6 +145,8 @@ impl Approver {
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
         let verdict = verdict(&approval.tool, request.allow);
+        let reason = request.reason.as_deref().map(str::trim).filter(|reason| !reason.is_empty());
+        check_options(verdict, request.for_session, reason)?;
         let is_chosen = |answer: &Value| answer.as_str().is_none_or(|text| !text.trim().is_empty());
         if verdict == Verdict::Answered && !request.answers.values().any(is_chosen) {
             let text = "the agent asked a question: choose an option, or type an answer";
@@ -159,9 +161,19 @@ impl Approver {
             }
         }
         // Only its machine knows whether the agent still waits.
-        let request =
-            AgentRequest::StoreAnswers { id: approval.id.clone(), answers: request.answers };
-        self.router.ask::<Value>(by, Some(&approval.device), request).await?;
+        let has_options = request.for_session || reason.is_some();
+        let request = AgentRequest::StoreAnswers {
+            id: approval.id.clone(),
+            reason: reason.map(str::to_owned),
+            for_session: request.for_session,
+            answers: request.answers,
+        };
+        let stored = self.router.ask::<Value>(by, Some(&approval.device), request).await?;
+        if has_options && stored.is_null() {
+            let machine = approval.device.clone();
+            let text = format!("{machine} runs an older nexus: allow once, or deny without a reason");
+            return Err(ApiError::because(Reason::NotSupported, text).with_hint(Hint::Upgrade { machine }));
+        }
         let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
         let node = machine.map_or(self.context.cluster.node(), |member| member.id);
@@ -172,6 +184,23 @@ impl Approver {
         self.context.propose(&call, command).await?;
         Ok(approval.clone())
     }
+}
+
+/// Checks that the options of an answer fit its verdict.
+fn check_options(verdict: Verdict, for_session: bool, reason: Option<&str>) -> Result<(), ApiError> {
+    if for_session && verdict != Verdict::Allow {
+        let text = "only the use of a tool can be allowed for a session";
+        return Err(ApiError::invalid(text).with_field("for_session"));
+    }
+    let Some(reason) = reason else { return Ok(()) };
+    if verdict != Verdict::Deny {
+        return Err(ApiError::invalid("only a denial has a reason").with_field("reason"));
+    }
+    let max = limits::REMARK_CHARS_MAX;
+    if reason.chars().count() > max {
+        return Err(ApiError::invalid(format!("has more than {max} characters")).with_field("reason"));
+    }
+    Ok(())
 }
 
 fn approval_view(

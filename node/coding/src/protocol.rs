@@ -100,6 +100,13 @@ pub enum AgentRequest {
         id: String,
         /// The answers, keyed by question.
         answers: Map<String, Value>,
+        /// True if the approval also covers the rest of the session. A machine that knows this
+        /// field and the next answers `true`, and an older one null.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        for_session: bool,
+        /// The reason for a denial.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
     },
     /// Stops a run: [`nexus_contract::coding::Stopped`].
     Stop {

@@ -125,6 +125,10 @@ impl Exchange {
         match input {
             Input::Decided { id, decision } => {
                 self.withdraw(&id);
+                if let Decision::DenyWithReason(reason) = &decision {
+                    let line = self.protocol.explain_denial(&id, reason);
+                    self.send_line(line);
+                }
                 let line = self.protocol.answer(&id, &decision);
                 self.send_line(line);
                 None

@@ -390,6 +390,10 @@ impl Protocol for AppServerTurn {
         Some(self.request(Request::Interrupt, "turn/interrupt", &params))
     }
 
+    fn explain_denial(&self, id: &str, reason: &str) -> Option<String> {
+        self.approvals.explain(id, reason)
+    }
+
     fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
         self.approvals.answer(id, decision)
     }

@@ -66,6 +66,8 @@ pub enum Decision {
     Allow(Value),
     /// Denies the call, for this reason.
     Deny(String),
+    /// Denies the call, with words of a person that must reach the model.
+    DenyWithReason(String),
 }
 
 /// Returns the string at a JSON pointer; empty if there is none.

@@ -16,8 +16,8 @@ use nexus_agents::sessions::Sessions;
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::agents;
-use nexus_domain::command::agents::{AgentCommand, End, Verdict};
+use nexus_domain::command::agents::{AgentCommand, End, Level, Verdict};
+use nexus_domain::{NodeId, agents};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_raft::ProposeError;
@@ -25,6 +25,7 @@ use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::session_rules::{Author, SessionRules};
 use crate::log_entries;
 use crate::sessions::terminals::Terminals;
 
@@ -48,6 +49,20 @@ pub struct Dialogs {
     is_away: AtomicBool,
     /// Notices of remote answers, by session, that a hook has yet to display.
     notices: std::sync::Mutex<VecDeque<(String, String)>>,
+    rules: SessionRules,
+}
+
+/// The part of a person's answer that stays out of the log.
+#[derive(Debug, Clone)]
+pub(crate) struct Reply {
+    /// The machine on which the person answered.
+    pub(crate) node: NodeId,
+    /// The answers to questions, by question.
+    pub(crate) answers: Map<String, Value>,
+    /// True if an approval also covers the rest of the session.
+    pub(crate) for_session: bool,
+    /// The reason for a denial.
+    pub(crate) reason: Option<String>,
 }
 
 /// An open permission prompt or question.
@@ -58,8 +73,8 @@ struct Dialog {
     waiting_hooks: u32,
     /// The time at which the last hook request ended.
     last_poll: Instant,
-    /// The answers to its questions, by person.
-    answers: BTreeMap<String, Map<String, Value>>,
+    /// The replies, by person.
+    replies: BTreeMap<String, Reply>,
     end: Option<End>,
 }
 
@@ -115,16 +130,12 @@ impl Dialogs {
         self.get(id).map(|dialog| (dialog.call.cwd, dialog.call.input))
     }
 
-    /// Stores a person's answers until the log decides which answer came first.
+    /// Stores a person's reply until the log decides which answer came first.
     ///
     /// # Errors
     /// If the dialog has gone, or if only some of its questions are answered.
-    pub fn store_answers(
-        &self,
-        id: &str,
-        by: &str,
-        answers: Map<String, Value>,
-    ) -> Result<(), ApiError> {
+    pub(crate) fn store_reply(&self, id: &str, by: &str, reply: Reply) -> Result<(), ApiError> {
+        let answers = &reply.answers;
         let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
             return Err(ApiError::invalid("the agent is no longer waiting for this answer"));
         };
@@ -136,7 +147,7 @@ impl Dialogs {
             let text = format!("{open:?} has no answer: give one for each question");
             return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
         }
-        self.update(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
+        self.update(id, |dialog| drop(dialog.replies.insert(by.to_owned(), reply)));
         Ok(())
     }
 
@@ -153,6 +164,9 @@ impl Dialogs {
 
     /// Ends the dialogs that a hook event shows to have been answered at the keyboard.
     pub fn on_hook(&self, event: &ParsedHook) {
+        if matches!(event.kind(), Kind::End) {
+            self.rules.end_session(event.session());
+        }
         let is_over = |call: &AskCall| match event.kind() {
             Kind::AfterTool => event.is_use_of(&call.tool, &call.input_hash),
             Kind::Stop | Kind::Interrupted | Kind::Prompt | Kind::Start | Kind::End => true,
@@ -204,7 +218,10 @@ impl Approvals {
 
     /// Holds a hook request until its dialog is answered or ends, or the poll times out.
     pub async fn wait_for_answer(self: &Arc<Self>, call: AskCall) -> AskAnswer {
-        let ended = AskAnswer { output: None, ended: true };
+        let ended = AskAnswer { ended: true, ..AskAnswer::default() };
+        if self.is_allowed_for_session(&call) {
+            return AskAnswer { output: Some(permission::allow(None)), ..ended };
+        }
         let limit = match call.idle_seconds {
             None => Duration::from_secs(WAIT_SECONDS),
             Some(idle) if self.may_delay_dialog(&call, idle).await => POLL_INTERVAL,
@@ -216,8 +233,8 @@ impl Approvals {
             if open.len() >= OPEN_MAX && !open.contains_key(&id) {
                 return ended;
             }
-            let (last_poll, answers) = (Instant::now(), BTreeMap::new());
-            let dialog = Dialog { call, waiting_hooks: 0, last_poll, answers, end: None };
+            let (last_poll, replies) = (Instant::now(), BTreeMap::new());
+            let dialog = Dialog { call, waiting_hooks: 0, last_poll, replies, end: None };
             let is_new = !open.contains_key(&id);
             open.entry(id.clone()).or_insert(dialog).waiting_hooks += 1;
             is_new
@@ -234,9 +251,9 @@ impl Approvals {
             let mut hints = self.context.cluster.hints();
             loop {
                 let Some(dialog) = self.dialogs.get(&id) else { return ended };
-                if let Some(output) = self.hook_output(&dialog) {
+                if let Some((output, explained)) = self.hook_output(&dialog) {
                     self.dialogs.update(&id, |dialog| dialog.end = Some(End::Gone));
-                    return AskAnswer { output: Some(output), ended: true };
+                    return AskAnswer { output: Some(output), ended: true, explained };
                 }
                 if dialog.end.is_some() {
                     return ended;
@@ -251,6 +268,16 @@ impl Approvals {
         tokio::time::timeout(limit, answered).await.unwrap_or_default()
     }
 
+    /// Returns whether a person who may still steer has allowed such a call for its session.
+    fn is_allowed_for_session(&self, call: &AskCall) -> bool {
+        let Some(Author { person, node }) = self.dialogs.rules.author(call) else { return false };
+        let (own, now) = (self.context.cluster.node(), self.context.clock.wall_millis());
+        let level =
+            self.context.cluster.read_local(|view| agents::level_at(view, own, node, Some(&person), now));
+        level.is_ok_and(|level| level == Some(Level::Steer))
+            && self.terminals.block_reason(call.agent, &call.session_id).is_none()
+    }
+
     /// Returns whether a hook may delay its dialog: the user is away, and no shared server reports
     /// the session's prompts.
     async fn may_delay_dialog(&self, call: &AskCall, idle_seconds: u64) -> bool {
@@ -258,22 +285,34 @@ impl Approvals {
             && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
-    /// Returns the hook's output, if the log has an answer or the turn must end.
-    fn hook_output(&self, dialog: &Dialog) -> Option<Value> {
+    /// Returns the hook's output, if the log has an answer or the turn must end, and whether it has
+    /// a person's reason.
+    fn hook_output(&self, dialog: &Dialog) -> Option<(Value, bool)> {
         if let Some(why) = self.terminals.block_reason(dialog.call.agent, &dialog.call.session_id) {
-            return Some(permission::deny(&why));
+            return Some((permission::deny(&why), false));
         }
         let (id, node) = (&dialog.call.id, self.context.cluster.node());
         let approval =
             self.context.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
         let name = answer.by.split_once(':').map_or(answer.by.as_str(), |(_, name)| name);
+        let reply = dialog.replies.get(&answer.by);
+        let reason = reply.and_then(|reply| reply.reason.as_deref());
         let decision = match answer.verdict {
-            Verdict::Allow => permission::allow(None),
-            Verdict::Deny => permission::deny(&format!("{name} denied this request.")),
+            Verdict::Allow => {
+                if let Some(reply) = reply.filter(|reply| reply.for_session) {
+                    let author = Author { person: answer.by.clone(), node: reply.node };
+                    self.dialogs.rules.add(&dialog.call, author);
+                }
+                permission::allow(None)
+            }
+            Verdict::Deny => permission::deny(&match reason {
+                Some(reason) => format!("{name} denied this request: {reason}"),
+                None => format!("{name} denied this request."),
+            }),
             Verdict::Answered => {
                 let mut input = dialog.call.input.clone();
-                let answers = dialog.answers.get(&answer.by).cloned().unwrap_or_default();
+                let answers = reply.map(|reply| reply.answers.clone()).unwrap_or_default();
                 if let Some(fields) = input.as_object_mut() {
                     fields.insert("answers".to_owned(), Value::Object(answers));
                 }
@@ -284,7 +323,7 @@ impl Approvals {
         let mut notices = nexus_rt::lock(&self.dialogs.notices);
         notices.push_front((dialog.call.session_id.clone(), line));
         notices.truncate(OPEN_MAX);
-        Some(decision)
+        Some((decision, reason.is_some()))
     }
 
     /// Records the opening and closing of a dialog in the log.

@@ -50,7 +50,10 @@ impl ApprovalHandler for PromptForwarder {
             loop {
                 let answer = approvals.wait_for_answer(call.clone()).await;
                 if let Some(output) = answer.output {
-                    return decision(&output, input);
+                    return match permission::read(&output) {
+                        Err(reason) if answer.explained => Decision::DenyWithReason(reason.to_owned()),
+                        Ok(_) | Err(_) => decision(&output, input),
+                    };
                 }
                 if answer.ended {
                     return denial("too many approval requests are pending on this machine.");

@@ -8,6 +8,7 @@ use nexus_contract::audit::AuditEntry;
 use nexus_contract::rights::Access;
 use serde_json::Value;
 
+use crate::approvals::pending::Reply;
 use crate::access::audit::{self, AuditLog};
 use crate::access::control::AccessControl;
 use crate::access::remote_approval::RemoteApproval;
@@ -146,8 +147,10 @@ impl Dispatcher {
             AgentRequest::Approval { id } => {
                 encode(&self.approvals.dialogs.details(&id).unwrap_or_default())
             }
-            AgentRequest::StoreAnswers { id, answers } => {
-                encode(&self.approvals.dialogs.store_answers(&id, requester.by, answers)?)
+            AgentRequest::StoreAnswers { id, answers, for_session, reason } => {
+                let reply = Reply { node: requester.node, answers, for_session, reason };
+                self.approvals.dialogs.store_reply(&id, requester.by, reply)?;
+                encode(&true)
             }
             AgentRequest::Usage { .. } if !permissions.has_unscoped(Access::Read) => {
                 Err(self.control.denied_error(requester, &permissions, Access::Read))

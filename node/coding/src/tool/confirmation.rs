@@ -136,7 +136,7 @@ impl Confirmations {
                 Ok(Decision::Allow(_)) => {
                     return actions.execute(&by, request_id.as_deref(), input).await;
                 }
-                Ok(Decision::Deny(why)) => why,
+                Ok(Decision::Deny(why) | Decision::DenyWithReason(why)) => why,
                 Err(_elapsed) => {
                     "nobody approved this call in time, so nothing was done".to_owned()
                 }

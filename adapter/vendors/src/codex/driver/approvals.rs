@@ -101,12 +101,24 @@ impl Approvals {
         gone.map(|(id, _)| id).collect()
     }
 
+    /// Returns the line that adds a reason to the turn of a request, because Codex's denials have
+    /// no text. Its response is ignored.
+    pub(super) fn explain(&self, id: &str, reason: &str) -> Option<String> {
+        let asked = &self.open.get(id)?.params;
+        let params = json!({
+            "threadId": asked.get("threadId")?, "expectedTurnId": asked.get("turnId")?,
+            "input": [{"type": "text", "text": reason}],
+        });
+        let request = json!({"id": format!("reason-{id}"), "method": "turn/steer", "params": params});
+        Some(request.to_string())
+    }
+
     /// Returns the line that answers a request.
     pub(super) fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
         let Open { kind, params } = self.open.remove(id)?;
         let allowed = match decision {
             Decision::Allow(input) => Some(input),
-            Decision::Deny(_) => None,
+            Decision::Deny(_) | Decision::DenyWithReason(_) => None,
         };
         let result = match (kind, allowed) {
             (Kind::Action, Some(_)) => json!({"decision": "accept"}),

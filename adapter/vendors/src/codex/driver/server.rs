@@ -225,6 +225,10 @@ impl Protocol for ApprovalWatcher {
         }
     }
 
+    fn explain_denial(&self, id: &str, reason: &str) -> Option<String> {
+        self.approvals.explain(id, reason)
+    }
+
     fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
         self.approvals.answer(id, decision)
     }
