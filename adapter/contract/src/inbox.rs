@@ -12,7 +12,7 @@ use crate::tasks::Task;
 pub const PATH_INBOX: &str = "/api/inbox";
 
 /// The items that a person has to settle.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pending {
     /// Permission requests and questions of coding agents.

@@ -1,0 +1,222 @@
+//! The Inbox: one list of everything that waits for the person, worst first.
+
+mod approval;
+mod empty;
+
+pub(crate) use approval::approval_card;
+use maud::{Markup, html};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_contract::mail::{Read, ReadInput};
+use nexus_contract::{ApiError, limits};
+use nexus_node_format::inbox::{Subject, entries, rank};
+use nexus_node_format::time;
+use nexus_node_tools::inbox::message_item;
+use nexus_node_tools::people::{self, DirectMessageView};
+
+use crate::address::{Form, query_link};
+use crate::pages::{self, Outcome};
+use crate::strings::inbox as strings;
+use crate::ui::{self, Load, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+use crate::{chat, markdown, more, tasks};
+
+/// The number of rows that come with their contents. The others load them when they are opened.
+const LOADED_MAX: usize = 20;
+/// The length of a row's preview.
+const PREVIEW_CHARS: usize = 160;
+
+/// The thing that a row is about.
+enum Content<'a> {
+    Pending(Subject<'a>),
+    /// An unread message, and the number of unread ones before it.
+    Message(&'a DirectMessageView, usize),
+}
+
+/// `/`, or with `item=KEY` the contents of one row.
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let inbox = visit.inbox().await;
+    let approver = &visit.node().agents.approver;
+    let approvals = approver.with_details(visit.person, inbox.pending.approvals.clone()).await;
+    let pending = Pending { approvals, ..inbox.pending.clone() };
+    let messages = inbox.messages.iter().enumerate();
+    let mut rows: Vec<_> = entries(&pending, visit.person)
+        .into_iter()
+        .map(|(item, subject)| (item, Content::Pending(subject)))
+        .chain(messages.map(|(at, it)| (message_item(it), Content::Message(it, at))))
+        .collect();
+    rows.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
+    if let Some(key) = visit.address.get("item") {
+        let (_, content) = rows.iter().find(|it| it.0.key == key).ok_or_else(pages::not_found)?;
+        return Ok(View::new(strings::title(), contents(visit, content).await?));
+    }
+    let mut list = Vec::new();
+    for (at, (item, content)) in rows.iter().enumerate() {
+        let body = if at < LOADED_MAX {
+            contents(visit, content).await?
+        } else {
+            let url = query_link(&[], &[("item", &item.key)]);
+            ui::part(&format!("part-{}", item.key), &url, strings::show_item(), Load::Visible)
+        };
+        list.push(row(item, content, &body, at == 0));
+    }
+    let body = html! {
+        @if list.is_empty() { (empty::render(visit)?) }
+        @else { ul.rows #inbox { @for row in list { (row) } } }
+        (recently_answered(visit)?)
+    };
+    let actions = html! {
+        button.quiet.desktop-only type="button" data-enable-alerts data-alerts="default" hidden {
+            (ui::icon(lucide::LuBell)) (strings::enable_alerts())
+        }
+        @if let [_, .., last] = inbox.messages.as_slice() {
+            form method="post" action="/" {
+                (ui::hidden("upto", &last.id))
+                button.quiet name="do" value="read" {
+                    (ui::icon(lucide::LuCheckCheck)) (strings::mark_all_read())
+                }
+            }
+        }
+    };
+    Ok(View::new(strings::title(), body).actions(actions).full_width())
+}
+
+/// Answers an approval, or marks messages as read.
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    match form.get("do") {
+        "allow" | "allow_session" | "deny" => approval::answer(visit, form).await?,
+        "read" => read_upto(visit, form).await?,
+        action => return Err(pages::unknown_action(action)),
+    }
+    Ok(Outcome::Redirect("/".to_owned()))
+}
+
+/// Returns the sentence that says what an item wants, in the language of the request.
+pub(crate) fn headline(item: &Item) -> String {
+    let from = ui::isolated(&item.from);
+    match item.kind {
+        ItemKind::Approval => strings::approval(from),
+        ItemKind::Question => strings::question(from),
+        ItemKind::Escalation => strings::escalation().to_owned(),
+        ItemKind::Confirmation => strings::confirmation().to_owned(),
+        ItemKind::AccessRequest => strings::access_request(from),
+        ItemKind::Review => strings::review().to_owned(),
+        ItemKind::Vote => strings::vote().to_owned(),
+        ItemKind::Draft => strings::draft().to_owned(),
+        ItemKind::Message => strings::message(from),
+        ItemKind::Assignment => strings::assignment().to_owned(),
+    }
+}
+
+fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
+    let (symbol, tone) = match item.kind {
+        ItemKind::Approval => (lucide::LuShieldAlert, Tone::Attention),
+        ItemKind::Question => (lucide::LuCircleHelp, Tone::Attention),
+        ItemKind::Escalation => (lucide::LuTriangleAlert, Tone::Attention),
+        ItemKind::Confirmation => (lucide::LuCirclePause, Tone::Attention),
+        ItemKind::AccessRequest => (lucide::LuKeyRound, Tone::Attention),
+        ItemKind::Review => (lucide::LuGitPullRequest, Tone::Attention),
+        ItemKind::Vote => (lucide::LuVote, Tone::Neutral),
+        ItemKind::Draft => (lucide::LuFilePen, Tone::Neutral),
+        ItemKind::Message => (lucide::LuMessageSquare, Tone::Neutral),
+        ItemKind::Assignment => (lucide::LuCircleDot, Tone::Neutral),
+    };
+    let tone = if item.is_risky { Tone::Danger } else { tone };
+    let preview = match content {
+        Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
+            let subject = nexus_node_format::approval::subject(request);
+            subject.map_or_else(|| item.title.clone(), |it| it.chars().take(PREVIEW_CHARS).collect())
+        }
+        Content::Pending(Subject::Task(task)) => format!("#{} {}", task.id, item.title),
+        Content::Pending(_) => item.title.clone(),
+        Content::Message(message, _) => {
+            markdown::plain(message.text.as_deref().unwrap_or_default(), PREVIEW_CHARS)
+        }
+    };
+    html! {
+        li.inbox-item id=(item.key) data-row data-opens {
+            details open[is_open] {
+                summary.row {
+                    span.toned.(tone.class()) { (ui::icon(symbol)) }
+                    span.row-title { (headline(item)) }
+                    span.row-detail { (ui::text(&preview)) }
+                    span.row-meta {
+                        @if item.is_risky { (ui::badge(Tone::Danger, strings::high_risk())) }
+                        @if !item.from_id.is_empty() { (ui::avatar(&item.from_id, &item.from)) }
+                        span.inbox-time { (ui::time(&item.at)) }
+                    }
+                }
+                div.inbox-body { (body) }
+            }
+        }
+    }
+}
+
+/// Renders what an open row shows.
+async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, ApiError> {
+    Ok(match content {
+        Content::Pending(Subject::Approval(request)) => html! {
+            (approval_card(visit, request))
+            @let id = format!("{}:{}@{}", request.agent, request.session_id, request.device);
+            a.small.inbox-link href=(ui::profile_link(&id)) { (strings::open_agent()) }
+        },
+        Content::Pending(Subject::AccessRequest(it)) => more::access_request_form(visit, it),
+        Content::Pending(Subject::Draft(it)) => Box::pin(chat::draft_form(visit, it)).await?,
+        Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
+        Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
+        Content::Message(message, earlier) => html! {
+            (chat::reply_form(visit, message))
+            form method="post" action="/" {
+                (ui::hidden("upto", &message.id))
+                button.quiet.small name="do" value="read" data-key="e" {
+                    (ui::icon(lucide::LuCheck))
+                    // The log keeps one read position for each person.
+                    @if *earlier == 0 { (strings::mark_read()) }
+                    @else { (strings::mark_read_with_earlier(earlier)) }
+                    (ui::key("e"))
+                }
+            }
+        },
+    })
+}
+
+/// Renders the outcomes of recent approvals, so that none disappears silently.
+fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let events = visit.node().agents.approver.resolved_approvals()?;
+    Ok(html! {
+        @if !events.is_empty() {
+            details.fold.inbox-answered #settled {
+                summary { (strings::recently_answered()) }
+                ul.rows.boxed {
+                    @for event in &events {
+                        li.row {
+                            span.row-title { (ui::text(event.target.as_deref().unwrap_or_default())) }
+                            span.row-detail { (ui::text(event.detail.as_deref().unwrap_or_default())) }
+                            span.row-meta {
+                                @if event.actor.starts_with(PERSON) { (visit.name_of(&event.actor)) }
+                                (ui::time(&time::text(event.at)))
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    })
+}
+
+/// Marks the person's messages as read, up to the one that the form names.
+async fn read_upto(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let (messages, _marks) = people::direct_messages(&visit.node().context, visit.person).await?;
+    let unread = messages.iter().filter(|message| message.is_unread());
+    let shown = unread.take_while(|message| message.id.as_str() <= form.get("upto")).count();
+    let mut left = u32::try_from(shown).unwrap_or(u32::MAX);
+    // One call returns a limited number of messages and bytes.
+    while left > 0 {
+        let input = ReadInput { count: left.min(limits::MAIL_MAX), ..ReadInput::default() };
+        let read = visit.call::<Read>(form.request_id(&format!("read-{left}")), &input).await?;
+        let count = u32::try_from(read.messages.len()).unwrap_or(left);
+        left = if count == 0 { 0 } else { left.saturating_sub(count) };
+    }
+    Ok(())
+}

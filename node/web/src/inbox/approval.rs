@@ -1,0 +1,186 @@
+//! Approval cards: an agent's command, edit or question, with buttons to answer it.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
+use nexus_node_format::approval::{fields, one_line, tool};
+use nexus_node_tools::inbox::approval_key;
+use serde_json::{Map, Value};
+
+use crate::address::Form;
+use crate::review;
+use crate::strings::{inbox as strings, ui as words};
+use crate::ui::{self, Tone, lucide};
+use crate::visit::Visit;
+
+/// The maximum number of questions on a card. More must be answered in the terminal.
+const QUESTIONS_MAX: usize = 8;
+/// The maximum number of options for each question.
+const OPTIONS_MAX: usize = 16;
+/// The largest text that is shown as a diff. A larger one is shown as plain text, which is never
+/// folded.
+const DIFF_LINES_MAX: usize = 200;
+const DIFF_LINE_BYTES_MAX: usize = 500;
+
+/// Renders an approval with its buttons.
+pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Markup {
+    let key = approval_key(&approval.id);
+    visit.note_shown(key.clone());
+    let hidden = html! {
+        (ui::hidden("approval", &approval.id)) (ui::hidden("back", &visit.address.path()))
+    };
+    let dialog = format!("deny-{key}");
+    let is_unknown = approval.input.is_null();
+    html! {
+        div.approval id=(format!("answer-{key}")) {
+            form.stack method="post" action="/" {
+                (hidden)
+                @if approval.tool == QUESTION_TOOL && !is_unknown {
+                    (questions(&approval.input))
+                    div.actions.approval-buttons {
+                        button.primary name="do" value="allow" { (strings::answer()) }
+                        button name="do" value="deny" { (strings::refuse()) }
+                    }
+                } @else {
+                    (details(&key, approval))
+                    (buttons(&dialog, is_unknown))
+                }
+            }
+            (ui::dialog(&dialog, strings::deny_with_reason(), &html! {
+                form.stack method="post" action="/" {
+                    (hidden)
+                    (ui::text_field("reason", strings::reason(), "", false))
+                    div.actions.end {
+                        button type="button" popovertarget=(dialog) popovertargetaction="hide" {
+                            (words::cancel())
+                        }
+                        button.primary name="do" value="deny" { (strings::deny()) }
+                    }
+                }
+            }))
+        }
+    }
+}
+
+fn buttons(deny_dialog: &str, is_unknown: bool) -> Markup {
+    html! {
+        div.actions.approval-buttons {
+            button.primary name="do" value="allow" data-key="a" disabled[is_unknown] {
+                (strings::allow()) (ui::key("a"))
+            }
+            button name="do" value="allow_session" data-key="s" disabled[is_unknown]
+                title=(strings::allow_session_text()) { (strings::allow_session()) (ui::key("s")) }
+            button.danger type="button" popovertarget=(deny_dialog) data-key="d" {
+                (strings::deny_with_reason()) (ui::key("d"))
+            }
+        }
+    }
+}
+
+/// Shows every field of a tool's input in full.
+fn details(key: &str, approval: &ApprovalView) -> Markup {
+    if approval.input.is_null() {
+        return ui::callout(Tone::Attention, &html! { (strings::unavailable()) });
+    }
+    let mut fields = fields(approval);
+    let edit = take_edit(&mut fields);
+    let is_long = |name: &str, text: &str| name == "command" || text.contains('\n');
+    let (blocks, facts): (Vec<_>, Vec<_>) = fields.iter().partition(|it| is_long(&it.0, &it.1));
+    html! {
+        @if let Some(edit) = edit { (edit) }
+        @for (at, (name, text)) in blocks.into_iter().enumerate() {
+            @if name == "command" {
+                pre.output.approval-command dir="ltr" title=(strings::command()) { (text) }
+            } @else if name.ends_with(".diff") && text.starts_with("@@") && fits_diff(text) {
+                p.muted.small { (ui::text(name)) }
+                (review::patch(&format!("{key}-{at}"), text))
+            } @else {
+                p.muted.small { (ui::text(name)) }
+                pre.output.approval-text dir="ltr" { (text) }
+            }
+        }
+        @if !facts.is_empty() {
+            dl.facts.approval-facts {
+                @for (name, text) in facts { dt { (ui::text(name)) } dd dir="ltr" { (text) } }
+            }
+        }
+        div.approval-origin {
+            span title=(strings::tool()) { (ui::chip(lucide::LuWrench, &tool(approval))) }
+            (ui::chip(lucide::LuServer, &approval.device))
+            @if !approval.workspace.is_empty() {
+                (ui::chip(lucide::LuFolder, &one_line(&approval.workspace)))
+            }
+        }
+    }
+}
+
+/// Removes the old and the new text of an edit from `fields`, and renders them as a diff.
+fn take_edit(fields: &mut Vec<(String, String)>) -> Option<Markup> {
+    let get = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
+    let (old, new) = (get("old_string")?, get("new_string")?);
+    let path = get("file_path").filter(|_| fits_diff(old) && fits_diff(new))?;
+    let diff = review::edit(path, old, new);
+    fields.retain(|(name, _)| name != "old_string" && name != "new_string");
+    Some(diff)
+}
+
+fn fits_diff(text: &str) -> bool {
+    text.lines().count() <= DIFF_LINES_MAX
+        && text.lines().all(|line| line.len() <= DIFF_LINE_BYTES_MAX)
+}
+
+fn questions(input: &Value) -> Markup {
+    let text = |value: &Value, name: &str| {
+        value.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
+    };
+    let all = input.get("questions").and_then(Value::as_array).into_iter().flatten();
+    html! {
+        @for (at, question) in all.take(QUESTIONS_MAX).enumerate() {
+            @let is_multiple = question.get("multiSelect") == Some(&Value::Bool(true));
+            @let options = question.get("options").and_then(Value::as_array).into_iter().flatten();
+            fieldset.approval-question {
+                legend { (ui::text(&text(question, "question"))) }
+                input type="hidden" name=(format!("q{at}")) value=(text(question, "question"));
+                @for (index, option) in options.take(OPTIONS_MAX).enumerate() {
+                    label.check {
+                        @if is_multiple {
+                            input type="checkbox" name=(format!("q{at}-{index}"))
+                                value=(text(option, "label"));
+                        } @else {
+                            input type="radio" name=(format!("q{at}-0"))
+                                value=(text(option, "label"));
+                        }
+                        span {
+                            (ui::text(&text(option, "label"))) " "
+                            span.muted.small { (ui::text(&text(option, "description"))) }
+                        }
+                    }
+                }
+                input name=(format!("q{at}-own")) dir="auto" autocomplete="off"
+                    aria-label=(strings::own_answer()) placeholder=(strings::own_answer());
+            }
+        }
+    }
+}
+
+/// Sends an answer to an agent.
+pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let for_session = form.get("do") == "allow_session";
+    let allow = form.get("do") == "allow" || for_session;
+    let mut answers = Map::new();
+    for at in 0..QUESTIONS_MAX {
+        // Browsers send line endings as CRLF.
+        let question = form.get(&format!("q{at}")).replace("\r\n", "\n");
+        if question.is_empty() || !allow {
+            break;
+        }
+        let chosen = (0..OPTIONS_MAX).filter_map(|index| form.optional(&format!("q{at}-{index}")));
+        let all: Vec<String> = chosen.chain(form.optional(&format!("q{at}-own"))).collect();
+        answers.insert(question, all.join(", ").into());
+    }
+    let id = form.get("approval").to_owned();
+    let reason = form.optional("reason");
+    let request = AnswerRequest { id, allow, answers, for_session, reason, by: None };
+    let approver = &visit.node().agents.approver;
+    approver.answer(visit.person, request, form.request_id("answer").as_deref()).await.map(drop)
+}

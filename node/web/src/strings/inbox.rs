@@ -1,0 +1,52 @@
+//! Texts of the Inbox, of approval requests, and of browser notifications.
+
+catalogue! {
+    title = "Inbox", "收件箱";
+    approval(name) = "{name} needs approval", "{name} 请求审批";
+    question(name) = "{name} has a question", "{name} 有一个问题";
+    escalation = "Needs a person", "需要人工处理";
+    confirmation = "Confirm before work begins", "开始前需要确认";
+    access_request(name) = "{name} requests access", "{name} 请求访问权限";
+    review = "Ready for review", "等待评审";
+    vote = "Vote", "投票";
+    draft = "Draft for your opinion", "草案等待你的意见";
+    message(name) = "Message from {name}", "来自 {name} 的消息";
+    assignment = "Assigned to you", "已分配给你";
+    high_risk = "High risk", "高风险";
+    show_item = "Show", "显示";
+    open_agent = "Open the transcript", "查看对话记录";
+    mark_read = "Mark as read", "标为已读";
+    mark_read_with_earlier(count) = "Mark this and {count} earlier message as read",
+        "Mark this and {count} earlier messages as read", "将这条及之前的 {count} 条消息标为已读";
+    mark_all_read = "Mark messages as read", "将消息全部标为已读";
+    enable_alerts = "Turn on notifications", "开启通知";
+
+    empty = "Nothing needs you", "没有待办事项";
+    empty_text = "Approvals, reviews and messages appear here as soon as they wait for you.",
+        "需要你处理的审批、评审和消息会显示在这里。";
+    see_activity = "See what happened", "查看动态";
+    welcome = "Welcome to nexus", "欢迎使用 nexus";
+    welcome_text = "This Inbox collects what your agents need from you. Begin with one of these.",
+        "收件箱会汇总智能体需要你处理的事项。请从下面任选一步开始。";
+    start_agent_text = "Give Claude Code or Codex a prompt on any machine, and watch it work.",
+        "在任意机器上向 Claude Code 或 Codex 发出指令，并查看其工作过程。";
+    add_repository_text = "Agents work on its tasks in their own workspaces. You review and merge.",
+        "智能体在各自的工作区中完成任务，由你评审并合并。";
+    setup_text = "To connect the agents in your terminals, run:", "要连接终端中的智能体，请运行：";
+    recently_answered = "Recently answered", "最近处理的请求";
+
+    tool = "Tool", "工具";
+    command = "Command", "命令";
+    unavailable = "The details are too large or unavailable. Approve in the agent's own terminal.",
+        "详情过大或无法获取。请在智能体自己的终端中批准。";
+    allow = "Allow", "允许";
+    allow_session = "Allow for this session", "本次会话内允许";
+    allow_session_text = "Also allows the same command, or edits of the same files, in this session",
+        "在本次会话中同样允许相同的命令或对相同文件的修改";
+    deny = "Deny", "拒绝";
+    deny_with_reason = "Deny with a reason", "拒绝并说明原因";
+    reason = "What should the agent do instead? (optional)", "希望智能体改为怎么做？（可选）";
+    answer = "Answer", "回答";
+    refuse = "Refuse to answer", "拒绝回答";
+    own_answer = "Or your own answer", "或输入你自己的回答";
+}
