@@ -4,5 +4,6 @@ const globals = require("globals");
 
 module.exports = [
   js.configs.recommended,
-  { files: ["node/page/*.js"], languageOptions: { sourceType: "script", globals: globals.browser } },
+  { files: ["node/page/*.js"], languageOptions: { sourceType: "module", globals: globals.browser } },
+  { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
 ];

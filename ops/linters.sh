@@ -8,8 +8,8 @@ skip_linter() {
   passed=$((passed + 1)) # closing_line moves it to the skipped count
 }
 
-# ESLint and TypeScript's checker, for these scripts of the web UI.
-readonly BROWSER_SCRIPTS=(node/page/session.js)
+# ESLint and TypeScript's checker, for the scripts of the web UI.
+readonly BROWSER_SCRIPTS=(node/page/*.js)
 readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
 readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
 check_browser_scripts() {
@@ -24,7 +24,7 @@ check_browser_scripts() {
   local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
   step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs "${BROWSER_SCRIPTS[@]}"
   step "JavaScript types" "${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict \
-    --target es2022 "${BROWSER_SCRIPTS[@]}"
+    --target es2022 --module es2022 "${BROWSER_SCRIPTS[@]}"
 }
 
 readonly SHELL_SCRIPTS=(ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot ops/smoke-test

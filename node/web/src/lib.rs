@@ -147,7 +147,7 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     let address = Address::of(&uri);
     let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
-        return live::page_stream(&web, &browser, pages::current(address), &headers);
+        return live::page_stream(&web, &browser, &pages::current(address), &headers);
     }
     if let Some(to) = pages::moved(&address) {
         return redirect(&format!("{}{to}", browser.prefix()));

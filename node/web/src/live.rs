@@ -1,5 +1,8 @@
 //! Live updates: sends an open page again whenever its content changes.
 //!
+//! Browsers keep few connections to one address, so all tabs share one stream, which
+//! `node/page/connection.js` opens again whenever the set of tabs changes.
+//!
 //! The node keeps no state between connections. A browser states its version, also after a lost
 //! connection or a restart of the node, and gets the current one if that differs.
 
@@ -7,23 +10,25 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
-use futures::stream;
+use futures::{StreamExt as _, stream};
+use nexus_contract::inbox::Item;
 use nexus_node_coding::WatchTarget;
 use nexus_node_http::node::Node;
 use nexus_node_tools::messaging::posting;
-use nexus_node_tools::visitors::OpenPage;
 use nexus_raft::{Hint, MemberState};
+use serde_json::json;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
 use crate::address::Address;
 use crate::sessions::Browser;
+use crate::strings::Language;
 use crate::visit::Visit;
-use crate::{WebUi, files, layout};
+use crate::{WebUi, files, inbox, layout};
 
 /// The poll interval for changes that are not in the log, such as which members are reachable.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,12 +41,34 @@ const RENDER_DELAY_FACTOR: u32 = 20;
 const RENDER_DELAY_MIN: Duration = Duration::from_millis(20);
 /// The longest delay, so that a change appears within a second.
 const RENDER_DELAY_MAX: Duration = Duration::from_millis(700);
+/// The shortest delay between two updates of a hidden tab.
+const HIDDEN_DELAY_MIN: Duration = Duration::from_secs(2);
+/// The maximum number of tabs on one stream.
+const TABS_MAX: usize = 32;
 
-/// A page that is open in a browser.
-struct LivePage {
+/// The thing that a part of a stream keeps up to date.
+enum Target {
+    /// The count and the unseen items of the Inbox.
+    Inbox,
+    /// A page. On a shared stream, `tab` is the id of its tab.
+    Page { tab: Option<String>, address: Address, attention: Attention },
+}
+
+/// The attention that a person pays to a tab.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Attention {
+    Hidden,
+    Visible,
+    /// The tab has the focus and was used recently, so the person sees what it shows.
+    Reading,
+}
+
+/// Sends a [`Target`] whenever it changes.
+struct Subscription {
     web: Arc<WebUi>,
     browser: Browser,
-    address: Address,
+    language: Language,
+    target: Target,
     /// The version that the browser has.
     version: String,
     /// The local status at the last render.
@@ -53,7 +80,6 @@ struct LivePage {
     next_render_at: Instant,
     /// Set once the browser was told that its session has ended.
     is_signed_out: bool,
-    _open: OpenPage,
 }
 
 /// The state that a page shows but that is not in the log.
@@ -66,42 +92,98 @@ struct LocalStatus {
     access_requests: usize,
 }
 
-/// Streams the versions of a page, starting with the first that the browser does not have.
-pub(crate) fn stream(
-    web: Arc<WebUi>,
-    browser: Browser,
-    address: Address,
+/// Streams the Inbox and the pages of a browser's tabs.
+///
+/// The query has `build`, a `tab=ID,VERSION,ATTENTION,URL` for each tab, and `alerts` if the browser
+/// shows notifications.
+pub(crate) fn shared_stream(web: &Arc<WebUi>, browser: &Browser, uri: &Uri) -> Response {
+    let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    let tabs = query.filter(|(name, _)| name == "tab").filter_map(|(_, tab)| parse_tab(&tab));
+    let targets = tabs.take(TABS_MAX).chain([(Target::Inbox, String::new())]).collect();
+    respond(web, browser, &Address::of(uri), targets)
+}
+
+/// Streams the versions of one page, starting with the first that the client does not have.
+pub(crate) fn page_stream(
+    web: &Arc<WebUi>,
+    browser: &Browser,
+    address: &Address,
     headers: &HeaderMap,
 ) -> Response {
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let version = last.or(address.get("live")).unwrap_or_default().to_owned();
-    let live = LivePage {
-        version,
-        last_status: None,
-        is_signed_out: false,
-        follows: None,
-        hints: web.node.cluster.hints(),
-        next_render_at: Instant::now(),
-        _open: web.node.visitors.open_page(&browser.person),
-        web,
-        browser,
-        address,
+    let page = Target::Page { tab: None, address: address.clone(), attention: Attention::Visible };
+    respond(web, browser, address, vec![(page, version)])
+}
+
+/// Parses a tab of a shared stream into its page and the version that it has.
+fn parse_tab(text: &str) -> Option<(Target, String)> {
+    let mut fields = text.splitn(4, ',');
+    let (tab, version) = (fields.next()?, fields.next()?);
+    let attention = match fields.next()? {
+        "hidden" => Attention::Hidden,
+        "visible" => Attention::Visible,
+        "reading" => Attention::Reading,
+        _ => return None,
     };
-    let events = stream::unfold(live, |mut live| async move {
-        let event = live.next().await?;
-        Some((Ok::<_, Infallible>(event), live))
+    let address = Address::of(&fields.next()?.parse().ok()?);
+    let page = Target::Page { tab: Some(tab.to_owned()), address, attention };
+    tab.bytes().all(|byte| byte.is_ascii_alphanumeric()).then(|| (page, version.to_owned()))
+}
+
+fn respond(
+    web: &Arc<WebUi>,
+    browser: &Browser,
+    request: &Address,
+    targets: Vec<(Target, String)>,
+) -> Response {
+    // The browser may be running the scripts of an older version.
+    if request.get("build").is_some_and(|build| build != files::build()) {
+        let reload = Ok::<_, Infallible>(Event::default().event("reload").data("now"));
+        return Sse::new(stream::iter([reload])).into_response();
+    }
+    let subscriptions = targets.into_iter().map(|(target, version)| {
+        let subscription = Subscription {
+            web: Arc::clone(web),
+            browser: browser.clone(),
+            language: Language::current(),
+            target,
+            version,
+            last_status: None,
+            follows: None,
+            hints: web.node.cluster.hints(),
+            next_render_at: Instant::now(),
+            is_signed_out: false,
+        };
+        let events = stream::unfold(subscription, |mut subscription| async move {
+            let event = subscription.language.scope(Box::pin(subscription.next())).await?;
+            Some((event, subscription))
+        });
+        events.boxed()
+    });
+    let alerts = request.get("alerts").map(|_| web.node.notifier.browser_notifies(&browser.person));
+    let guards = (web.node.visitors.open_page(&browser.person), alerts);
+    let events = stream::select_all(subscriptions).map(move |event| {
+        let _held_until_the_stream_ends = &guards;
+        Ok::<_, Infallible>(event)
     });
     Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
 }
 
-impl LivePage {
+/// Returns the keys of the Inbox's items, and the items that the person has not seen, as JSON.
+async fn inbox_state(visit: &Visit<'_>) -> String {
+    let items = visit.inbox().await.items();
+    let unseen = items.iter().filter(|it| !visit.node().notifier.is_seen(visit.person, &it.key));
+    let alert = |item: &Item| {
+        json!({"key": item.key, "title": inbox::headline(item), "body": item.title, "link": item.link})
+    };
+    let keys: Vec<_> = items.iter().map(|item| &item.key).collect();
+    json!({"keys": keys, "unseen": unseen.map(alert).collect::<Vec<_>>()}).to_string()
+}
+
+impl Subscription {
     /// Waits for another version; `None` if there will be none on this connection.
     async fn next(&mut self) -> Option<Event> {
-        // The browser may be running the script of an older version.
-        if self.address.get("build").is_some_and(|build| build != files::build()) {
-            self.address = Address::default();
-            return Some(Event::default().event("reload").data("now"));
-        }
         loop {
             if self.last_status.is_some() && !self.is_signed_out {
                 self.wait_for_change().await?;
@@ -112,23 +194,50 @@ impl LivePage {
             }
             let since = Instant::now();
             self.last_status = Some(LocalStatus::of(&self.web.node));
-            let visit = Visit::new(&self.web, &self.browser, &self.address);
+            let content = self.render().await;
+            self.next_render_at = Instant::now() + self.delay_after(since.elapsed());
             // If the page no longer exists, the browser keeps its last version.
-            let Ok(view) = crate::view(&visit).await else { continue };
-            let content = layout::content(&visit, &view).await;
-            self.follows = visit.follows();
-            let is_live = matches!(self.follows, Some(WatchTarget::Run { .. }));
-            let delay =
-                since.elapsed().saturating_mul(if is_live { 1 } else { RENDER_DELAY_FACTOR });
-            let delay = delay.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
-            self.next_render_at = Instant::now() + delay;
+            let Some(content) = content else { continue };
             let version = layout::version(&content);
-            if version != self.version {
-                self.version.clone_from(&version);
-                // A bare CR would end a line of the stream.
-                return Some(Event::default().id(version).data(content.replace('\r', "&#13;")));
+            if version == self.version {
+                continue;
             }
+            self.version.clone_from(&version);
+            let event = match &self.target {
+                Target::Inbox => Event::default().event("inbox"),
+                Target::Page { tab: None, .. } => Event::default().id(version),
+                Target::Page { tab: Some(tab), .. } => {
+                    Event::default().event("page").id(format!("{tab},{version}"))
+                }
+            };
+            // A bare CR would end a line of the stream.
+            return Some(event.data(content.replace('\r', "&#13;")));
         }
+    }
+
+    async fn render(&mut self) -> Option<String> {
+        let Target::Page { address, attention, .. } = &self.target else {
+            let address = Address::default();
+            return Some(inbox_state(&Visit::new(&self.web, &self.browser, &address)).await);
+        };
+        let visit = Visit::new(&self.web, &self.browser, address);
+        let view = crate::view(&visit).await.ok()?;
+        let content = layout::content(&visit, &view).await;
+        self.follows = visit.follows();
+        if *attention == Attention::Reading {
+            self.web.node.notifier.mark_seen(visit.person, visit.shown_items().await);
+        }
+        Some(content)
+    }
+
+    /// Returns the pause after a render that took `spent`.
+    fn delay_after(&self, spent: Duration) -> Duration {
+        if matches!(self.target, Target::Page { attention: Attention::Hidden, .. }) {
+            return spent.saturating_mul(RENDER_DELAY_FACTOR).max(HIDDEN_DELAY_MIN);
+        }
+        let is_running = matches!(self.follows, Some(WatchTarget::Run { .. }));
+        let delay = spent.saturating_mul(if is_running { 1 } else { RENDER_DELAY_FACTOR });
+        delay.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX)
     }
 
     /// Waits until something may have changed; `None` if the node stops.
@@ -185,6 +294,23 @@ impl LocalStatus {
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             queued_messages: posting::queued_count(&node.context),
             access_requests: node.agents.approver.access_requests().len(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tab_keeps_the_commas_of_its_url_and_malformed_tabs_are_ignored() {
+        let Some((Target::Page { address, .. }, version)) = parse_tab("a1,v,hidden,/search?q=a,b")
+        else {
+            panic!("the tab is valid");
+        };
+        assert_eq!((address.get("q"), version.as_str()), (Some("a,b"), "v"));
+        for malformed in ["", "a,v,hidden", "a,v,loud,/", "a\nb,v,hidden,/", "a,v,hidden,/a b"] {
+            assert!(parse_tab(malformed).is_none(), "{malformed:?}");
         }
     }
 }

@@ -1,0 +1,120 @@
+// Sends forms without leaving the page.
+/* global session */
+import { announce } from "./connection.js";
+import { all, live, randomId, required, strings } from "./dom.js";
+import { clearNotice, say, showNotice } from "./notices.js";
+import { scrollToStart, show } from "./page.js";
+import { localiseTimes } from "./times.js";
+
+/** The largest request that a browser finishes after its page was left. */
+const KEEPALIVE_LENGTH_MAX = 60_000;
+
+/**
+ * Returns the page that an address leads to, regardless of its filters.
+ * @param {string} address
+ * @returns {string}
+ */
+function place(address) {
+  const url = new URL(session.plain(address), location.href);
+  return `${url.pathname} ${url.searchParams.has("edit")} ${url.searchParams.get("view")}`;
+}
+
+/**
+ * Returns the fields to send. If the response gets lost, the same fields get the same request id, and have one effect.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} button
+ * @returns {URLSearchParams}
+ */
+function fieldsOf(form, button) {
+  const fields = new URLSearchParams([...new FormData(form, button)].map(([name, value]) => [name, String(value)]));
+  const sent = JSON.parse(form.dataset.localSent ?? "{}");
+  const id = sent.fields === fields.toString() ? sent.id : `page-${randomId()}`;
+  form.dataset.localSent = JSON.stringify({ fields: fields.toString(), id });
+  fields.set("request", id);
+  fields.set("as", live.dataset.person ?? "");
+  return fields;
+}
+
+/**
+ * Empties a form that has succeeded, apart from text that was typed while it was being sent.
+ * @param {HTMLFormElement} form
+ * @param {URLSearchParams} sent
+ */
+function reset(form, sent) {
+  const fields = /** @type {HTMLInputElement[]} */ (all("textarea, input:not([type])", form));
+  const later = fields.filter((it) => it.name && it.value !== sent.get(it.name)).map((it) => ({ it, text: it.value }));
+  delete form.dataset.localSent;
+  delete form.dataset.kept;
+  form.reset();
+  for (const { it, text } of later) {
+    const before = sent.get(it.name) ?? "";
+    it.value = text.startsWith(before) ? text.slice(before.length) : text;
+  }
+  /** @type {HTMLElement | null} */ (form.closest(":popover-open"))?.hidePopover();
+  form.closest("details.menu")?.removeAttribute("open");
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} button
+ */
+async function send(form, button) {
+  const body = fieldsOf(form, button);
+  const keepalive = body.toString().length < KEEPALIVE_LENGTH_MAX;
+  const to = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
+  const response = await fetch(session.url(to), { method: "POST", body, keepalive });
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  const next = page.getElementById("live");
+  const [toast] = all("#notice .toast", page);
+  clearNotice();
+  if (response.ok && next) {
+    reset(form, body);
+    const hasMoved = place(response.url) !== place(location.href);
+    const url = session.plain(response.url);
+    if (hasMoved) history.pushState(null, "", url);
+    // The response lacks the filters of this page, which the stream has.
+    if (hasMoved || !response.redirected || url === session.plain(location.href).split("#")[0]) {
+      show(next, next.dataset.version ?? "");
+    }
+    // The stream may have sent a newer page than this response has, and does not send it twice.
+    announce();
+    if (hasMoved || form.matches(".composer")) scrollToStart();
+    if (hasMoved) required("main").focus({ preventScroll: true });
+  } else {
+    if (response.status < 500) delete form.dataset.localSent;
+    if (!toast) say(page.querySelector("#main .error")?.textContent ?? strings.failed);
+  }
+  if (!toast) return;
+  localiseTimes(toast);
+  showNotice(toast);
+}
+
+/** Takes over all forms that post. */
+export function startForms() {
+  document.addEventListener("submit", async (event) => {
+    const { target: form, submitter } = event;
+    if (!(form instanceof HTMLFormElement) || event.defaultPrevented) return;
+    event.preventDefault();
+    if (form.getAttribute("method") !== "post") {
+      const fields = [...new FormData(form, submitter)].map(([name, value]) => [name, String(value)]);
+      const query = new URLSearchParams(fields.filter(([, value]) => value));
+      const path = session.plain(form.getAttribute("action") ?? location.href).split(/[?#]/)[0];
+      return location.assign(session.url(`${path}?${query}`));
+    }
+    const question = submitter?.dataset.confirm;
+    if ("localSending" in form.dataset || (question && !confirm(question))) return;
+    form.dataset.localSending = "";
+    try {
+      await send(form, submitter);
+    } catch {
+      say(strings.unanswered).classList.add("unanswered");
+    } finally {
+      delete form.dataset.localSending;
+    }
+  });
+  // A form that led to another page has added an entry to the history. A change of the fragment has too.
+  const withoutFragment = () => location.href.split("#")[0];
+  let shown = withoutFragment();
+  document.addEventListener("page:updated", () => (shown = withoutFragment()));
+  addEventListener("popstate", () => withoutFragment() !== shown && location.replace(session.url(location.href)));
+}

@@ -1,0 +1,149 @@
+// Keyboard shortcuts, and the current row of a list. node/web/src/navigation.rs lists the keys.
+/* global session */
+import { all, closest, isDisplayed, required } from "./dom.js";
+import { clearNotice } from "./notices.js";
+import { openPalette } from "./palette.js";
+
+/** The time within which a key counts as the second one after `g`. */
+const SEQUENCE_TIMEOUT = 1500;
+/** The time for which a row ignores keys after it has replaced another, so that nothing is answered unseen. */
+const SETTLE_DURATION = 500;
+
+/** @type {HTMLElement | null} */
+let current = null;
+let currentIndex = 0;
+let settledAt = 0;
+let sequenceEndsAt = 0;
+
+/** @returns {HTMLElement[]} */
+function rows() {
+  return all("[data-row]").filter(isDisplayed);
+}
+
+/**
+ * Makes a row the current one.
+ * @param {HTMLElement | null} row
+ */
+function mark(row) {
+  delete current?.dataset.localCurrent;
+  current = row;
+  if (!row) return;
+  row.dataset.localCurrent = "";
+  currentIndex = rows().indexOf(row);
+}
+
+/**
+ * Moves to a row. One with `data-opens` is open while it is current.
+ * @param {HTMLElement} row
+ */
+function select(row) {
+  for (const fold of all("[data-opens] > details")) fold.toggleAttribute("open", fold.parentElement === row);
+  mark(row);
+  row.tabIndex = -1;
+  row.focus({ preventScroll: true });
+  row.scrollIntoView({ block: "nearest" });
+}
+
+/** @param {number} step */
+function move(step) {
+  const list = rows();
+  const at = current ? list.indexOf(current) : -1;
+  const firstInSight = list.find((row) => row.getBoundingClientRect().bottom > required("page-head").offsetHeight);
+  const row = at < 0 ? firstInSight : list[at + step];
+  if (row) select(row);
+}
+
+/**
+ * Uses the control with a key: in the current row, or else outside all rows.
+ * @param {string} key
+ * @returns {boolean} Whether there is one.
+ */
+function press(key) {
+  const controls = all("[data-key]").filter((it) => it.dataset.key === key && isDisplayed(it));
+  const inRow = Date.now() < settledAt ? undefined : controls.find((it) => current?.contains(it));
+  const control = inRow ?? controls.find((it) => !it.closest("[data-row]"));
+  if (control?.matches("textarea, input, select")) control.focus();
+  else control?.click();
+  return Boolean(control);
+}
+
+/**
+ * @param {KeyboardEvent} event
+ * @returns {boolean} Whether the key was used.
+ */
+function onShortcut(event) {
+  const isSecond = Date.now() < sequenceEndsAt;
+  sequenceEndsAt = 0;
+  if (isSecond) {
+    all("[data-go]").find((link) => link.dataset.go === event.key)?.click();
+  } else if (event.key === "g") {
+    sequenceEndsAt = Date.now() + SEQUENCE_TIMEOUT;
+  } else if (event.key === "/") {
+    openPalette();
+  } else if (event.key === "?") {
+    required("shortcuts").showPopover();
+  } else if (event.key === "j" || event.key === "k") {
+    move(event.key === "j" ? 1 : -1);
+  } else if (event.key === "Enter") {
+    if (!current || event.target !== current) return false;
+    all("a.row-title, summary, a[href]", current)[0]?.click();
+  } else if (event.repeat) {
+    return false;
+  } else if (!press(event.key)) {
+    if (event.key !== "c") return false;
+    location.assign(session.url("/tasks#new-task"));
+  }
+  return true;
+}
+
+/** @param {KeyboardEvent} event */
+function onKey(event) {
+  if (event.defaultPrevented || event.isComposing) return;
+  const field = closest(event, "textarea, select, input:not([type=checkbox], [type=radio])");
+  const hasCommand = event.ctrlKey || event.metaKey;
+  const isInDialog = document.querySelector(".dialog:popover-open, dialog[open]");
+  if (hasCommand && event.key.toLowerCase() === "k") {
+    event.preventDefault();
+    openPalette();
+  } else if (hasCommand && event.key === "Enter") {
+    const form = /** @type {HTMLFormElement | null} */ (closest(event, "form"));
+    if (form) event.preventDefault();
+    form?.requestSubmit(all("button.primary", form)[0] ?? all("button:not([type=button])", form)[0]);
+  } else if (event.key === "Escape") {
+    clearNotice();
+    for (const menu of all("details.menu[open]")) menu.removeAttribute("open");
+    if (!isInDialog) field?.blur();
+  } else if (!field && !isInDialog && !hasCommand && !event.altKey && onShortcut(event)) {
+    event.preventDefault();
+  }
+}
+
+/** Moves to the row that the URL's fragment names. */
+function selectLinkedRow() {
+  const row = document.getElementById(location.hash.slice(1));
+  if (row?.matches("[data-row]")) select(row);
+}
+
+/** Keeps the place in the list after the current row has gone. */
+function replaceRemovedRow() {
+  if (!current || current.isConnected) return;
+  const list = rows();
+  const row = document.getElementById(current.id) ?? list[Math.min(currentIndex, list.length - 1)];
+  settledAt = Date.now() + SETTLE_DURATION;
+  if (row && document.activeElement === document.body) select(row);
+  else mark(null);
+}
+
+/** Starts the shortcuts. */
+export function startKeys() {
+  // On the window, so that the handlers of a page come first.
+  addEventListener("keydown", onKey);
+  document.addEventListener("focusin", (event) => {
+    const row = closest(event, "[data-opens]");
+    if (row) mark(row);
+  });
+  document.addEventListener("page:updated", replaceRemovedRow);
+  addEventListener("hashchange", selectLinkedRow);
+  mark(document.querySelector("[data-opens]:has(> [open])"));
+  selectLinkedRow();
+}
