@@ -64,8 +64,7 @@ impl ClusterSearch {
         let request = SearchRequest { words: &words, limit: limit + 1, ..request };
         let mut machines = self.peers.machines();
         machines.retain(|_| request.kind.is_none_or(|kind| kind == Kind::Session));
-        let sessions = machines.iter().map(|member| self.search_sessions(by, member, request));
-        let sessions = join_all(sessions);
+        let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
         let ((state, as_of), sessions) = tokio::join!(self.search_state(request), sessions);
 
         let mut results = Results { as_of, ..Results::default() };

@@ -140,7 +140,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn snippet_marks_the_word(before in ".{0,200}", word in "[a-zä]{2,9}", after in ".{0,200}") {
+        fn snippet_marks_the_word(
+            before in ".{0,200}",
+            word in "[a-zä]{2,9}",
+            after in ".{0,200}",
+        ) {
             let query = Query::parse(&word).unwrap();
             let excerpt = snippet(&query, &format!("{before} {word} {after}"));
             prop_assert!(excerpt.parts().iter().any(|(_, is_match)| *is_match), "{:?}", excerpt);
