@@ -101,13 +101,23 @@ pub fn list_for_display(
     action: Option<&str>,
     limit: usize,
 ) -> Result<Vec<EventRow>, Fault> {
-    let mut events = list(state, action, limit)?;
-    for event in &mut events {
-        if let Some(detail) = event.detail.take() {
-            event.detail = details::describe(state, &event.action, detail)?;
-        }
+    list(state, action, limit)?.into_iter().map(|event| for_display(state, event)).collect()
+}
+
+/// Returns an event with its details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn for_display(state: &impl Read, mut event: EventRow) -> Result<EventRow, Fault> {
+    if let Some(detail) = event.detail.take() {
+        event.detail = details::describe(state, &event.action, detail)?;
     }
-    Ok(events)
+    Ok(event)
+}
+
+/// Returns all events that are kept with their numbers, newest first.
+pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
+    tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse)
 }
 
 /// Returns all events that are kept, oldest first.

@@ -21,12 +21,13 @@
 //! Read `stages` first, then `commands` and `expiry`. All changes to a task with criteria go
 //! through `card`, from `plans`, `transitions`, `edits`, `review`, `leases`, `scheduler`,
 //! `migration` and `promises`. `notifications` sends their messages, and `workers` has the worker
-//! machines.
+//! machines. `activity` records their milestones as events.
 //!
 //! A task of a repository also has commits, in `code`. `reports` applies what its worker reports,
 //! `failover` moves it when that machine is away, `result_checks` handles its check, and `queue`
 //! lands it. `machines` chooses a worker for any task, and `waiting` explains why there is none.
 
+mod activity;
 mod card;
 mod code;
 mod commands;

@@ -25,7 +25,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, mail, tables, tasks};
+use crate::{VERSION_NOTIFICATIONS, cluster, events, limits, mail, tables, tasks};
 
 /// The stored liveness of a node. A node without a row has always been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -173,6 +173,15 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
         after.away = before.away(context.now.tick);
     }
     put(context.state, node, &after)?;
+    if context.version >= VERSION_NOTIFICATIONS {
+        let action = match now {
+            NodeState::Up => "node.online",
+            NodeState::Down => "node.offline",
+            NodeState::Asleep => "node.sleep",
+        };
+        let name = cluster::display_name(context.state, node)?;
+        events::record(context, action, Some(name), None)?;
+    }
     match now {
         NodeState::Up => {
             mail::arm_unread_timer(context, node)?;

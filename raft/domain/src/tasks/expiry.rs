@@ -3,7 +3,7 @@
 use alloc::string::ToString;
 
 use super::commands::next_updated_at;
-use super::{Stage, Task, card, leases, number, task};
+use super::{Stage, Task, activity, card, leases, number, task};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
@@ -58,7 +58,7 @@ pub(crate) fn save(
     }
     tables::TASKS.put(context.state, after.id, after)?;
     context.events.push(Event::Task { id: after.id });
-    Ok(())
+    activity::record(context, before, after)
 }
 
 /// Handles a task's timer: an open task fails, a finished one is deleted.
