@@ -176,6 +176,17 @@ pub fn lan_names(interfaces: &[Interface]) -> BTreeSet<String> {
     if real.is_empty() { named(&[Medium::Virtual]) } else { real }
 }
 
+/// Returns the address of each VPN interface, such as `wg0` or `tailscale0`; IPv4 if it has one.
+#[must_use]
+pub fn tunnels(interfaces: &[Interface]) -> Vec<&Interface> {
+    let is_usable =
+        |own: &&Interface| own.medium == Medium::Tunnel && address_rank(&own.address).is_some();
+    let mut found: Vec<&Interface> = interfaces.iter().filter(is_usable).collect();
+    found.sort_by_key(|own| (own.name.clone(), address_rank(&own.address)));
+    found.dedup_by(|one, other| one.name == other.name);
+    found
+}
+
 /// Returns how near an address is, seen from these interfaces.
 #[must_use]
 pub fn reach(interfaces: &[Interface], address: &SocketAddr) -> Reach {
@@ -306,6 +317,18 @@ mod tests {
         let wanted = BTreeSet::from(["enp2s0".to_owned(), "wlp3s0".to_owned()]);
         assert_eq!(lan_names(&fixture()), wanted);
         assert!(lan_names(&[own("tun0", "10.9.0.2", 24)]).is_empty());
+    }
+
+    #[test]
+    fn each_tunnel_has_its_best_address() {
+        let mut all = fixture();
+        all.extend([
+            own("tailscale0", "fd7a:115c:a1e0::1", 128),
+            own("tailscale0", "100.101.102.103", 32),
+            own("utun0", "fe80::3", 64),
+        ]);
+        let found: Vec<String> = tunnels(&all).iter().map(|it| it.address.to_string()).collect();
+        assert_eq!(found, ["100.101.102.103", "10.9.0.2"]);
     }
 
     #[test]

@@ -5,11 +5,12 @@
 //! handshake prove the node, limit how often it dials, and decide membership elsewhere; anybody on
 //! the LAN can read and forge announcements.
 //!
-//! It guarantees that no socket is opened and nothing is sent before [`Discovery::announce`] or
-//! [`Discovery::search`]; no secret, host name or user name is announced; every table is bounded;
-//! and no failure or panic in this crate stops the node. It does not guarantee to find any node,
-//! since many networks carry no multicast. The fallbacks are seeds, and the addresses at which
-//! members answered before, which the log's transport keeps across restarts in `local/peers`.
+//! It guarantees that no socket is opened and nothing is sent before [`Discovery::announce`],
+//! [`Discovery::search`] or [`mdns::answer_for_host`]; no secret, user name or name of the machine
+//! is announced; every table is bounded; and no failure or panic in this crate stops the node. It
+//! does not guarantee to find any node, since many networks carry no multicast. The fallbacks are
+//! seeds, and the addresses at which members answered before, which the log's transport keeps
+//! across restarts in `local/peers`.
 //!
 //! In reading order: [`directory`], [`record`], [`seeds`], [`interfaces`], then the sources
 //! [`mdns`] and `memory`.

@@ -5,6 +5,8 @@
 //! fails, dies or panics is restarted with backoff and a message in the status, and the node is not
 //! affected. [`crate::record`] decodes the received records, which are only hints.
 
+mod host_name;
+
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::panic::AssertUnwindSafe;
@@ -12,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt;
+pub use host_name::{answer_for_host, host_name};
 use mdns_sd::{
     DaemonEvent, IfKind, IfPredicate, Receiver, ResolvedService, ScopedIp, ServiceDaemon,
     ServiceEvent, ServiceInfo,

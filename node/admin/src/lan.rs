@@ -189,6 +189,12 @@ impl Lan {
         advertised(*self.place.borrow(), self.cluster.address(), &self.advertise)
     }
 
+    /// Returns the `.local` name under which phones can find this node, unless mDNS is off.
+    pub fn host_name(&self) -> Option<String> {
+        let cluster = ClusterHint::of(self.cluster.cluster_id());
+        self.mdns.then(|| nexus_discovery::mdns::host_name(cluster, self.cluster.node()))
+    }
+
     /// Opens the LAN if needed, and saves that in the settings with the cluster's id.
     ///
     /// # Errors

@@ -1,26 +1,34 @@
 //! `nexus open`: opens the web UI, and lists and revokes its sessions.
 
+use std::process::{Command, Stdio};
+
+use anyhow::Context as _;
 use nexus_adapter::ClientError;
-use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS};
+use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS, PhoneHostKind};
 use nexus_contract::http::Done;
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
 
 use crate::out::{Out, age_cell, date_cell};
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, status};
+use crate::{Exit, Failure, LocalArgs, prompt, service, status};
 
 const AFTER_HELP: &str = "\
 The login link works once, within ten minutes. The browser stays signed in for 30 days, and can do
 everything that you can: start agents, grant permissions and invite machines. Phones cannot grant
-or invite.
+or invite. If the node is stopped, it is started first.
+
+Phones warn once about the certificate. To avoid that, put a certificate that they trust and its
+key into the data folder, as phone.crt and phone.key.
 
 Examples:
-  nexus open                    sign in under your account's name
-  nexus open --as anna          sign in as anna
-  nexus open --phone            show a QR code for your phone
-  nexus open list               list the browsers that are signed in
-  nexus open revoke 1f3a09c2    sign one out, with its phones and invites";
+  nexus open                            sign in under your account's name
+  nexus open --as anna                  sign in as anna
+  nexus open --phone                    show a QR code for your phone
+  nexus open --phone --host mdns        keep working when this machine's address changes
+  nexus open --phone --host tailscale0  connect through a VPN
+  nexus open list                       list the browsers that are signed in
+  nexus open revoke 1f3a09c2            sign one out, with its phones and invites";
 
 /// Arguments of `nexus open`.
 #[derive(Debug, clap::Args)]
@@ -35,6 +43,10 @@ pub struct OpenArgs {
     /// last phone is signed out
     #[arg(long, conflicts_with = "print")]
     phone: bool,
+    /// Let the phone connect to this address, full host name or VPN interface; `mdns` is a .local
+    /// name that nexus announces [default: this machine's address on the local network]
+    #[arg(long, requires = "phone")]
+    host: Option<String>,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
@@ -89,13 +101,19 @@ pub async fn run(args: OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let request = BrowserRequest { person: args.person.id(), phone: args.phone };
+    start_if_stopped(&args.local, out).await?;
+    let request =
+        BrowserRequest { person: args.person.id(), phone: args.phone, host: args.host.clone() };
     let link: BrowserLink = match args.local.node()?.post(PATH_BROWSERS, &request).await {
         Err(ClientError::NotReachable { is_stopped: true, .. }) => {
             return Err(status::unreachable_error(&args.local)?.into());
         }
         result => result?,
     };
+    if args.host.is_some() && link.base_url.is_none() {
+        let text = "the node runs an older nexus, which ignores --host: run `nexus restart`";
+        return Err(anyhow::anyhow!(text).into());
+    }
     if out.is_json() {
         out.value(&link);
         return Ok(Exit::Done);
@@ -117,6 +135,34 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
+/// Starts the data folder's node, as its service if it has one. Where nexus has never run, it
+/// offers the setup, because a mistyped `--data` must not create a cluster.
+async fn start_if_stopped(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
+    let folder = local.folder()?;
+    if local.given_endpoint().is_some() || folder.holder().is_some() {
+        return Ok(());
+    }
+    let (words, stdout) = if folder.path().exists() {
+        out.note("nexus is not running. Starting it …");
+        if service::start_if_installed(&folder).await? {
+            return Ok(());
+        }
+        (["up", "--detach"], Stdio::null())
+    } else if prompt::is_interactive(out)
+        && prompt::confirm("nexus is not set up on this machine. Set it up now?", true, out)?
+    {
+        (["setup", "--no-open"], Stdio::inherit())
+    } else {
+        return Ok(());
+    };
+    let mut command =
+        Command::new(std::env::current_exe().context("cannot find the nexus binary")?);
+    command.args(words).arg("--data").arg(folder.path()).stdout(stdout);
+    // A failed start prints its reason, and the request that follows finds no node.
+    command.status().with_context(|| format!("cannot run nexus {}", words.join(" ")))?;
+    Ok(())
+}
+
 /// Prints the link for a phone as a QR code.
 fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
@@ -128,14 +174,33 @@ fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Resul
     out.qr_code(&code.render::<Dense1x2>().build());
     out.line(&link.url);
     out.note(&format!(
-        "Scan the QR code with a phone on the same network. The link signs you in as {}, and works \
-         once, within ten minutes.\n\
-         The phone warns once about the certificate, because your cluster issued it and not a \
-         public authority. Choose \"Advanced\" or \"Show details\", then continue.\n\
-         To verify that it is this machine, compare the certificate's SHA-256 fingerprint:\n\
-         {certificate}",
+        "Scan the QR code with a phone on the same network or VPN. The link signs you in as {}, \
+         and works once, within ten minutes.",
         person.name()
     ));
+    if !link.custom_certificate {
+        out.note(
+            "The phone warns once about the certificate, because your cluster issued it and not a \
+             public authority. Choose \"Advanced\" or \"Show details\", then continue.",
+        );
+    }
+    out.note(&format!(
+        "To verify that it is this machine, compare the certificate's SHA-256 fingerprint:\n\
+         {certificate}"
+    ));
+    for other in &link.other_hosts {
+        let host = &other.host;
+        out.hint(&match other.kind {
+            PhoneHostKind::Lan => format!("to connect on the local network, use `--host {host}`"),
+            PhoneHostKind::Mdns => {
+                "to stay signed in when this machine's address changes, use `--host mdns`".to_owned()
+            }
+            PhoneHostKind::Vpn => {
+                let vpn = other.interface.as_deref().unwrap_or("the VPN");
+                format!("to connect through {vpn}, use `--host {host}`")
+            }
+        });
+    }
     Ok(Exit::Done)
 }
 

@@ -178,6 +178,19 @@ pub(crate) fn file_to_install(folder: &Folder) -> Option<PathBuf> {
     (!is_taken && !is_sudo && manager.is_available()).then(|| manager.file().to_owned())
 }
 
+/// Starts the service of a data folder, and waits for its node. Returns false if there is none.
+///
+/// # Errors
+/// If the service does not start.
+pub(crate) async fn start_if_installed(folder: &Folder) -> Result<bool, Failure> {
+    if !file_to_install(folder).is_some_and(|file| file.exists()) {
+        return Ok(false);
+    }
+    Manager::find(rustix::process::geteuid().is_root())?.start()?;
+    await_node(folder).await?;
+    Ok(true)
+}
+
 /// Waits until the node serves.
 async fn await_node(folder: &Folder) -> Result<(), Failure> {
     let since = Instant::now();

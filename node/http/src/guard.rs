@@ -63,7 +63,7 @@ impl Guard {
         headers: &HeaderMap,
         peer: SocketAddr,
     ) -> Result<(), ApiError> {
-        self.check_host(headers)?;
+        self.check_host(headers, &[])?;
         check_origin(headers)?;
         self.check_token(path, headers, peer)?;
         check_content_type(method, headers)
@@ -82,13 +82,16 @@ impl Guard {
     /// Checks a web UI request. Browsers authenticate with a cookie, which they also send with
     /// posts from foreign pages, so the origin must match.
     ///
+    /// A request on the listener for phones has `phone_hosts`: the hosts that the owner has put
+    /// into the links of phones, which are accepted only there.
+    ///
     /// # Errors
     /// `foreign_host` or `foreign_origin`.
-    pub fn check_page(&self, headers: &HeaderMap, is_phone: bool) -> Result<(), ApiError> {
-        self.check_host(headers)?;
+    pub fn check_page(&self, headers: &HeaderMap, phone_hosts: Option<&[String]>) -> Result<(), ApiError> {
+        self.check_host(headers, phone_hosts.unwrap_or_default())?;
         let host = header_text(headers, &HOST).unwrap_or_default();
         let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
-        let scheme = if is_phone { "https://" } else { "http://" };
+        let scheme = if phone_hosts.is_some() { "https://" } else { "http://" };
         let own = origin.to_str().ok().and_then(|origin| origin.strip_prefix(scheme));
         if own.is_some_and(|authority| authority.eq_ignore_ascii_case(host)) {
             return Ok(());
@@ -97,7 +100,7 @@ impl Guard {
         Err(ApiError::new(ErrorCode::ForeignOrigin, text))
     }
 
-    fn check_host(&self, headers: &HeaderMap) -> Result<(), ApiError> {
+    fn check_host(&self, headers: &HeaderMap, phone_hosts: &[String]) -> Result<(), ApiError> {
         let refused = |is: String| {
             ApiError::new(
                 ErrorCode::ForeignHost,
@@ -111,7 +114,8 @@ impl Guard {
         let host = host_of(given).to_lowercase();
         let known = host.parse::<IpAddr>().is_ok()
             || HOST_NAMES.contains(&host.as_str())
-            || self.allowed_hosts.contains(&host);
+            || self.allowed_hosts.contains(&host)
+            || phone_hosts.contains(&host);
         if known {
             Ok(())
         } else {
@@ -303,7 +307,7 @@ mod tests {
     fn web_ui_accepts_only_same_origin_forms() {
         let guard = guard(LocalTrust::Token);
         let with = |pairs: &[(&'static str, &str)]| {
-            guard.check_page(&headers(pairs), false).err().map(|error| error.code)
+            guard.check_page(&headers(pairs), None).err().map(|error| error.code)
         };
         let own = ("host", "desk.example:5688");
         assert_eq!(with(&[own]), None);
@@ -312,6 +316,17 @@ mod tests {
             assert_eq!(with(&[own, ("origin", foreign)]), Some(ErrorCode::ForeignOrigin));
         }
         assert_eq!(with(&[("host", "evil.example")]), Some(ErrorCode::ForeignHost));
+    }
+
+    #[test]
+    fn name_in_a_phone_link_is_accepted_only_from_phones() {
+        let (guard, names) = (guard(LocalTrust::Token), ["desk.tail1.ts.net".to_owned()]);
+        let with = |host: &str, phone_hosts: Option<&[String]>| {
+            guard.check_page(&headers(&[("host", host)]), phone_hosts).err().map(|it| it.code)
+        };
+        assert_eq!(with("Desk.tail1.ts.net:5690", Some(&names)), None);
+        assert_eq!(with("lap.tail1.ts.net:5690", Some(&names)), Some(ErrorCode::ForeignHost));
+        assert_eq!(with("desk.tail1.ts.net:5688", None), Some(ErrorCode::ForeignHost));
     }
 
     #[test]

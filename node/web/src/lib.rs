@@ -25,7 +25,7 @@ mod more;
 mod navigation;
 mod notifications;
 mod pages;
-mod phone;
+mod phone_hosts;
 mod phone_server;
 mod review;
 mod search;

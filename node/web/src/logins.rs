@@ -15,8 +15,8 @@ use nexus_node_config::check_name;
 use nexus_node_format::time;
 use nexus_node_http::respond::{ErrorResponse, parse_body, path_segment};
 
-use crate::WebUi;
 use crate::sessions::Browser;
+use crate::{ENTER, WebUi, phone_hosts};
 
 /// The pause between attempts to withdraw the invites of a revoked session.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,35 +26,59 @@ pub(super) async fn create(
     State(web): State<Arc<WebUi>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BrowserLink>, ErrorResponse> {
-    let BrowserRequest { person, phone } = parse_body(body)?;
+    let BrowserRequest { person, phone, host } = parse_body(body)?;
     check_person(&person)?;
-    Ok(Json(web.link(&person, phone, None).await?))
+    if phone {
+        return Ok(Json(web.phone_link(&person, host.as_deref(), None).await?));
+    }
+    if host.is_some() {
+        let text = "applies only to phones: set phone to true";
+        return Err(ApiError::of_field(ErrorCode::InvalidArguments, "host", text).into());
+    }
+    let key = web.browsers.create_link(&person, None, None).ok_or_else(signed_out)?;
+    Ok(Json(web.link(&person, web.api.guard.url().to_owned(), key)))
 }
 
 impl WebUi {
-    /// Creates a login link for a local browser or a phone. For a phone, also starts serving the
-    /// web UI on the LAN. `created_by` is the session that asks for the link.
-    pub(super) async fn link(
+    /// Creates a login link for a phone, and starts serving the web UI on the network. `host` is
+    /// the user's choice, and `created_by` the session that asks for the link.
+    pub(super) async fn phone_link(
         self: &Arc<Self>,
         person: &str,
-        phone: bool,
+        host: Option<&str>,
         created_by: Option<&str>,
     ) -> Result<BrowserLink, ApiError> {
-        let (key, ends) =
-            self.browsers.create_link(person, phone, created_by).ok_or_else(signed_out)?;
-        let (url, certificate) = if phone {
-            let listener = self.phones.open(self).await.map_err(|error| {
-                let text =
-                    format!("cannot serve the web UI to phones: {}", nexus_rt::error_chain(&error));
-                ApiError::new(ErrorCode::Conflict, text)
-            })?;
-            (listener.url, Some(listener.certificate))
-        } else {
-            (self.api.guard.url().to_owned(), None)
+        let cannot_serve = |error: std::io::Error| {
+            let text =
+                format!("cannot serve the web UI to phones: {}", nexus_rt::error_chain(&error));
+            ApiError::new(ErrorCode::Conflict, text)
         };
+        let mut hosts = phone_hosts::list(&self.node).map_err(cannot_serve)?;
+        let host = phone_hosts::choose(&hosts, host)?;
+        hosts.retain(|other| other.host != host);
+        let certificate = self.phones.certificate().await.map_err(cannot_serve)?;
+        let key =
+            self.browsers.create_link(person, Some(&host), created_by).ok_or_else(signed_out)?;
+        let port = self.phones.serve(self).await.map_err(cannot_serve)?;
+        Ok(BrowserLink {
+            certificate: Some(certificate.fingerprint()),
+            custom_certificate: certificate.is_custom,
+            other_hosts: hosts,
+            ..self.link(person, phone_hosts::base_url(&host, port), key)
+        })
+    }
+
+    /// Returns the login link with a key, and registers its person.
+    fn link(&self, person: &str, base_url: String, (key, ends): (String, u64)) -> BrowserLink {
         self.node.visitors.register_in_background(person);
-        let url = format!("{url}/enter/{key}");
-        Ok(BrowserLink { url, expires_at: time::text(ends), certificate })
+        BrowserLink {
+            url: format!("{base_url}/{ENTER}/{key}"),
+            expires_at: time::text(ends),
+            certificate: None,
+            custom_certificate: false,
+            base_url: Some(base_url),
+            other_hosts: Vec::new(),
+        }
     }
 
     /// Creates an invite that is withdrawn when the session is revoked.
@@ -116,7 +140,8 @@ fn signed_out() -> ApiError {
 
 /// `GET /api/browsers`.
 pub(super) async fn list(State(web): State<Arc<WebUi>>) -> Json<BrowserList> {
-    Json(web.browsers.list())
+    let phone_port = web.phones.port().await;
+    Json(web.browsers.list(phone_port))
 }
 
 /// `DELETE /api/browsers/{id}`: revokes a session with its phones, login links and invites.

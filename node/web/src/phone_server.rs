@@ -1,7 +1,7 @@
-//! Serves the web UI to phones over TLS on the LAN, only while a phone has a session or a link.
-//!
-//! The node's certificate is signed by the cluster's authority, which browsers do not trust, so
-//! each phone warns once. `nexus open --phone` says so, and prints the fingerprint.
+//! Serves the web UI to phones over TLS on all interfaces, only while a phone has a session or a
+//! link. The hosts under which phones reach it are in `phone_hosts.rs`.
+
+mod certificate;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,14 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::serve::Listener as _;
-use data_encoding::HEXUPPER;
-use nexus_discovery::interfaces;
+use certificate::Certificate;
+use nexus_discovery::mdns;
 use nexus_node_http::socket::{ClientConnection, Connection, HttpListener};
 use nexus_node_http::tls::TlsListener;
-use nexus_raft::identity::NodeIdentity;
 use nexus_rt::{Jobs, next_aligned_tick};
-use rustls::ServerConfig;
-use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, mpsc};
 use tokio_rustls::TlsAcceptor;
@@ -35,13 +32,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum number of connections that have finished the handshake and wait to be served.
 const BACKLOG_MAX: usize = 16;
 
-/// The address and the certificate of the listener for phones.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PhoneEndpoint {
-    /// `https://ADDRESS:PORT`.
-    pub(super) url: String,
-    /// The SHA-256 of the certificate, as browsers show it.
-    pub(super) certificate: String,
+/// The bound listener.
+#[derive(Debug)]
+struct Listening {
+    port: u16,
+    /// Cancelled when the listener closes.
+    shutdown: CancellationToken,
+    /// Set once the node's `.local` name is answered for.
+    has_name: bool,
 }
 
 /// The TLS listener for phones, which is bound on demand.
@@ -50,7 +48,7 @@ pub(crate) struct PhoneServer {
     handshaker: Handshaker,
     /// The port to bind; 0 for any.
     port: u16,
-    open: Arc<Mutex<Option<u16>>>,
+    open: Arc<Mutex<Option<Listening>>>,
 }
 
 impl PhoneServer {
@@ -60,33 +58,42 @@ impl PhoneServer {
         Self { handshaker: Handshaker { data: data.to_owned(), jobs }, port, open: Arc::default() }
     }
 
-    /// Starts listening if needed, and returns the port.
+    /// Starts listening if needed, and returns the port. Announces the node's `.local` name only if
+    /// a phone uses it.
     ///
     /// # Errors
     /// If the port cannot be bound.
     pub(crate) async fn serve(&self, web: &Arc<WebUi>) -> io::Result<u16> {
         let mut open = self.open.lock().await;
-        match *open {
-            Some(port) => Ok(port),
-            None => Ok(*open.insert(self.listen(web).await?)),
+        let listening = match open.take() {
+            Some(listening) => listening,
+            None => self.listen(web).await?,
+        };
+        let Listening { port, shutdown, has_name } = open.insert(listening);
+        let is_used = |name: &String| web.browsers.phone_hosts().contains(name);
+        if !*has_name && let Some(name) = web.node.lan.host_name().filter(is_used) {
+            *has_name = true;
+            let clock = Arc::clone(&web.node.context.clock);
+            let answer = mdns::answer_for_host(name, *port, clock, shutdown.clone());
+            self.handshaker.jobs.spawn("name for phones", answer);
         }
+        Ok(*port)
     }
 
-    /// Like [`Self::serve`], but returns the URL and the certificate's fingerprint.
+    /// Returns the port while it is bound.
+    pub(crate) async fn port(&self) -> Option<u16> {
+        self.open.lock().await.as_ref().map(|listening| listening.port)
+    }
+
+    /// Reads the certificate that phones are shown.
     ///
     /// # Errors
-    /// If there is no network or certificate, or the port cannot be bound.
-    pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<PhoneEndpoint> {
-        let certificate = fingerprint(&self.handshaker.identity().await?);
-        let address = interfaces::advertised()?;
-        let ip = address.iter().find(|address| address.is_ipv4()).or(address.first());
-        let ip =
-            ip.ok_or_else(|| io::Error::other("this machine is not connected to a network"))?;
-        let port = self.serve(web).await?;
-        Ok(PhoneEndpoint { url: format!("https://{}", SocketAddr::new(*ip, port)), certificate })
+    /// If it is missing or invalid.
+    pub(crate) async fn certificate(&self) -> io::Result<Certificate> {
+        self.handshaker.certificate().await
     }
 
-    async fn listen(&self, web: &Arc<WebUi>) -> io::Result<u16> {
+    async fn listen(&self, web: &Arc<WebUi>) -> io::Result<Listening> {
         let listener = match bind(self.port).await {
             Err(_taken) if self.port > 0 => bind(0).await?,
             bound => bound?,
@@ -136,15 +143,15 @@ impl PhoneServer {
                 tracing::warn!(%error, "phones are not served any more");
             }
         });
-        jobs.spawn("phones' end", close_when_unused(web, Arc::clone(&self.open), shutdown));
-        Ok(port)
+        jobs.spawn("phones' end", close_when_unused(web, Arc::clone(&self.open), shutdown.clone()));
+        Ok(Listening { port, shutdown, has_name: false })
     }
 }
 
 /// Closes the port once no phone has a session or a link.
 fn close_when_unused(
     web: &Arc<WebUi>,
-    open: Arc<Mutex<Option<u16>>>,
+    open: Arc<Mutex<Option<Listening>>>,
     shutdown: CancellationToken,
 ) -> impl Future<Output = ()> + Send + 'static {
     let web = Arc::clone(web);
@@ -177,15 +184,6 @@ async fn bind(port: u16) -> io::Result<TcpListener> {
     }
 }
 
-/// Returns the SHA-256 fingerprint of the node's certificate, as colon-separated hex pairs.
-fn fingerprint(identity: &NodeIdentity) -> String {
-    let first = identity.chain().first().map(|certificate| certificate.as_ref());
-    let digits = HEXUPPER.encode(&Sha256::digest(first.unwrap_or_default()));
-    let pairs: Vec<&str> =
-        (0..digits.len()).step_by(2).filter_map(|at| digits.get(at..at + 2)).collect();
-    pairs.join(":")
-}
-
 /// Performs TLS handshakes.
 #[derive(Debug, Clone)]
 struct Handshaker {
@@ -195,22 +193,13 @@ struct Handshaker {
 
 impl Handshaker {
     /// Reads the certificate, which is renewed while the node runs.
-    async fn identity(&self) -> io::Result<NodeIdentity> {
+    async fn certificate(&self) -> io::Result<Certificate> {
         let data = self.data.clone();
-        let read = self.jobs.blocking("read certificate", move || NodeIdentity::load(&data));
-        read.await.map_err(io::Error::other)?.map_err(io::Error::other)
+        let read = self.jobs.blocking("read certificate", move || Certificate::load(&data));
+        read.await.map_err(io::Error::other)?
     }
 
     async fn handshake(&self, connection: Connection) -> io::Result<TlsStream<Connection>> {
-        let identity = self.identity().await?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(io::Error::other)?
-            .with_no_client_auth()
-            .with_single_cert(identity.chain().to_vec(), identity.key().private_der())
-            .map_err(io::Error::other)?;
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        TlsAcceptor::from(Arc::new(config)).accept(connection).await
+        TlsAcceptor::from(self.certificate().await?.config).accept(connection).await
     }
 }

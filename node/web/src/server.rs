@@ -106,7 +106,8 @@ async fn check_request(
         );
         Err(ApiError::new(ErrorCode::UriTooLong, text))
     } else if crate::is_page(request.uri().path()) {
-        web.api.guard.check_page(request.headers(), client.is_phone)
+        let phone_hosts = client.is_phone.then(|| web.browsers.phone_hosts());
+        web.api.guard.check_page(request.headers(), phone_hosts.as_deref())
     } else if client.is_phone {
         Err(ApiError::new(ErrorCode::NotFound, "only the web UI is served on this port"))
     } else {

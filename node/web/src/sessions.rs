@@ -18,6 +18,7 @@ use nexus_rt::{Clock, Jobs, JsonFile};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::phone_hosts::base_url;
 use crate::{ENTER, session_path};
 
 /// The file in the data folder.
@@ -48,6 +49,9 @@ pub(crate) struct Browser {
     /// Set if it signed in as a phone, over the LAN.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) phone: bool,
+    /// The host in a phone's login link. Its cookie works only there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host: Option<String>,
     /// The hash of its cookie; empty once it is revoked.
     key: String,
     /// The secret of its path prefix. Earlier versions wrote none: their cookies went to every port
@@ -82,7 +86,8 @@ impl Browser {
 struct LoginLink {
     key: String,
     person: String,
-    phone: bool,
+    /// The host in the link, if it is for a phone.
+    host: Option<String>,
     created_by: Option<String>,
     expires_at: u64,
 }
@@ -149,7 +154,15 @@ impl SessionStore {
     pub(crate) fn has_phones(&self) -> bool {
         let (inner, now) = self.lock();
         inner.browsers.iter().any(|browser| browser.phone && browser.is_active(now))
-            || inner.links.iter().any(|link| link.phone)
+            || inner.links.iter().any(|link| link.host.is_some())
+    }
+
+    /// Returns the hosts of the phones that are signed in, or have an open link.
+    pub(crate) fn phone_hosts(&self) -> Vec<String> {
+        let (inner, now) = self.lock();
+        let active = inner.browsers.iter().filter(|browser| browser.is_active(now));
+        let of_links = inner.links.iter().map(|link| &link.host);
+        active.map(|browser| &browser.host).chain(of_links).flatten().cloned().collect()
     }
 
     /// Creates the key of a login link, and returns it with its expiry. Returns `None` if the
@@ -157,7 +170,7 @@ impl SessionStore {
     pub(crate) fn create_link(
         &self,
         person: &str,
-        phone: bool,
+        phone_host: Option<&str>,
         created_by: Option<&str>,
     ) -> Option<(String, u64)> {
         let (mut inner, now) = self.lock();
@@ -170,7 +183,8 @@ impl SessionStore {
         }
         let (key, expires_at) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
         let (person, created_by) = (person.to_owned(), created_by.map(str::to_owned));
-        inner.links.push(LoginLink { key: hash(&key), person, phone, created_by, expires_at });
+        let host = phone_host.map(str::to_owned);
+        inner.links.push(LoginLink { key: hash(&key), person, host, created_by, expires_at });
         Some((key, expires_at))
     }
 
@@ -185,12 +199,13 @@ impl SessionStore {
         let browser = {
             let (mut inner, now) = self.lock();
             let at = inner.links.iter().position(|link| link.key == given)?;
-            let LoginLink { person, phone, created_by, .. } = inner.links.remove(at);
+            let LoginLink { person, host, created_by, .. } = inner.links.remove(at);
             let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
             let mut browser = Browser {
                 id: new_key::<ID_BYTES>(),
                 person,
-                phone: phone || over_tls,
+                phone: host.is_some() || over_tls,
+                host,
                 key: hash(&secret),
                 path_key: new_key::<KEY_BYTES>(),
                 created_by,
@@ -263,8 +278,8 @@ impl SessionStore {
         self.lock().0.browsers.iter().any(|browser| browser.key == session.key)
     }
 
-    /// Lists the sessions, the latest first.
-    pub(crate) fn list(&self) -> BrowserList {
+    /// Lists the sessions, the latest first. `phone_port` is that of the listener for phones.
+    pub(crate) fn list(&self, phone_port: Option<u16>) -> BrowserList {
         let (inner, now) = self.lock();
         let shown = |browser: &Browser| BrowserView {
             id: browser.id.clone(),
@@ -272,6 +287,7 @@ impl SessionStore {
             device: browser.device.clone(),
             since: time::text(browser.since),
             last_seen_at: time::text(browser.seen),
+            url: browser.host.as_deref().zip(phone_port).map(|(host, port)| base_url(host, port)),
         };
         let active = inner.browsers.iter().rev().filter(|browser| browser.is_active(now));
         BrowserList { browsers: active.map(shown).collect() }
@@ -377,7 +393,7 @@ mod tests {
 
     /// Signs in with a new link, and returns the session and the headers of its requests.
     async fn sign_in(browsers: &SessionStore, created_by: Option<&str>) -> (Browser, HeaderMap) {
-        let (key, _) = browsers.create_link("person:anna", false, created_by).unwrap();
+        let (key, _) = browsers.create_link("person:anna", None, created_by).unwrap();
         let (browser, [cookie, _]) =
             browsers.sign_in(&key, false, &HeaderMap::new()).await.unwrap();
         assert!(browsers.sign_in(&key, false, &HeaderMap::new()).await.is_none(), "it works once");
@@ -411,23 +427,38 @@ mod tests {
         let (second, _) = sign_in(&browsers, Some(&first.id)).await;
         let (third, _) = sign_in(&browsers, Some(&second.id)).await;
         let (other, _) = sign_in(&browsers, None).await;
-        let (link, _) = browsers.create_link("person:anna", true, Some(&third.id)).unwrap();
+        let (link, _) = browsers.create_link("person:anna", Some("10.0.0.1"), Some(&third.id)).unwrap();
         assert!(browsers.add_invite(&third, "a") && browsers.add_invite(&other, "b"));
         assert_eq!(browsers.revoke(&first.id).len(), 3);
         assert!(!browsers.is_valid(&third) && browsers.is_valid(&other));
         assert!(browsers.sign_in(&link, true, &HeaderMap::new()).await.is_none());
-        assert!(browsers.create_link("person:anna", true, Some(&first.id)).is_none());
+        assert!(browsers.create_link("person:anna", Some("10.0.0.1"), Some(&first.id)).is_none());
         assert!(!browsers.add_invite(&first, "c"));
         assert_eq!(browsers.revoked_invites(), ["a", "c"]);
+    }
+
+    #[tokio::test]
+    async fn host_of_a_phone_is_kept_until_it_is_revoked() {
+        let data = tempfile::tempdir().unwrap();
+        let first = browsers(data.path());
+        let (key, _) = first.create_link("person:anna", Some("desk.example"), None).unwrap();
+        assert_eq!(first.phone_hosts(), ["desk.example"]);
+        let (phone, _) = first.sign_in(&key, true, &HeaderMap::new()).await.unwrap();
+        let later = browsers(data.path());
+        assert_eq!(later.phone_hosts(), ["desk.example"]);
+        let url = later.list(Some(5690)).browsers.remove(0).url;
+        assert_eq!(url.as_deref(), Some("https://desk.example:5690"));
+        later.revoke(&phone.id);
+        assert!(later.phone_hosts().is_empty());
     }
 
     #[tokio::test]
     async fn links_and_sessions_are_bounded() {
         let data = tempfile::tempdir().unwrap();
         let browsers = browsers(data.path());
-        let (first, _) = browsers.create_link("person:a", false, None).unwrap();
+        let (first, _) = browsers.create_link("person:a", None, None).unwrap();
         for _ in 0..LINKS_MAX {
-            browsers.create_link("person:b", false, None).unwrap();
+            browsers.create_link("person:b", None, None).unwrap();
         }
         assert!(browsers.sign_in(&first, false, &HeaderMap::new()).await.is_none());
         let (oldest, _) = sign_in(&browsers, None).await;
@@ -435,7 +466,7 @@ mod tests {
             sign_in(&browsers, None).await;
         }
         assert!(!browsers.is_valid(&oldest));
-        assert_eq!(browsers.list().browsers.len(), BROWSERS_MAX);
+        assert_eq!(browsers.list(None).browsers.len(), BROWSERS_MAX);
     }
 
     #[test]

@@ -1,0 +1,164 @@
+//! The addresses and names under which a phone can reach this machine.
+//!
+//! A browser binds its cookie and its exception for the certificate to one host. A phone therefore
+//! stays signed in exactly as long as the host in its login link leads to this machine.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use nexus_contract::browsers::{PhoneHost, PhoneHostKind};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_discovery::interfaces::{self, Interface};
+use nexus_node_http::node::Node;
+
+/// The word that chooses the node's `.local` name.
+const MDNS: &str = "mdns";
+/// The maximum length of a name in DNS.
+const NAME_BYTES_MAX: usize = 253;
+/// The maximum length of one of its labels.
+const LABEL_BYTES_MAX: usize = 63;
+
+/// Returns the hosts to offer, the default first.
+///
+/// # Errors
+/// If the system cannot list the interfaces.
+pub(crate) fn list(node: &Node) -> io::Result<Vec<PhoneHost>> {
+    Ok(offered(&interfaces::list()?, node.lan.host_name()))
+}
+
+fn offered(all: &[Interface], local_name: Option<String>) -> Vec<PhoneHost> {
+    let host = |host: String, kind| PhoneHost { host, kind, interface: None };
+    let names = interfaces::lan_names(all);
+    let on_lan: Vec<_> = all.iter().filter(|own| names.contains(&own.name)).cloned().collect();
+    let ranked = interfaces::rank(&on_lan);
+    let mut hosts = Vec::new();
+    if let Some(address) = ranked.iter().find(|address| address.is_ipv4()).or(ranked.first()) {
+        hosts.push(host(address.to_string(), PhoneHostKind::Lan));
+        hosts.extend(local_name.map(|name| host(name, PhoneHostKind::Mdns)));
+    }
+    hosts.extend(interfaces::tunnels(all).into_iter().map(|own| PhoneHost {
+        interface: Some(own.name.clone()),
+        ..host(own.address.to_string(), PhoneHostKind::Vpn)
+    }));
+    hosts
+}
+
+/// Returns the host for the user's choice, in the form that a browser sends.
+///
+/// An address or a name need not be this machine's own, since a port may be forwarded.
+///
+/// # Errors
+/// If the choice is invalid, or there is no choice and no network.
+pub(crate) fn choose(hosts: &[PhoneHost], choice: Option<&str>) -> Result<String, ApiError> {
+    let Some(choice) = choice.map(str::trim) else {
+        let text = "cannot serve the web UI to phones: this machine is not connected to a network";
+        let first = hosts.first().map(|first| first.host.clone());
+        return first.ok_or_else(|| ApiError::new(ErrorCode::Conflict, text));
+    };
+    let is_chosen = |it: &&PhoneHost| {
+        it.interface.as_deref() == Some(choice) || (it.kind == PhoneHostKind::Mdns && choice == MDNS)
+    };
+    if let Some(found) = hosts.iter().find(is_chosen) {
+        return Ok(found.host.clone());
+    }
+    let invalid = |text: String| ApiError::of_field(ErrorCode::InvalidArguments, "host", text);
+    if choice == MDNS {
+        let text = "mdns needs a local network, and a node that runs without --no-mdns";
+        return Err(invalid(text.to_owned()));
+    }
+    parse(choice).ok_or_else(|| {
+        let shown: String = choice.chars().take(64).collect();
+        let known = hosts.iter().map(|it| it.interface.as_deref().unwrap_or(&it.host));
+        let examples: Vec<&str> = known.chain(["desk.example.ts.net"]).collect();
+        invalid(format!(
+            "{shown:?} is not an address, a connected VPN interface or a full host name: use a \
+             value such as {}",
+            nexus_node_format::join_names(&examples, "or")
+        ))
+    })
+}
+
+/// Parses an address, or a name with at least two labels: one label is more likely an interface
+/// that is down.
+fn parse(text: &str) -> Option<String> {
+    if let Ok(address) = text.parse::<IpAddr>() {
+        return (!address.is_unspecified() && !address.is_multicast()).then(|| address.to_string());
+    }
+    let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+    let is_label = |label: &str| {
+        (1..=LABEL_BYTES_MAX).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    };
+    // Browsers read a name that ends in a number as an address.
+    let has_domain = name.rsplit_once('.')?.1.starts_with(|first: char| first.is_ascii_alphabetic());
+    (has_domain && name.len() <= NAME_BYTES_MAX && name.split('.').all(is_label)).then_some(name)
+}
+
+/// Returns the URL of the listener for phones under a host.
+pub(crate) fn base_url(host: &str, port: u16) -> String {
+    match host.parse() {
+        Ok(address) => format!("https://{}", SocketAddr::new(address, port)),
+        Err(_is_name) => format!("https://{host}:{port}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Uri;
+    use nexus_discovery::interfaces::Medium;
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+
+    fn hosts() -> Vec<PhoneHost> {
+        let own = |name: &str, medium, address: &str| Interface {
+            name: name.to_owned(),
+            index: None,
+            medium,
+            address: address.parse().unwrap(),
+            prefix: 24,
+        };
+        let all = [
+            own("tailscale0", Medium::Tunnel, "100.64.0.1"),
+            own("docker0", Medium::Virtual, "172.17.0.1"),
+            own("eth0", Medium::Wired, "192.168.1.5"),
+        ];
+        offered(&all, Some("nexus-1.local".to_owned()))
+    }
+
+    #[test]
+    fn host_is_an_address_a_name_or_an_interface() {
+        assert_eq!(choose(&hosts(), None).unwrap(), "192.168.1.5");
+        for (choice, url) in [
+            ("mdns", "https://nexus-1.local:5690"),
+            ("tailscale0", "https://100.64.0.1:5690"),
+            ("Desk.tail1.ts.net.", "https://desk.tail1.ts.net:5690"),
+            ("fd7a::0:1", "https://[fd7a::1]:5690"),
+        ] {
+            assert_eq!(base_url(&choose(&hosts(), Some(choice)).unwrap(), 5690), url);
+        }
+    }
+
+    #[test]
+    fn invalid_host_is_refused_with_the_choices() {
+        for choice in ["", "wg0", "0.0.0.0", "10.1", "a..b", "a.b:1", "a.b/c", "a@b.c", "<b>.c"] {
+            let error = choose(&hosts(), Some(choice)).unwrap_err().to_string();
+            assert!(error.contains("192.168.1.5, nexus-1.local, tailscale0"), "{choice}: {error}");
+        }
+        assert!(choose(&[], Some(MDNS)).unwrap_err().to_string().contains("--no-mdns"));
+        assert!(choose(&[], None).unwrap_err().to_string().contains("not connected"));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), ..Config::default() })]
+
+        #[test]
+        fn accepted_host_is_the_whole_host_of_its_url(text in "[a-cA1.:/@#é -]{0,8}") {
+            if let Some(host) = parse(&text) {
+                let url: Uri = base_url(&host, 5690).parse().unwrap();
+                assert_eq!(url.host().unwrap().trim_matches(['[', ']']), host);
+                assert_eq!((url.port_u16(), url.path()), (Some(5690), "/"));
+            }
+        }
+    }
+}
