@@ -38,6 +38,7 @@ macro_rules! script {
 const ALL: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", STYLES),
     ("icon.svg", SVG, ICON),
+    ("manifest.json", "application/manifest+json", include_str!("../../page/manifest.json")),
     script!("alerts.js"),
     script!("board.js"),
     script!("composer.js"),
@@ -57,6 +58,14 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("times.js"),
 ];
 
+/// The icons of the installed app, which `node/page/icons/render.py` draws from `icon.svg`.
+const PNGS: &[(&str, &[u8])] = &[
+    ("apple-touch-icon.png", include_bytes!("../../page/icons/apple-touch-icon.png")),
+    ("icon-192.png", include_bytes!("../../page/icons/icon-192.png")),
+    ("icon-512.png", include_bytes!("../../page/icons/icon-512.png")),
+    ("maskable-512.png", include_bytes!("../../page/icons/maskable-512.png")),
+];
+
 /// Files can be cached forever, because their URL changes with their contents.
 const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
 
@@ -64,6 +73,7 @@ const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=3153600
 static BUILD: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Sha256::new();
     ALL.iter().for_each(|(_, _, text)| hash.update(text));
+    PNGS.iter().for_each(|(_, bytes)| hash.update(bytes));
     crate::layout::short_hash(hash)
 });
 
@@ -83,6 +93,9 @@ pub(crate) async fn get(Path(path): Path<String>) -> Response {
     let headers = |kind| [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
     if let Some((_, kind, text)) = ALL.iter().find(|(known, _, _)| *known == name) {
         return (headers(kind), *text).into_response();
+    }
+    if let Some((_, bytes)) = PNGS.iter().find(|(known, _)| *known == name) {
+        return (headers("image/png"), *bytes).into_response();
     }
     let count = name.strip_prefix("count-").and_then(|rest| rest.strip_suffix(".svg"));
     match count.and_then(|count| count.parse().ok()) {

@@ -67,7 +67,21 @@ pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) 
         (navigation::palette())
         (navigation::shortcuts())
     };
-    document(&escaped(&view.title), "signed-in", &body)
+    document(&escaped(&view.title), "signed-in", &app_head(visit), &body)
+}
+
+/// Renders the elements with which a browser installs the web UI as an app.
+///
+/// The manifest is linked under the session's prefix, and its `start_url` is relative, so the app
+/// starts under that prefix. On iOS, it gets a copy of the cookies, but none of `localStorage`.
+fn app_head(visit: &Visit<'_>) -> Markup {
+    html! {
+        link rel="manifest" href={ (visit.browser.prefix()) (files::address("manifest.json")) };
+        link rel="apple-touch-icon" href=(files::address("apple-touch-icon.png"));
+        // The values of `--surface`.
+        meta name="theme-color" media="(prefers-color-scheme: light)" content="#ffffff";
+        meta name="theme-color" media="(prefers-color-scheme: dark)" content="#15161a";
+    }
 }
 
 /// Returns the texts that scripts show, as JSON.
@@ -171,11 +185,11 @@ pub(crate) fn signed_out(node: &str, had_link: bool) -> Document {
             p.muted { (strings::sign_in_phone()) " " code { "nexus open --phone" } }
         }
     };
-    document("nexus", if had_link { "used-link" } else { "unknown" }, &body)
+    document("nexus", if had_link { "used-link" } else { "unknown" }, &html! {}, &body)
 }
 
 /// Returns a whole page. `state` tells `session.js` whether the request had a session.
-fn document(title: &str, state: &str, body: &Markup) -> Document {
+fn document(title: &str, state: &str, more_head: &Markup, body: &Markup) -> Document {
     Document(html! {
         (DOCTYPE)
         html lang=(Language::current().tag()) {
@@ -186,6 +200,7 @@ fn document(title: &str, state: &str, body: &Markup) -> Document {
                 meta name="color-scheme" content="light dark";
                 title { (title) " · nexus" }
                 link rel="icon" href=(files::address("icon.svg"));
+                (more_head)
                 link rel="stylesheet" href=(files::address("page.css"));
                 script src=(files::address("session.js")) data-state=(state) {}
                 @if state == "signed-in" {
