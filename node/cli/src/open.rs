@@ -4,7 +4,9 @@ use std::process::{Command, Stdio};
 
 use anyhow::Context as _;
 use nexus_adapter::ClientError;
-use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS, PhoneHostKind};
+use nexus_contract::browsers::{
+    BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS, PhoneHostKind,
+};
 use nexus_contract::http::Done;
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
@@ -193,7 +195,8 @@ fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Resul
         out.hint(&match other.kind {
             PhoneHostKind::Lan => format!("to connect on the local network, use `--host {host}`"),
             PhoneHostKind::Mdns => {
-                "to stay signed in when this machine's address changes, use `--host mdns`".to_owned()
+                "to stay signed in when this machine's address changes, use `--host mdns`"
+                    .to_owned()
             }
             PhoneHostKind::Vpn => {
                 let vpn = other.interface.as_deref().unwrap_or("the VPN");

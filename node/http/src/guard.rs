@@ -87,7 +87,11 @@ impl Guard {
     ///
     /// # Errors
     /// `foreign_host` or `foreign_origin`.
-    pub fn check_page(&self, headers: &HeaderMap, phone_hosts: Option<&[String]>) -> Result<(), ApiError> {
+    pub fn check_page(
+        &self,
+        headers: &HeaderMap,
+        phone_hosts: Option<&[String]>,
+    ) -> Result<(), ApiError> {
         self.check_host(headers, phone_hosts.unwrap_or_default())?;
         let host = header_text(headers, &HOST).unwrap_or_default();
         let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };

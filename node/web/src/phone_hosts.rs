@@ -56,7 +56,8 @@ pub(crate) fn choose(hosts: &[PhoneHost], choice: Option<&str>) -> Result<String
         return first.ok_or_else(|| ApiError::new(ErrorCode::Conflict, text));
     };
     let is_chosen = |it: &&PhoneHost| {
-        it.interface.as_deref() == Some(choice) || (it.kind == PhoneHostKind::Mdns && choice == MDNS)
+        it.interface.as_deref() == Some(choice)
+            || (it.kind == PhoneHostKind::Mdns && choice == MDNS)
     };
     if let Some(found) = hosts.iter().find(is_chosen) {
         return Ok(found.host.clone());
@@ -90,7 +91,8 @@ fn parse(text: &str) -> Option<String> {
             && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
     // Browsers read a name that ends in a number as an address.
-    let has_domain = name.rsplit_once('.')?.1.starts_with(|first: char| first.is_ascii_alphabetic());
+    let has_domain =
+        name.rsplit_once('.')?.1.starts_with(|first: char| first.is_ascii_alphabetic());
     (has_domain && name.len() <= NAME_BYTES_MAX && name.split('.').all(is_label)).then_some(name)
 }
 

@@ -427,7 +427,8 @@ mod tests {
         let (second, _) = sign_in(&browsers, Some(&first.id)).await;
         let (third, _) = sign_in(&browsers, Some(&second.id)).await;
         let (other, _) = sign_in(&browsers, None).await;
-        let (link, _) = browsers.create_link("person:anna", Some("10.0.0.1"), Some(&third.id)).unwrap();
+        let (link, _) =
+            browsers.create_link("person:anna", Some("10.0.0.1"), Some(&third.id)).unwrap();
         assert!(browsers.add_invite(&third, "a") && browsers.add_invite(&other, "b"));
         assert_eq!(browsers.revoke(&first.id).len(), 3);
         assert!(!browsers.is_valid(&third) && browsers.is_valid(&other));

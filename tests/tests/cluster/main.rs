@@ -15,6 +15,7 @@ mod mixed_versions;
 mod multicast;
 mod outbox;
 mod packages;
+mod phones;
 mod port_takeover;
 mod presence;
 mod recovery;
