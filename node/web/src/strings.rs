@@ -56,6 +56,7 @@ macro_rules! catalogue {
     };
 }
 
+pub(crate) mod activity;
 pub(crate) mod agents;
 
 pub(crate) mod chat;

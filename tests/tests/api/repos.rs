@@ -4,6 +4,7 @@ mod add;
 mod clone;
 mod git;
 mod remove;
+mod web;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -8,6 +8,7 @@ mod documents;
 mod life_cycle;
 mod measure;
 mod meetings;
+mod more_pages;
 mod pages;
 mod rooms;
 mod terminal;

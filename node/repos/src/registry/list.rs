@@ -32,6 +32,17 @@ impl Registry {
         Ok(RepoList { repositories, marks })
     }
 
+    /// Returns the repository with a name, in any case, from the local state.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn find(&self, name: &str) -> Result<Option<RepoView>, ApiError> {
+        let all = self.context.cluster.read_local(|view| Entry::all(view));
+        let found = all.map_err(errors::read_failed)?.into_iter().find(|it| it.is_named(name));
+        let Some(entry) = found else { return Ok(None) };
+        Box::pin(self.view(entry)).await.map(Some)
+    }
+
     pub(super) async fn view(&self, entry: Entry) -> Result<RepoView, ApiError> {
         let node = self.context.cluster.node();
         let view = self.context.cluster.read_local(|state| logged_view(state, &entry, node));

@@ -1,177 +1,289 @@
-//! The page of the cluster's events.
+//! The Activity page: a summary of a period, and its events by day.
 
-use maud::html;
-use nexus_contract::events::{Event, ListEvents, ListEventsInput};
-use nexus_contract::{ApiError, limits};
-use nexus_node_core::caller::display_name;
+mod sentences;
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_domain::events::{self, EventRow};
+use nexus_domain::tasks::{self, Stage};
+use nexus_domain::{Fault, Read};
 use nexus_node_format::time;
+use sentences::{Entry, Topic};
 
-use crate::address::query_link;
-use crate::layout::View;
-use crate::ui;
+use crate::address::{Address, query_link};
+use crate::strings::{layout, more as strings};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
 
-/// The default number of events on the page.
-const PAGE: u32 = 100;
-/// The time within which a new cluster has set itself up.
-const FOUNDING_MILLIS: u64 = 60_000;
+/// The number of events on a page.
+const PAGE: usize = 100;
+/// The maximum number of tasks of one stage that a summary reads.
+const COUNTED_TASKS_MAX: usize = 1_000;
+const HOUR_MILLIS: u64 = 60 * 60 * 1_000;
+/// The actions with which a task becomes done. Only one of them is recorded.
+const DONE: [&str; 2] = ["task.land", "task.finish"];
+const CHECK_FAILED: &str = "task.check_fail";
+/// The actions with which a machine leaves.
+const LEFT: [&str; 3] = ["node.offline", "node.sleep", "node.remove"];
+/// The value of `show` that includes internal events.
+const EVERYTHING: &str = "all";
 
-/// `/events`
-pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let action = visit.address.get("action").map(str::to_owned);
-    let limit = if visit.address.get("show").is_some() { limits::EVENTS_MAX } else { PAGE };
-    let found =
-        visit.query::<ListEvents>(&ListEventsInput { limit, action: action.clone() }).await?;
-    let only = |action: &str| query_link(&["events"], &[("action", action)]);
-    let is_full = found.count >= limit && limit < limits::EVENTS_MAX;
-    let all = [("action", action.as_deref().unwrap_or_default()), ("show", "all")];
-    let founding = found.events.iter().find(|event| event.action == "cluster.found");
-    let is_shown = |event: &&Event| !founding.is_some_and(|it| is_founding_step(event, it));
-    let events: Vec<_> = found.events.iter().filter(is_shown).collect();
+/// The time that the page looks back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Period {
+    Night,
+    Day,
+    Week,
+    All,
+}
+
+impl Period {
+    const ALL: [Self; 4] = [Self::Night, Self::Day, Self::Week, Self::All];
+
+    /// Returns the period of a URL. A link to one action finds it at any age.
+    fn of(address: &Address) -> Self {
+        let given = Self::ALL.into_iter().find(|it| address.get("period") == Some(it.id()));
+        given.unwrap_or(if address.get("action").is_some() { Self::All } else { Self::Day })
+    }
+
+    fn id(self) -> &'static str {
+        match self {
+            Self::Night => "12h",
+            Self::Day => "24h",
+            Self::Week => "7d",
+            Self::All => "all",
+        }
+    }
+
+    fn title(self) -> &'static str {
+        match self {
+            Self::Night => strings::twelve_hours(),
+            Self::Day => strings::one_day(),
+            Self::Week => strings::seven_days(),
+            Self::All => strings::all_time(),
+        }
+    }
+
+    /// Returns its beginning, in milliseconds since 1970.
+    pub(super) fn start(self, visit: &Visit<'_>) -> u64 {
+        let hours = match self {
+            Self::Night => 12,
+            Self::Day => 24,
+            Self::Week => 7 * 24,
+            Self::All => return 0,
+        };
+        visit.node().context.clock.wall_millis().saturating_sub(hours * HOUR_MILLIS)
+    }
+}
+
+/// The counts of a period.
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    /// The tasks that were merged or otherwise finished.
+    pub(super) done: usize,
+    /// The tasks that changed in the period, and are still in review.
+    in_review: usize,
+    failed_checks: usize,
+    /// The tasks that changed in the period, and still wait for a person's decision.
+    need_person: usize,
+    machines_left: usize,
+}
+
+impl Summary {
+    /// Counts from a time on. It reads at most the 10,000 events that are kept.
+    pub(super) fn load(state: &impl Read, since: u64) -> Result<Self, Fault> {
+        let (mut done, mut left, mut failed_checks) = (BTreeSet::new(), BTreeSet::new(), 0);
+        for row in events_since(state, since) {
+            let (_, EventRow { action, target, .. }) = row?;
+            if DONE.contains(&action.as_str()) {
+                done.insert(target);
+            } else if LEFT.contains(&action.as_str()) {
+                left.insert(target);
+            } else if action == CHECK_FAILED {
+                failed_checks += 1;
+            }
+        }
+        let count = |stage| {
+            let mut tasks = tasks::in_stage(state, stage).take(COUNTED_TASKS_MAX);
+            tasks.try_fold(0, |sum: usize, task| {
+                task.map(|task| sum + usize::from(task.updated_at >= since))
+            })
+        };
+        Ok(Self {
+            done: done.len(),
+            in_review: count(Stage::Review)?,
+            failed_checks,
+            need_person: count(Stage::Escalated)? + count(Stage::Unconfirmed)?,
+            machines_left: left.len(),
+        })
+    }
+}
+
+/// Returns the events from a time on with their numbers, newest first.
+fn events_since(
+    state: &impl Read,
+    since: u64,
+) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
+    events::newest(state).take_while(move |row| !row.as_ref().is_ok_and(|(_, it)| it.at < since))
+}
+
+/// Returns whether a URL's filter includes an event. `action` lists actions or their families.
+fn is_shown(address: &Address, event: &EventRow) -> bool {
+    let family = event.action.split('.').next().unwrap_or_default();
+    if let Some(actions) = address.get("action") {
+        return actions
+            .split(',')
+            .any(|it| it == event.action || it.trim_end_matches('.') == family);
+    }
+    match address.get("show") {
+        Some(EVERYTHING) => true,
+        _ if sentences::is_internal(event) => false,
+        Some(topic) => Topic::of(family).id() == topic,
+        None => true,
+    }
+}
+
+/// Returns the entries of a page, and one more if there is another page.
+fn load_feed(state: &impl Read, address: &Address, since: u64) -> Result<Vec<Entry>, Fault> {
+    let (before, mut entries) = (address.number("before").unwrap_or(u64::MAX), Vec::new());
+    for row in events_since(state, since) {
+        let (number, event) = row?;
+        if number < before && is_shown(address, &event) {
+            entries.push(Entry::load(state, number, event)?);
+            if entries.len() > PAGE {
+                break;
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// `/activity`
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let (address, period) = (visit.address, Period::of(visit.address));
+    let since = period.start(visit);
+    let (summary, mut entries) = super::read(visit, |state| {
+        Ok((Summary::load(state, since)?, load_feed(state, address, since)?))
+    })
+    .await?;
+    let has_more = entries.len() > PAGE;
+    entries.truncate(PAGE);
+    let older = entries.last().filter(|_| has_more).map(|last| last.number.to_string());
+    let dated: Vec<_> = entries.iter().map(|entry| (day(entry.event.at), entry)).collect();
     let body = html! {
-        div.head {
-            h1 { "Events" }
-            @if let Some(action) = &action {
-                p { "Only " b { (label(action)) } ". " a href="/events" { "All" } }
+        (tiles(&summary, period))
+        @if entries.is_empty() { (nothing_happened(address, period)) }
+        @for same_day in dated.chunk_by(|one, other| one.0 == other.0) {
+            section.section {
+                @if let Some((title, _)) = same_day.first() { h2 { (title) } }
+                ul.rows.boxed.activity-feed { @for (_, entry) in same_day { (entry.row(visit)) } }
             }
         }
-        @if found.events.is_empty() {
-            p.empty {
-                "No events yet. Changes to machines, permissions, meetings and documents appear "
-                "here."
-            }
-        }
-        div.wide {
-            table {
-                thead { tr { th { "Time" } th { "Event" } th { "By" } th { "Details" } } }
-                tbody {
-                    @for event in &events {
-                        tr {
-                            td { (ui::time(&event.timestamp)) }
-                            td {
-                                a href=(only(&event.action)) title=(event.action) {
-                                    (label(&event.action))
-                                }
-                            }
-                            td { (visit.name_of(&event.actor)) }
-                            td {
-                                @if let Some(target) = &event.target {
-                                    bdi { (display_name(&visit.node().context, target)) }
-                                }
-                                @if let Some(detail) = detail(visit, event) {
-                                    " " bdi.quiet { (detail) }
-                                }
-                            }
-                        }
-                    }
+        @if let Some(before) = &older {
+            div.actions {
+                a.button #older href=(address.with(&[("before", before.as_str())])) {
+                    (strings::older_events())
                 }
             }
         }
-        @if is_full { p { a href=(query_link(&["events"], &all)) { "More" } } }
     };
-    Ok(View::new("Events", body))
+    Ok(View::new(layout::activity(), body).toolbar(filters(address, period)))
 }
 
-/// Returns whether an event is a step of creating the cluster, which starts at the oldest state
-/// version and without voters.
-fn is_founding_step(event: &Event, founding: &Event) -> bool {
-    let is_step = event.action == "cluster.upgrade"
-        || (event.action == "node.promote" && event.target.as_ref() == Some(&founding.actor));
-    let times = time::millis(&event.timestamp).zip(time::millis(&founding.timestamp));
-    is_step && times.is_some_and(|(at, founded)| at.saturating_sub(founded) < FOUNDING_MILLIS)
+fn filters(address: &Address, period: Period) -> Markup {
+    let periods = Period::ALL
+        .map(|it| (it.id(), address.with(&[("period", it.id()), ("before", "")]), it.title()));
+    let topics = Topic::ALL.map(|topic| (topic.id(), topic.title()));
+    let choices = [("", strings::all_topics())].into_iter().chain(topics);
+    let choices: Vec<_> = choices
+        .chain([(EVERYTHING, strings::with_internal())])
+        .map(|(id, title)| {
+            (id, query_link(&["activity"], &[("period", period.id()), ("show", id)]), title)
+        })
+        .collect();
+    // With a filter by action, no topic is current.
+    let current = address.get("action").or(address.get("show")).unwrap_or_default();
+    html! {
+        (ui::tabs(strings::period(), period.id(), &periods))
+        (ui::tabs(strings::topic(), current, &choices))
+    }
 }
 
-/// Returns an event's details for people: without internals, and with a name for a session id.
-fn detail(visit: &Visit<'_>, event: &Event) -> Option<String> {
-    let detail = event.detail.as_deref()?;
-    match (event.action.as_str(), detail.split_once(" in ")) {
-        ("meeting.join" | "node.demote" | "node.promote", _) => None,
-        ("approval.ask", Some((agent, session))) => {
-            Some(display_name(&visit.node().context, &format!("{agent}:{session}")))
+fn tiles(summary: &Summary, period: Period) -> Markup {
+    let only = |actions: &[&str]| {
+        query_link(
+            &["activity"],
+            &[("action", actions.join(",").as_str()), ("period", period.id())],
+        )
+    };
+    let tiles = [
+        (summary.done, strings::tasks_done(), Tone::Success, only(&DONE)),
+        (summary.in_review, strings::in_review(), Tone::Attention, "/tasks".to_owned()),
+        (summary.failed_checks, strings::failed_checks(), Tone::Danger, only(&[CHECK_FAILED])),
+        (summary.need_person, strings::need_person(), Tone::Attention, "/".to_owned()),
+        (summary.machines_left, strings::machines_left(), Tone::Neutral, only(&LEFT)),
+    ];
+    html! {
+        nav.activity-summary #summary aria-label=(strings::summary()) {
+            @for (count, title, tone, to) in tiles {
+                @let tone = if count == 0 { Tone::Neutral } else { tone };
+                a.card.(tone.class()) href=(to) { b { (count) } " " span { (title) } }
+            }
         }
-        _ => Some(detail.to_owned()),
     }
 }
 
-/// Describes an event's action for people. An unknown action is shown as it is.
-fn label(action: &str) -> &str {
-    match action {
-        "agents.allow" => "Permission granted",
-        "agents.deny" => "Permission revoked",
-        "agents.expire" => "Permission expired",
-        "approval.ask" => "Approval requested",
-        "approval.answer" => "Approval answered",
-        "approval.close" => "Approval closed",
-        "approval.expire" => "Approval expired",
-        "board.limit" => "Token limit changed",
-        "board.offer" => "Worker changed",
-        "cluster.authority" => "Certificate authority replaced",
-        "cluster.found" => "Cluster created",
-        "cluster.quota" => "Storage quota changed",
-        "cluster.restore" => "Cluster restored",
-        "cluster.timing" => "Network timing changed",
-        "cluster.upgrade" => "Data format upgraded",
-        "conversation.move" => "Agent changed machine",
-        "doc.delete" => "Document deleted",
-        "doc.sync" => "Document saved",
-        "invite.burn" => "Invite blocked",
-        "invite.open" => "Invite created",
-        "invite.withdraw" => "Invite revoked",
-        "maintenance.clear" => "Global chat cleared",
-        "maintenance.prune" => "Old messages deleted",
-        "meeting.archive" => "Meeting archived",
-        "meeting.end" => "Meeting ended",
-        "meeting.join" => "Joined a meeting or room",
-        "meeting.leave" => "Left a meeting or room",
-        "meeting.remove" => "Meeting deleted",
-        "meeting.reopen" => "Meeting reopened",
-        "meeting.start" => "Meeting or room created",
-        "node.demote" => "Machine stopped counting towards the majority",
-        "node.join" => "Machine joined",
-        "node.promote" => "Machine counts towards the majority",
-        "node.remove" => "Machine removed",
-        "node.signer" => "Machine can admit others",
-        "principle.adopt" => "Principle adopted",
-        "principle.retire" => "Principle retired",
-        "project.asset" => "File uploaded",
-        "project.asset_delete" => "File deleted",
-        "project.delete" => "Project deleted",
-        "project.rename" => "Project renamed",
-        "project.sync" => "Project saved",
-        "project.update" => "Project updated",
-        "room.gates" => "Loop protection changed",
-        "repo.add" => "Repository added",
-        "repo.remove" => "Repository removed",
-        "run.begin" => "Run started",
-        "run.end" => "Run ended",
-        "session.move" => "Session moved",
-        "strategy.update" => "Strategy saved",
-        other => other,
-    }
+fn nothing_happened(address: &Address, period: Period) -> Markup {
+    let next = html! {
+        @if period == Period::All {
+            a.button.primary href="/tasks#new-task" { (crate::strings::ui::new_task()) }
+        } @else {
+            a.button href=(address.with(&[("period", Period::All.id()), ("before", "")])) {
+                (strings::show_all_time())
+            }
+        }
+    };
+    ui::empty(lucide::LuActivity, strings::no_events(), strings::about_events(), &next)
+}
+
+/// Returns the heading of a time's day, in this machine's time zone.
+fn day(millis: u64) -> String {
+    let stamp: jiff::Timestamp = time::text(millis).parse().unwrap_or(jiff::Timestamp::MAX);
+    let local = stamp.to_zoned_datetime(jiff::tz::TimeZone::system());
+    let since_sunday = local.strftime("%w").to_string().parse().unwrap_or_default();
+    let weekday = strings::weekdays().split(' ').nth(since_sunday).unwrap_or_default();
+    strings::day(weekday, local.strftime("%Y-%m-%d").to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn later_upgrades_and_other_machines_are_not_founding_steps() {
-        let event = |action: &str, target: &str, millis: u64| Event {
-            timestamp: time::text(millis),
+    fn shown(query: &str) -> Vec<&'static str> {
+        let address = Address::of(&format!("/activity?{query}").parse().unwrap());
+        let event = |action: &str| EventRow {
+            at: 0,
+            tick: 0,
             actor: "desk".to_owned(),
             action: action.to_owned(),
-            target: Some(target.to_owned()),
+            target: None,
             detail: None,
+            node: 1,
         };
-        let founding = event("cluster.found", "c1", 1_000);
-        for (action, target, millis, expected) in [
-            ("cluster.upgrade", "", 1_020, true),
-            ("node.promote", "desk", 1_010, true),
-            ("cluster.upgrade", "", 3_600_000, false),
-            ("node.promote", "lap", 2_000, false),
-        ] {
-            let is_step = is_founding_step(&event(action, target, millis), &founding);
-            assert_eq!(is_step, expected, "{action} {target} {millis}");
-        }
+        let all = ["task.land", "node.offline", "node.promote", "cluster.upgrade"];
+        all.into_iter().filter(|action| is_shown(&address, &event(action))).collect()
+    }
+
+    #[test]
+    fn internal_events_are_shown_only_on_request() {
+        assert_eq!(shown(""), ["task.land", "node.offline"]);
+        assert_eq!(shown("show=machines"), ["node.offline"]);
+        assert_eq!(shown("show=all").len(), 4);
+        assert_eq!(shown("action=node"), ["node.offline", "node.promote"]);
+        assert_eq!(shown("action=task.land,cluster.upgrade"), ["task.land", "cluster.upgrade"]);
+        assert!(shown("action=no").is_empty() && shown("show=%3Cb%3E").is_empty());
     }
 }

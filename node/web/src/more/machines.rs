@@ -1,188 +1,241 @@
-//! The Machines page: cluster health, members and invites.
+//! The Machines page: the cluster's health, its members, invites, and signing in a phone.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::http::{
-    ClusterView, InviteList, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
+    ClusterView, InviteRequest, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
 };
 use nexus_node_admin::{invites, status};
-use nexus_node_format::health::{HealthLevel, describe_tolerance, other_warnings, summary};
+use nexus_node_format::health::{HealthLevel, other_warnings, summary};
 use nexus_node_format::versions;
 
-use crate::layout::View;
-use crate::ui;
+use super::{listed, phone};
+use crate::address::Form;
+use crate::pages::{self, Outcome};
+use crate::strings::{layout, more as strings};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
 
-async fn cluster_view(visit: &Visit<'_>) -> ClusterView {
-    let node = visit.node();
-    status::view(&node.context).await
-}
-
-/// Returns the one-sentence summary of the cluster's health.
-pub(crate) async fn health_summary(visit: &Visit<'_>) -> String {
-    summary(&cluster_view(visit).await).1
-}
+const PATH: &str = "/machines";
 
 /// `/machines`
-pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let cluster = cluster_view(visit).await;
-    let invites = invites::list(&visit.node().cluster).await?;
-    let (level, sentence) = summary(&cluster);
-    let class = match level {
-        HealthLevel::Good => "good",
-        HealthLevel::Fair => "fair",
-        HealthLevel::Bad => "bad",
-    };
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let node = visit.node();
+    let (cluster, invites) =
+        tokio::join!(Box::pin(status::view(&node.context)), Box::pin(invites::list(&node.cluster)));
+    let mut invites = invites?.invites;
+    invites.retain(|invite| invite.state == InviteState::Open);
+    let (tone, headline) = health(&cluster);
+    let may_grant = visit.check_may_grant().is_ok();
     let body = html! {
-        h1 { "Machines" }
-        p.card.(class) {
-            b { (sentence) }
-            @if let Some(text) = describe_tolerance(&cluster) { br; (text) }
-        }
-        (members(&cluster))
-        @if !other_warnings(&cluster).is_empty() {
-            h2 { "Warnings" }
-            ul { @for warning in other_warnings(&cluster) { li { (warning) } } }
-        }
-        h2 { "Add a machine" }
-        @if cluster.members.len() < 3 {
-            p.quiet { "If three machines count towards the majority, any one can go offline." }
-        }
-        form.say method="post" action="/machines" {
-            label.box {
-                input type="checkbox" name="voter" checked;
-                " count it towards the majority once it has caught up"
+        div.stack #health {
+            (ui::callout(tone, &html! {
+                p { b { (headline) } }
+                @if tone == Tone::Danger { p { (ui::text(&summary(&cluster).1)) } }
+                @else { p { (tolerance(&cluster)) } }
+            }))
+            @for warning in other_warnings(&cluster) {
+                (ui::callout(Tone::Attention, &ui::text(warning)))
             }
-            div.row { button.main name="do" value="invite" { "Create an invite" } }
         }
-        (open_invites(&invites))
-        h2 { "On your phone" }
-        p.quiet {
-            "The web UI is served on your local network while a phone is signed in."
+        ul.rows.boxed #machines { @for member in &cluster.members { (row(member, &cluster)) } }
+        @if !invites.is_empty() {
+            section.section #invites {
+                h2 { (strings::open_invites()) }
+                ul.rows.boxed { @for invite in &invites { (invite_row(invite)) } }
+            }
         }
-        (ui::button("/machines", "phone", "Show a QR code"))
+        @if may_grant {
+            (ui::dialog("invite", strings::add_machine(), &invite_form()))
+            (ui::dialog("phone", strings::add_phone(), &phone::form(visit)))
+        } @else {
+            p.muted.small { (strings::phone_cannot_invite()) }
+        }
     };
-    Ok(View::new("Machines", body))
+    let actions = html! {
+        @if may_grant {
+            button.desktop-only type="button" popovertarget="phone" {
+                (ui::icon(lucide::LuSmartphone)) (strings::add_phone())
+            }
+            button.icon-button.phone-only type="button" popovertarget="phone"
+                aria-label=(strings::add_phone()) { (ui::icon(lucide::LuSmartphone)) }
+            button.primary type="button" popovertarget="invite" data-key="c" {
+                (ui::icon(lucide::LuPlus)) (strings::add_machine())
+            }
+        }
+    };
+    Ok(View::new(layout::machines(), body).actions(actions))
 }
 
-fn members(cluster: &ClusterView) -> Markup {
+/// Returns the cluster's health in one line.
+pub(super) fn health(cluster: &ClusterView) -> (Tone, String) {
+    let count = cluster.members.len();
+    let online = cluster.members.iter().filter(|member| member.state == MemberState::Up).count();
+    let machines = if online == count {
+        strings::all_online(count)
+    } else {
+        strings::online_of(online, count)
+    };
+    match summary(cluster).0 {
+        HealthLevel::Good => (Tone::Success, machines),
+        HealthLevel::Fair => (Tone::Attention, machines),
+        HealthLevel::Bad => (Tone::Danger, strings::writes_blocked().to_owned()),
+    }
+}
+
+/// Says which machines a working cluster can do without.
+fn tolerance(cluster: &ClusterView) -> String {
+    let online = || cluster.members.iter().filter(|member| member.state == MemberState::Up);
+    let needed: Vec<&str> =
+        online().filter(|it| it.role == Role::Voter).map(|it| it.name.as_str()).collect();
+    let has_successor = online().any(|it| it.role == Role::Learner && !it.never_votes);
+    if cluster.members.len() < 2 {
+        strings::add_two_machines().to_owned()
+    } else if cluster.tolerance > 0 {
+        strings::can_go_offline(cluster.tolerance)
+    } else if needed.len() == 1 && has_successor {
+        strings::must_not_fail(listed(needed))
+    } else {
+        strings::must_stay_online(listed(needed))
+    }
+}
+
+fn row(member: &MemberView, cluster: &ClusterView) -> Markup {
     let newest = versions::newest(cluster.members.iter().map(|member| member.version.as_str()));
-    let is_older = |member: &MemberView| {
-        let is_older = newest.is_some_and(|newest| versions::is_newer(newest, &member.version));
-        !member.version.is_empty() && is_older
+    let is_older = !member.version.is_empty()
+        && newest.is_some_and(|newest| versions::is_newer(newest, &member.version));
+    let (tone, state) = match member.state {
+        MemberState::Up => (Tone::Success, strings::online()),
+        MemberState::Asleep => (Tone::Neutral, strings::asleep()),
+        MemberState::Down => (Tone::Danger, strings::offline()),
+        MemberState::Joining => (Tone::Active, strings::joining()),
+    };
+    let (details, removal) = (format!("details-{}", member.id), format!("remove-{}", member.id));
+    html! {
+        li.row id={ "machine-" (member.id) } data-row {
+            (ui::icon(lucide::LuServer))
+            span.row-title { (ui::text(&member.name)) }
+            span.row-detail {
+                @if member.name == cluster.node { (strings::this_machine()) }
+                @else if let Some(lag) = member.lag.filter(|lag| *lag > 0) {
+                    (strings::changes_behind(lag))
+                }
+            }
+            div.row-meta {
+                @if is_older { (ui::badge(Tone::Attention, strings::needs_upgrade())) }
+                @if let (Some(since), false) = (&member.since, member.state == MemberState::Up) {
+                    (ui::time(since))
+                }
+                (ui::badge(tone, state))
+                (ui::menu(&html! {
+                    button type="button" popovertarget=(details) { (strings::details()) }
+                    @if cluster.members.len() > 1 {
+                        button type="button" popovertarget=(removal) { (strings::remove()) }
+                    }
+                }))
+            }
+            (ui::dialog(&details, &ui::isolated(&member.name), &facts(member, cluster)))
+            @if cluster.members.len() > 1 { (remove_dialog(&removal, member)) }
+        }
+    }
+}
+
+fn facts(member: &MemberView, cluster: &ClusterView) -> Markup {
+    let role = match member.role {
+        Role::Voter if cluster.leader.as_ref() == Some(&member.name) => strings::coordinates(),
+        Role::Voter => strings::counts(),
+        Role::Learner => strings::does_not_count(),
     };
     html! {
-        div.wide {
-            table {
-                thead {
-                    tr {
-                        th { "Name" } th { "Status" } th { "Since" } th { "Majority" }
-                        th { "Version" }
-                        th { "Addresses" } th { span.unseen { "Removal" } }
-                    }
-                }
-                tbody {
-                    @for member in &cluster.members {
-                        tr id=(format!("machine-{}", member.id)) {
-                            th scope="row" {
-                                (member.name)
-                                @if member.name == cluster.node {
-                                    " " span.quiet { "(this machine)" }
-                                }
-                            }
-                            td { (state(member)) }
-                            td { @if let Some(since) = &member.since { (ui::time(since)) } }
-                            td { (role(member, cluster)) }
-                            td {
-                                (member.version)
-                                @if is_older(member) { " " (ui::badge("fair", "older")) }
-                            }
-                            td.quiet { (member.addresses.join(" ")) }
-                            td { @if cluster.members.len() > 1 { (remove_form(member)) } }
-                        }
-                    }
-                }
+        dl.facts {
+            dt { (strings::version()) } dd { (ui::text(&member.version)) }
+            dt { (strings::majority()) } dd { (role) }
+            @if let Some(since) = &member.since {
+                dt { (strings::status_since()) } dd { (ui::time(since)) }
+            }
+            dt { (strings::addresses()) }
+            dd { @for address in &member.addresses { div { (ui::text(address)) } } }
+        }
+    }
+}
+
+fn remove_dialog(id: &str, member: &MemberView) -> Markup {
+    let title = strings::remove_named(ui::isolated(&member.name));
+    let form = html! {
+        form.stack method="post" action=(PATH) {
+            p { (strings::about_removing_machine()) }
+            (ui::hidden("name", &member.name))
+            div.actions.end { button.danger name="do" value="remove" { (title) } }
+        }
+    };
+    ui::dialog(id, &title, &form)
+}
+
+fn invite_row(invite: &InviteView) -> Markup {
+    html! {
+        li.row id={ "invite-" (invite.id) } data-row {
+            (ui::icon(lucide::LuTicket))
+            span.row-title { (ui::text(&invite.id)) }
+            span.row-detail { (strings::expires()) " " (ui::time(&invite.expires_at)) }
+            form.row-meta method="post" action=(PATH) {
+                (ui::hidden("id", &invite.id))
+                button.small name="do" value="withdraw" { (strings::revoke()) }
             }
         }
     }
 }
 
-fn state(member: &MemberView) -> Markup {
-    let behind = member.lag.filter(|lag| *lag > 0);
+fn invite_form() -> Markup {
     html! {
-        @match member.state {
-            MemberState::Up => (ui::badge("good", "online")),
-            MemberState::Asleep => (ui::badge("away", "asleep")),
-            MemberState::Down => (ui::badge("bad", "offline")),
-            MemberState::Joining => (ui::badge("fair", "joining")),
-        }
-        @if let Some(lag) = behind { " " span.quiet { (lag) " changes behind" } }
-    }
-}
-
-fn role(member: &MemberView, cluster: &ClusterView) -> &'static str {
-    match member.role {
-        Role::Voter if cluster.leader.as_ref() == Some(&member.name) => {
-            "counts (coordinates writes)"
-        }
-        Role::Voter => "counts",
-        Role::Learner => "does not count",
-    }
-}
-
-fn remove_form(member: &MemberView) -> Markup {
-    html! {
-        details {
-            summary { "Remove" }
-            form method="post" action="/machines" {
-                p { "The machine leaves the cluster permanently. Its data stays on its disk." }
-                input type="hidden" name="name" value=(member.name);
-                button.bad name="do" value="remove" { "Remove " (member.name) }
-            }
-        }
-    }
-}
-
-fn open_invites(list: &InviteList) -> Markup {
-    let open = |invite: &&InviteView| invite.state == InviteState::Open;
-    let open: Vec<&InviteView> = list.invites.iter().filter(open).collect();
-    html! {
-        @if !open.is_empty() {
-            h3 { "Open invites" }
-            ul {
-                @for invite in open {
-                    li id=(format!("invite-{}", invite.id)) {
-                        code { (invite.id) } ", until " (ui::time(&invite.expires_at)) " "
-                        form.inline method="post" action="/machines" {
-                            input type="hidden" name="id" value=(invite.id);
-                            button name="do" value="withdraw" { "Revoke" }
-                        }
-                    }
-                }
+        form.stack method="post" action=(PATH) {
+            p { (strings::about_invites()) }
+            label.check { input type="checkbox" name="voter" checked; (strings::make_voter()) }
+            p.muted.small { (strings::about_voters()) }
+            div.actions.end {
+                button.primary name="do" value="invite" { (strings::create_invite()) }
             }
         }
     }
 }
 
 /// Renders a new invite. Its code is shown once, and is not stored.
-pub(crate) fn invitation(invite: &NewInvite) -> Markup {
+fn invitation(invite: &NewInvite) -> Markup {
     html! {
         @if let Some(whole) = &invite.line {
-            h2 { "On a machine without nexus" }
-            (copyable(whole))
-            p.quiet { "This downloads the binary from this machine and joins the cluster." }
+            h2 { (strings::without_nexus()) }
+            (ui::command(whole))
+            p.muted.small { (strings::downloads_binary()) }
         }
-        h2 { "On a machine that has nexus" }
-        (copyable(&invite.command))
-        p { "If that does not find this machine (some networks block multicast):" }
-        (copyable(&invite.seed_command))
-        p.quiet { "The invite code works once, until " (ui::time(&invite.expires_at)) "." }
+        h2 { (strings::with_nexus()) }
+        (ui::command(&invite.command))
+        p.muted.small { (strings::without_multicast()) }
+        (ui::command(&invite.seed_command))
+        p.muted.small { (strings::works_once()) " " (ui::time(&invite.expires_at)) }
     }
 }
 
-/// Renders a command with a button that copies it.
-fn copyable(text: &str) -> Markup {
-    html! {
-        div.line { pre tabindex="0" { (text) } button type="button" data-copy=(text) { "Copy" } }
+/// Creates or revokes an invite, creates a phone's login link, or removes a machine.
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let node = visit.node();
+    match form.get("do") {
+        "invite" => {
+            visit.check_may_grant()?;
+            let role = form.is_checked("voter").then_some(Role::Voter);
+            let request = InviteRequest { role, ..InviteRequest::default() };
+            let made = visit.web.invite_from(visit.browser, &request).await?;
+            return Ok(Outcome::Notice(invitation(&made)));
+        }
+        "phone" => {
+            visit.check_may_grant()?;
+            let host = form.optional("other_host").or_else(|| form.optional("host"));
+            let created_by = Some(visit.browser.id.as_str());
+            let link = visit.web.phone_link(visit.person, host.as_deref(), created_by).await?;
+            return Ok(Outcome::Notice(phone::invitation(&link)?));
+        }
+        "withdraw" => drop(invites::withdraw(&node.cluster, form.get("id")).await?),
+        "remove" => drop(status::remove(&node.cluster, form.get("name"), false).await?),
+        action => return Err(pages::unknown_action(action)),
     }
+    Ok(Outcome::Redirect(visit.address.path()))
 }

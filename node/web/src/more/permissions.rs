@@ -1,154 +1,310 @@
-//! Permissions for a machine's agents, and access requests.
+//! The Permissions page: grants for this machine's agents, access requests, and the person's access
+//! to other machines.
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{AgentMachine, SessionList};
-use nexus_contract::rights::{Access, AccessRequestView, Grant, GrantList, RightsRequest};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::coding::{AgentMachine, AgentsView};
+use nexus_contract::rights::{Access, AccessRequestView, Grant, RightsRequest, Terms};
+use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_node_coding::{AgentRequest, SessionFilter, WatchTarget};
 use nexus_node_config::value;
 
+use super::listed;
 use crate::address::Form;
-use crate::ui;
+use crate::pages::{self, Outcome};
+use crate::strings::{layout, more as strings};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
 
-/// The permissions that can be granted individually, with their labels.
-const PERMISSIONS: [(Access, &str); 5] = [
-    (Access::Read, "read sessions"),
-    (Access::Send, "send messages"),
-    (Access::Stop, "stop other people's runs"),
-    (Access::Full, "run agents without approvals"),
-    (Access::Approve, "approve access requests"),
-];
+const PATH: &str = "/permissions";
+/// The permissions that can be granted individually.
+const INDIVIDUAL: [Access; 5] =
+    [Access::Read, Access::Send, Access::Stop, Access::Full, Access::Approve];
+/// The duration of a temporary grant.
+const TEMPORARY_GRANT_SECONDS: u32 = 3_600;
 
-/// Renders the grants for this machine's agents, and the form that changes them.
-pub(super) fn grants(grants: &GrantList, found: &SessionList) -> Markup {
-    let others: Vec<&str> =
-        found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
-    html! {
-        details #access {
-            summary { "Permissions for this machine's agents" }
-            p.quiet {
-                "People on this machine have full access. Steering an agent runs commands here, "
-                "so everyone else needs a permission from you."
-            }
-            @if !grants.grants.is_empty() {
-                ul.cards { @for grant in &grants.grants { (grant_row(grant)) } }
-            }
-            form.say method="post" action="/agents" {
-                (ui::name_field("who", "Grant to (machine, person:NAME@MACHINE or all)", &others))
-                (ui::line_field("for", "Duration, such as 2h or 7d (empty: no limit)", false))
-                div.row {
-                    button name="do" value="read" { "Grant read access" }
-                    button name="do" value="steer" { "Grant steering" }
+/// `/permissions`
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    visit.follow(WatchTarget::Runs);
+    let (agents, here) = (&visit.node().agents, visit.node().name());
+    let filter = SessionFilter { limit: 1, ..SessionFilter::default() };
+    let mut others = Box::pin(agents.lists.list_all(visit.person, &filter)).await.machines;
+    others.retain(|machine| machine.name != here);
+    let grants = agents.grants.list()?;
+    let local = grants.requests.iter().map(|request| (request, None));
+    let remote = others.iter().flat_map(|machine| {
+        machine.requests.iter().map(move |request| (request, Some(machine.name.as_str())))
+    });
+    let requests: Vec<_> = local.chain(remote).collect();
+    let may_grant = visit.check_may_grant().is_ok();
+    let body = html! {
+        @if !requests.is_empty() {
+            section.section #requests {
+                h2 { (strings::access_requests()) }
+                @for (number, (request, on)) in requests.into_iter().enumerate() {
+                    div.card id={ "request-" (number) } data-row {
+                        (request_form(visit, request, on))
+                    }
                 }
-                details #single {
-                    summary { "Custom permissions" } (individual_permissions())
+            }
+        }
+        section.section #access {
+            h2 { (strings::access_here(ui::isolated(&here))) }
+            @if grants.grants.is_empty() {
+                (no_grants(may_grant, others.is_empty()))
+            } @else {
+                p.muted.small { (strings::about_grants()) }
+                ul.rows.boxed.permission-list {
+                    @for grant in &grants.grants { (grant_row(grant)) }
+                }
+            }
+            @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
+        }
+        @if !others.is_empty() {
+            section.section #elsewhere {
+                h2 { (strings::access_elsewhere()) }
+                ul.rows.boxed.permission-list { @for machine in &others { (machine_row(machine)) } }
+            }
+        }
+        @if may_grant { (ui::dialog("grant", strings::grant_access(), &grant_form(&others))) }
+    };
+    let actions = html! {
+        @if may_grant {
+            button.primary type="button" popovertarget="grant" data-key="c" {
+                (ui::icon(lucide::LuPlus)) (strings::grant_access())
+            }
+        }
+    };
+    Ok(View::new(layout::permissions(), body).actions(actions))
+}
+
+fn no_grants(may_grant: bool, is_alone: bool) -> Markup {
+    let next = html! {
+        @if may_grant && is_alone {
+            a.button href="/machines#invite" { (strings::add_machine()) }
+        } @else if may_grant {
+            button type="button" popovertarget="grant" { (strings::grant_access()) }
+        }
+    };
+    ui::empty(lucide::LuShieldCheck, strings::no_grants(), strings::about_grants(), &next)
+}
+
+fn label(access: Access) -> &'static str {
+    match access {
+        Access::Read => strings::may_read(),
+        Access::Send => strings::may_send(),
+        Access::Stop => strings::may_stop(),
+        Access::Full => strings::may_skip_approvals(),
+        Access::Approve => strings::may_approve(),
+        Access::Steer => strings::may_steer(),
+    }
+}
+
+/// Describes permissions and their limits.
+fn describe(terms: &Terms) -> String {
+    let mut parts: Vec<String> = terms.rights.iter().map(|it| label(*it).to_owned()).collect();
+    if !terms.agents.is_empty() {
+        parts.push(strings::only_with(listed(terms.agents.iter().map(|agent| agent.name()))));
+    }
+    if !terms.folders.is_empty() {
+        parts.push(strings::only_in(listed(terms.folders.iter().map(String::as_str))));
+    }
+    parts.join(" · ")
+}
+
+fn grant_row(grant: &Grant) -> Markup {
+    let id = if grant.in_settings { "configured" } else { "grant" };
+    let symbol = if grant.who.starts_with(PERSON) { lucide::LuUser } else { lucide::LuServer };
+    html! {
+        li.row id={ (id) "-" (ui::isolated(&grant.who)) } data-row {
+            (ui::icon(symbol))
+            span.row-title { (ui::text(&grant.who)) }
+            div.row-detail {
+                (describe(&grant.terms))
+                @if let Some(until) = &grant.until {
+                    " · " (strings::expires()) " " (ui::time(until))
+                }
+                @if grant.any_machine { p.error { (strings::unbound_person()) } }
+            }
+            @if grant.in_settings {
+                span.row-meta title=(strings::about_configured()) { (strings::configured()) }
+            } @else {
+                form.row-meta method="post" action=(PATH) {
+                    (ui::hidden("who", &grant.who))
+                    button.small.danger name="do" value="deny" { (strings::revoke()) }
                 }
             }
         }
     }
 }
 
-/// Renders the person's permissions on another machine, and its open access requests.
-pub(super) fn remote_access(machine: &AgentMachine) -> Markup {
-    let may: Vec<_> = machine.may.iter().map(ToString::to_string).collect();
+/// Renders the person's permissions on another machine.
+fn machine_row(machine: &AgentMachine) -> Markup {
     html! {
-        @if !machine.is_this && !may.is_empty() { p.quiet { "You may " (may.join("; ")) "." } }
-        @for request in &machine.requests { (access_request(request, Some(&machine.name))) }
+        li.row id={ "access-" (ui::isolated(&machine.name)) } data-row {
+            (ui::icon(lucide::LuServer))
+            span.row-title { (ui::text(&machine.name)) }
+            div.row-detail {
+                @if machine.is_refused { (strings::no_access()) }
+                @else if let Some(trouble) = &machine.trouble { (ui::text(trouble)) }
+                @for terms in &machine.may { p { (describe(terms)) } }
+            }
+            @if machine.is_refused {
+                form.row-meta method="post" action=(PATH) {
+                    (ui::hidden("machine", &machine.name))
+                    button.small name="do" value="ask" { (strings::request_access()) }
+                }
+            }
+        }
     }
+}
+
+fn grant_form(others: &[AgentMachine]) -> Markup {
+    let names: Vec<&str> = others.iter().map(|it| it.name.as_str()).chain(["all"]).collect();
+    html! {
+        form.stack method="post" action=(PATH) {
+            div.fields {
+                (ui::name_field("grantees", "who", strings::grantee(), &names))
+                (ui::name_field("durations", "for", strings::duration(), &["1h", "8h", "7d"]))
+            }
+            p.muted.small { (strings::about_grant_fields()) }
+            (ui::callout(Tone::Attention, &html! { (strings::steering_warning()) }))
+            div.actions.end {
+                button.primary name="do" value="read" { (strings::grant_reading()) }
+                button name="do" value="steer" { (strings::grant_steering()) }
+            }
+            details.fold #single {
+                summary { (strings::custom_permissions()) }
+                div.stack {
+                    fieldset {
+                        legend { (layout::permissions()) }
+                        @for right in INDIVIDUAL {
+                            label.check {
+                                input type="checkbox" name=(right.as_str()); (label(right))
+                            }
+                        }
+                    }
+                    fieldset {
+                        legend { (strings::only_agents()) }
+                        @for agent in AgentKind::ALL {
+                            label.check { input type="checkbox" name=(agent.id()); (agent.name()) }
+                        }
+                    }
+                    (ui::text_field("folders", strings::only_folders(), "", false))
+                    div.actions.end { button name="do" value="permit" { (strings::grant_these()) } }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a request for access to this machine, whose answer returns to the current page.
+pub(crate) fn access_request_form(visit: &Visit<'_>, request: &AccessRequestView) -> Markup {
+    request_form(visit, request, None)
 }
 
 /// Renders an access request for this machine, or for the machine `on`.
-pub(crate) fn access_request(question: &AccessRequestView, on: Option<&str>) -> Markup {
-    let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
-    let wanted = match question.access == Access::Read {
-        true => format!("see the agents of {machine} and read their sessions"),
-        false => {
-            format!("send prompts to the agents of {machine}, which run commands {there}")
-        }
+fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>) -> Markup {
+    let by = ui::isolated(&super::clipped(request.by.strip_prefix(PERSON).unwrap_or(&request.by)));
+    let (from, to) =
+        (ui::isolated(&request.machine), ui::isolated(on.unwrap_or(&visit.node().name())));
+    let question = if request.access == Access::Read {
+        strings::wants_to_read(by, &from, to)
+    } else {
+        strings::wants_to_steer(by, &from, to)
     };
-    let by = question.by.strip_prefix(PERSON).unwrap_or(&question.by);
     html! {
-        form.card method="post" action="/agents" {
-            p { b { bdi { (by) } } " at " b { (question.machine) } " wants to " (wanted) "." }
-            input type="hidden" name="stays" value="yes";
-            input type="hidden" name="machine" value=(question.machine);
-            input type="hidden" name="by" value=(question.by);
-            input type="hidden" name="access" value=(question.access.as_str());
-            @if let Some(on) = on { input type="hidden" name="on" value=(on); }
-            div.row {
-                button name="do" value="once" { "Allow for an hour" }
-                button name="do" value="always" { "Always allow " (question.machine) }
-                button name="do" value="never" { "Deny" }
+        form.stack method="post" action=(PATH) {
+            p { (question) }
+            (ui::hidden("back", &visit.address.url()))
+            (ui::hidden("machine", &request.machine))
+            (ui::hidden("by", &request.by))
+            (ui::hidden("access", request.access.as_str()))
+            @if let Some(on) = on { (ui::hidden("on", on)) }
+            @let may_grant = visit.check_may_grant().is_ok();
+            @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
+            div.actions {
+                @if may_grant {
+                    button.primary name="do" value="once" data-key="a" {
+                        (strings::allow_for_an_hour()) (ui::key("a"))
+                    }
+                    button name="do" value="always" { (strings::always_allow(&from)) }
+                }
+                button name="do" value="never" data-key="d" { (strings::deny()) (ui::key("d")) }
             }
         }
     }
 }
 
-/// Parses the form of [`grants`]; `None` for any other form.
-pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
-    let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
+/// Changes a grant, requests access, or answers a request.
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let agents = &visit.node().agents;
+    let done = Outcome::Redirect(visit.address.path());
+    let access =
+        if form.get("access") == Access::Steer.as_str() { Access::Steer } else { Access::Read };
+    let (machine, device) = (form.get("machine").to_owned(), form.optional("on"));
+    let answer = |rights, seconds| RightsRequest {
+        who: machine.clone(),
+        rights,
+        seconds,
+        device: device.clone(),
+        ..RightsRequest::default()
+    };
+    let request = match form.get("do") {
+        "ask" => return request_access(visit, &machine).await,
+        "always" => answer(vec![access], None),
+        "once" => answer(vec![access], Some(TEMPORARY_GRANT_SECONDS)),
+        "never" if device.is_some() => answer(Vec::new(), None),
+        "never" => {
+            let by = form.get("by").to_owned();
+            agents.approver.deny_access_request(&AccessRequestView { machine, by, access });
+            return Ok(done);
+        }
+        _ => parse_grant(form)?,
+    };
+    if !request.rights.is_empty() {
+        visit.check_may_grant()?;
+    }
+    let id = form.request_id("access");
+    Box::pin(agents.grants.grant(visit.person, request, id.as_deref())).await?;
+    Ok(done)
+}
+
+/// Asks another machine for its agents, which raises an access request there if it refuses.
+async fn request_access(visit: &Visit<'_>, machine: &str) -> Result<Outcome, ApiError> {
+    let (router, request) = (&visit.node().agents.router, AgentRequest::Overview { fresh: false });
+    match Box::pin(router.ask::<AgentsView>(visit.person, Some(machine), request)).await {
+        Ok(_) => Ok(Outcome::Redirect(visit.address.path())),
+        Err(error) if error.is(Reason::NotAllowed) => {
+            Ok(Outcome::Notice(html! { p { (ui::text(&error.to_string())) } }))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Parses the form that grants or revokes permissions.
+fn parse_grant(form: &Form) -> Result<RightsRequest, ApiError> {
+    let invalid =
+        |field: &str, text: &str| ApiError::of_field(ErrorCode::InvalidArguments, field, text);
     let mut request = RightsRequest { who: form.get("who").to_owned(), ..RightsRequest::default() };
-    let chosen =
-        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_checked(right.as_str()));
     request.rights = match form.get("do") {
-        "deny" => return Ok(Some(request)),
+        "deny" => return Ok(request),
         "read" => vec![Access::Read],
         "steer" => vec![Access::Steer],
-        "permit" => chosen.collect(),
-        _ => return Ok(None),
+        "permit" => INDIVIDUAL.into_iter().filter(|it| form.is_checked(it.as_str())).collect(),
+        action => return Err(pages::unknown_action(action)),
     };
     if request.rights.is_empty() {
-        return Err(ApiError::of_field(
-            ErrorCode::InvalidArguments,
-            "rights",
-            "choose at least one",
-        ));
+        return Err(invalid("rights", strings::choose_one()));
     }
     // Restrictions that were filled in apply, whichever button is pressed.
     request.agents =
         AgentKind::ALL.into_iter().filter(|agent| form.is_checked(agent.id())).collect();
     request.folders = form.lines("folders");
     let seconds = form.optional("for").map(|time| value::seconds(&time.trim().to_lowercase()));
-    let seconds = seconds.transpose().map_err(|right| invalid(format!("duration: {right}")))?;
+    let seconds = seconds.transpose().map_err(|expected| invalid("seconds", &expected))?;
     request.seconds = seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX));
-    Ok(Some(request))
-}
-
-fn grant_row(grant: &Grant) -> Markup {
-    html! {
-        li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
-            b { bdi { (grant.who) } } " may " bdi { (grant.describe()) }
-            @if let Some(until) = &grant.until { ", until " (ui::time(until)) }
-            @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
-            " "
-            @if grant.in_settings {
-                span.quiet { "by " code { "agentRights" } " in the settings" }
-            } @else {
-                form.inline method="post" action="/agents" {
-                    input type="hidden" name="who" value=(grant.who);
-                    button name="do" value="deny" { "Revoke" }
-                }
-            }
-        }
-    }
-}
-
-fn individual_permissions() -> Markup {
-    html! {
-        fieldset {
-            legend { "They may" }
-            @for (right, words) in PERMISSIONS {
-                label { input type="checkbox" name=(right.as_str()); " " (words) }
-            }
-        }
-        fieldset {
-            legend { "Only with these agents" }
-            @for agent in AgentKind::ALL {
-                label.box { input type="checkbox" name=(agent.id()); " " (agent.name()) " " }
-            }
-        }
-        (ui::lines_field("folders", "Only in these folders (one per line)"))
-        div.row { button name="do" value="permit" { "Grant these permissions" } }
-    }
+    Ok(request)
 }

@@ -1,48 +1,67 @@
-//! The QR code that signs a phone in, with an explanation of the certificate warning.
+//! The form and the QR code that sign a phone in.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::browsers::BrowserLink;
+use nexus_contract::browsers::{BrowserLink, PhoneHost, PhoneHostKind};
 use qrcode::{Color, QrCode};
 
-use crate::ui;
+use crate::strings::more as strings;
+use crate::visit::Visit;
+use crate::{phone_hosts, ui};
 
 /// The quiet zone around the QR code, in modules.
 const MARGIN: usize = 4;
+
+/// Renders the form that chooses how the phone connects.
+pub(super) fn form(visit: &Visit<'_>) -> Markup {
+    // Submitting the form reports an error in listing them.
+    let hosts = phone_hosts::list(visit.node()).unwrap_or_default();
+    let titles: Vec<String> = hosts.iter().map(title).collect();
+    let options: Vec<(&str, &str)> =
+        hosts.iter().zip(&titles).map(|(it, title)| (it.host.as_str(), title.as_str())).collect();
+    html! {
+        form.stack method="post" action="/machines" {
+            p { (strings::about_phones()) }
+            @if !options.is_empty() {
+                (ui::select_field("host", strings::phone_host(), "", &options))
+            }
+            (ui::line_field("other_host", strings::other_host(), "", false))
+            div.actions.end { button.primary name="do" value="phone" { (strings::show_code()) } }
+        }
+    }
+}
+
+fn title(host: &PhoneHost) -> String {
+    match host.kind {
+        PhoneHostKind::Lan => strings::by_address(&host.host),
+        PhoneHostKind::Mdns => strings::by_name().to_owned(),
+        PhoneHostKind::Vpn => {
+            strings::by_vpn(ui::isolated(host.interface.as_deref().unwrap_or_default()), &host.host)
+        }
+    }
+}
 
 /// Renders the login link for a phone as a QR code.
 ///
 /// # Errors
 /// Never in practice: a link is short enough for a QR code.
-pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
+pub(super) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
     let code = QrCode::new(&link.url).map_err(|error| ApiError::internal(error.to_string()))?;
     let side = code.width() + 2 * MARGIN;
     Ok(html! {
-        h2 { "On your phone" }
-        svg.code viewBox=(format!("0 0 {side} {side}")) role="img" aria-label="QR code" {
-            path d=(svg_path(&code)) {}
-        }
-        p { "Scan this QR code with a phone on the same network." }
-        (warning(link))
-        p.quiet { "The link works once, until " (ui::time(&link.expires_at)) "." }
-    })
-}
-
-/// Explains the phone's certificate warning.
-fn warning(link: &BrowserLink) -> Markup {
-    html! {
-        p {
-            "The phone warns once about the certificate, because your cluster signed it and not "
-            "a public authority. Choose “Advanced” or “Show details”, then continue."
-        }
+        h2 { (strings::scan_code()) }
+        svg.qr-code viewBox=(format!("0 0 {side} {side}")) role="img"
+            aria-label=(strings::qr_code()) { path d=(svg_path(&code)) {} }
+        @if !link.custom_certificate { p.small { (strings::certificate_warning()) } }
         @if let Some(certificate) = &link.certificate {
-            details {
-                summary { "Verify the certificate" }
-                p { "The certificate that the phone shows has this SHA-256 fingerprint:" }
-                p { code { (certificate) } }
+            details.fold {
+                summary { (strings::verify_certificate()) }
+                p.small { (strings::fingerprint()) }
+                (ui::output(certificate))
             }
         }
-    }
+        p.muted.small { (strings::works_once()) " " (ui::time(&link.expires_at)) }
+    })
 }
 
 /// Returns the SVG path of a QR code's dark modules.

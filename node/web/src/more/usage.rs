@@ -1,87 +1,157 @@
-//! The page with the token and time usage of the agents on all machines.
+//! The Usage page: the tokens and the time of the agents on all machines.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::usage::{Cost, DAYS, Grouping};
+use nexus_contract::usage::{Cost, DAYS, Grouping, UsageReport, UsageRow};
 use nexus_node_coding::WatchTarget;
 
-use crate::address::{link, query_link};
-use crate::layout::View;
-use crate::ui;
+use crate::address::link;
+use crate::strings::{layout, more as strings, ui as words};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
 
-/// The selectable periods, in days.
-const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 days")];
+/// The maximum number of rows in the table. The total includes the others.
+const ROWS_MAX: usize = 500;
 
-/// `/agents/usage`
-pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
+/// `/usage`
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
-    let per: Grouping =
-        visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
-    let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
-    let report = visit.node().agents.usage_reports.collect(visit.person, None, per, days).await?;
-    let days = days.to_string();
-    let to = |per: Grouping, days: &str| {
-        query_link(&["agents", "usage"], &[("per", per.as_str()), ("days", days)])
-    };
-    let rows = Grouping::ALL.map(|per| (per.as_str(), to(per, &days), heading(per)));
-    let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
+    let address = visit.address;
+    let per: Grouping = address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
+    let days = address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
+    let reports = &visit.node().agents.usage_reports;
+    let report = Box::pin(reports.collect(visit.person, None, per, days)).await?;
+    let start = html! { a.button.primary href="/agents#start" { (words::start_agent()) } };
     let body = html! {
-        div.head {
-            h1 { "Usage" }
-            (ui::filter_links("Group by", per.as_str(), &rows))
-            (ui::filter_links("Period", &days, &spans))
+        @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
+            (ui::callout(Tone::Neutral, &html! { (strings::not_counted(ui::isolated(trouble))) }))
         }
-        p.quiet { "Tokens and time, as recorded by Claude Code and Codex." }
         @if report.rows.is_empty() {
-            p.empty { "No usage was recorded in this period." }
+            (ui::empty(lucide::LuChartColumn, strings::no_usage(), strings::about_tokens(), &start))
         } @else {
-            div.wide tabindex="0" {
-                table {
-                    thead {
-                        tr {
-                            th { (heading(per)) }
-                            @for name in Cost::headings(per) { th { (name) } }
-                        }
+            section.section {
+                (table(&report, per))
+                @if report.rows.len() > ROWS_MAX {
+                    p.muted.small { (strings::first_rows(ROWS_MAX)) }
+                }
+                p.muted.small { (strings::about_tokens()) }
+            }
+        }
+    };
+    let groups =
+        Grouping::ALL.map(|it| (it.as_str(), address.with(&[("per", it.as_str())]), heading(it)));
+    let periods =
+        [("1", strings::today()), ("7", strings::seven_days()), ("30", strings::thirty_days())]
+            .map(|(days, title)| (days, address.with(&[("days", days)]), title));
+    let toolbar = html! {
+        (ui::tabs(strings::period(), &days.to_string(), &periods))
+        (ui::tabs(strings::group_by(), per.as_str(), &groups))
+    };
+    Ok(View::new(layout::usage(), body).toolbar(toolbar))
+}
+
+fn table(report: &UsageReport, per: Grouping) -> Markup {
+    let headings = if per == Grouping::Task {
+        vec![strings::tokens(), strings::time()]
+    } else {
+        vec![strings::input(), strings::output(), strings::cached(), strings::time()]
+    };
+    let most = report.rows.iter().filter_map(|row| row.cost.tokens()).max().unwrap_or(0).max(1);
+    html! {
+        div.table.usage-table tabindex="0" role="region" aria-label=(layout::usage()) {
+            table {
+                thead {
+                    tr {
+                        th scope="col" { (heading(per)) }
+                        @for title in headings { th.number scope="col" { (title) } }
+                        th.desktop-only scope="col" { (strings::share()) }
                     }
-                    tbody {
-                        @for row in &report.rows {
-                            @let name = if row.title.is_empty() { &row.name } else { &row.title };
-                            tr {
-                                th scope="row" title=(row.name) { bdi { (name) } }
-                                (cells(&row.cost, per))
+                }
+                tbody {
+                    @for row in report.rows.iter().take(ROWS_MAX) {
+                        tr {
+                            th scope="row" title=(ui::isolated(&row.name)) { (name(row, per)) }
+                            (cells(&row.cost, per))
+                            td.desktop-only {
+                                progress max=(most) value=(row.cost.tokens().unwrap_or(0))
+                                    aria-label=(strings::share()) {}
                             }
                         }
-                        tr #total {
-                            th scope="row" { "Total" }
-                            (cells(&report.total, per))
-                        }
+                    }
+                }
+                tfoot {
+                    tr #total {
+                        th scope="row" { (strings::total()) }
+                        (cells(&report.total, per))
+                        td.desktop-only {}
                     }
                 }
             }
         }
-        @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
-            p.quiet { "Not counted: " (trouble) "." }
-        }
-        p { a href=(link(&["agents"])) { "All sessions" } }
-    };
-    Ok(View::new("Usage", body))
+    }
 }
 
-/// Renders a row's cells, each with its heading, because phones hide the table header.
+fn name(row: &UsageRow, per: Grouping) -> Markup {
+    let title =
+        ui::text(&super::clipped(if row.title.is_empty() { &row.name } else { &row.title }));
+    let to = match per {
+        Grouping::Conversation if row.name.contains(':') => Some(ui::profile_link(&row.name)),
+        Grouping::Conversation => return html! { (strings::other_sessions()) },
+        Grouping::Task => Some(link(&["tasks", &row.name])),
+        Grouping::Machine | Grouping::Day => None,
+    };
+    html! { @if let Some(to) = to { a.name href=(to) { (title) } } @else { (title) } }
+}
+
+/// Renders the cells of a cost. `Cost::cells` has the same columns, in English for the terminal.
 fn cells(cost: &Cost, per: Grouping) -> Markup {
+    let counts = if per == Grouping::Task {
+        vec![cost.sum]
+    } else {
+        vec![
+            cost.usage.map(|it| it.input_tokens.saturating_sub(it.cached_input_tokens)),
+            cost.usage.map(|it| it.output_tokens),
+            cost.usage.map(|it| it.cached_input_tokens),
+        ]
+    };
+    let seconds = cost.duration_ms.map(|millis| millis / 1_000);
+    let time = seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
+    let count = |count: u64| {
+        if cost.incomplete { strings::at_least(grouped(count)) } else { grouped(count) }
+    };
     html! {
-        @for (head, cell) in std::iter::zip(Cost::headings(per), cost.cells(per)) {
-            td data-head=(head) { (cell) }
+        @for cell in counts.into_iter().map(|it| it.map(count)).chain([time]) {
+            td.number {
+                @if let Some(cell) = cell { (cell) } @else { span.muted { (strings::unknown()) } }
+            }
         }
+    }
+}
+
+/// Formats a number with separators between thousands.
+fn grouped(number: u64) -> String {
+    match number / 1_000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1_000),
     }
 }
 
 fn heading(per: Grouping) -> &'static str {
     match per {
-        Grouping::Conversation => "Session",
-        Grouping::Machine => "Machine",
-        Grouping::Day => "Day",
-        Grouping::Task => "Task",
+        Grouping::Conversation => strings::per_session(),
+        Grouping::Machine => strings::per_machine(),
+        Grouping::Day => strings::per_day(),
+        Grouping::Task => strings::per_task(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thousands_are_separated() {
+        assert_eq!([0, 999, 1_000, 12_003_040].map(grouped), ["0", "999", "1,000", "12,003,040"]);
     }
 }

@@ -353,18 +353,20 @@ async fn permissions_are_granted_and_revoked_on_a_phone() {
     let shop = folder(&desk, "<i>shop");
     browser.set_viewport((390, 800), false);
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
-    browser.open(&format!("{}/agents", desk.node.http().url()));
+    browser.open(&format!("{}/permissions", desk.node.http().url()));
     browser.wait_for("document.querySelector('#single')");
     browser.run(&format!(
-        "for (const id of ['access', 'single']) document.getElementById(id).open = true; \
+        "document.querySelector('#page-actions .primary').click(); \
+         document.querySelector('#single').open = true; \
          const fields = document.querySelector('#single').closest('form').elements; \
          fields.who.value = 'sofa'; fields.for.value = '2H'; fields.folders.value = {}; \
          for (const name of ['read', 'send', 'codex']) fields[name].click(); \
          document.querySelector('#single button').click()",
         json!(shop)
     ));
-    browser
-        .wait_for("document.querySelector('#grant-sofa')?.textContent.includes('<i>shop, until')");
+    browser.wait_for(
+        "document.querySelector('#grant-sofa')?.textContent.includes('<i>shop · Expires')",
+    );
     assert_eq!(browser.run("document.documentElement.scrollWidth <= 390"), true);
     let may = json!([{"rights": ["read", "send"], "agents": ["codex"], "folders": [shop]}]);
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["may"], may);

@@ -62,8 +62,8 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
     browser.open(&plain);
     browser.wait_for("document.querySelector('main h1').innerText === 'Tasks'");
     assert_eq!(browser.run("location.href"), json!(plain));
-    browser.run("document.querySelector('nav a[href=\"/machines\"]').click()");
-    browser.wait_for("location.pathname === '/machines' && source.readyState === 1");
+    browser.run("document.querySelector('nav a[href=\"/more\"]').click()");
+    browser.wait_for("location.pathname === '/more' && source.readyState === 1");
     assert_eq!(browser.errors(), Vec::<String>::new());
 
     let id = text(&get(&node, "/api/browsers").await["browsers"][0]["id"]);

@@ -29,16 +29,3 @@ async fn meetings_page_does_not_list_rooms() {
     let (_rooms, list) = page.split_once("id=\"meetings\"").unwrap();
     assert!(list.contains("Release plan") && !list.contains("/chat/backend"), "{page}");
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn events_of_a_new_cluster_have_no_upgrades_or_internals() {
-    let node = desk().await;
-    anna(&node, &["room", "join", "dev"]).await;
-    let session = sign_in(&node).await;
-    let page = session.get("/events").await.1;
-    assert!(page.contains("Cluster created") && page.contains("Joined a meeting"), "{page}");
-    for hidden in ["from version", "voters", "async"] {
-        assert!(!page.contains(hidden), "{hidden}: {page}");
-    }
-    assert_has(&session.get("/events?action=cluster.upgrade").await.1, "from version 1 to 2");
-}

@@ -164,8 +164,8 @@ async fn check_remote_control(program: Program) {
     } else {
         client.terminal.shows("done: there").await;
     }
-    phone.open("/agents/usage?per=machine");
-    phone.shows(&format!("desk\n{0}\n{0}\n0", response_count(&client.model)));
+    phone.open("/usage?per=machine");
+    phone.shows(&format!("desk\t{0}\t{0}\t0", response_count(&client.model)));
     phone.shows("permission to see the agents of leader");
 }
 

@@ -6,6 +6,8 @@ use maud::{Markup, html};
 use nexus_contract::projects::{ProjectEdge, ProjectNode, RelationKind};
 
 use crate::address::link;
+use crate::strings::more as strings;
+use crate::ui;
 
 /// The maximum number of projects in a graph.
 const NODES_MAX: usize = 60;
@@ -21,21 +23,21 @@ const LABEL_CHARS_MAX: usize = 22;
 type Position = (usize, usize);
 
 /// Draws the projects around one, with links to them.
-pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) -> Markup {
+pub(super) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) -> Markup {
     let positions = positions(first, nodes, edges);
     let columns = positions.values().map(|(column, _)| column + 1).max().unwrap_or(1);
     let rows = positions.values().map(|(_, row)| row + 1).max().unwrap_or(1);
     let (width, height) = (columns * (WIDTH + COLUMN_GAP), rows * (HEIGHT + ROW_GAP));
     html! {
-        div.wide {
-            svg.picture width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
-                role="group" aria-label="Projects and what they depend on" {
+        div.card.project-graph tabindex="0" {
+            svg width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
+                role="group" aria-label=(strings::related_projects()) {
                 @for edge in edges {
                     @let ends =
                         (positions.get(edge.from.as_str()), positions.get(edge.to.as_str()));
                     @if let (Some(from), Some(to)) = ends {
                         path d=(line(*from, *to)) {
-                            title { (edge.from) " " (relation_label(edge.kind)) " " (edge.to) }
+                            title { (relation(edge)) }
                         }
                     }
                 }
@@ -47,10 +49,7 @@ pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
             }
         }
         @if nodes.len() > positions.len() {
-            p.quiet {
-                (positions.len()) " of " (nodes.len())
-                " projects are drawn, the most closely related first."
-            }
+            p.muted.small { (strings::partly_drawn(positions.len(), nodes.len())) }
         }
     }
 }
@@ -60,8 +59,8 @@ fn node(node: &ProjectNode, (column, row): Position, is_first: bool) -> Markup {
     html! {
         a href=(link(&["projects", &node.id])) {
             rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
-            text x=(x + 10) y=(y + 22) { (truncate(&node.name)) }
-            title { (node.name) " (" (node.id) ")" }
+            text x=(x + 10) y=(y + 22) { (ui::isolated(&truncate(&node.name))) }
+            title { (ui::isolated(&node.name)) " (" (node.id) ")" }
         }
     }
 }
@@ -122,12 +121,13 @@ fn truncate(name: &str) -> String {
     short
 }
 
-fn relation_label(kind: RelationKind) -> &'static str {
-    match kind {
-        RelationKind::Dependency => "depends on",
-        RelationKind::Parent => "belongs to",
-        RelationKind::Child => "contains",
-        RelationKind::Related => "is related to",
+fn relation(edge: &ProjectEdge) -> String {
+    let (from, to) = (ui::isolated(&edge.from), ui::isolated(&edge.to));
+    match edge.kind {
+        RelationKind::Dependency => strings::depends_on(from, to),
+        RelationKind::Parent => strings::belongs_to(from, to),
+        RelationKind::Child => strings::contains(from, to),
+        RelationKind::Related => strings::is_related_to(from, to),
     }
 }
 

@@ -1,0 +1,338 @@
+//! The rows of the activity feed: one sentence, icon and link for each event.
+
+use icondata_core::Icon;
+use maud::{Markup, html};
+use nexus_domain::events::{self, EventRow};
+use nexus_domain::{Fault, Read, documents, meetings, projects, rooms, tasks};
+use nexus_node_core::caller::display_name;
+use nexus_node_format::time;
+
+use crate::address::link;
+use crate::strings::{activity as strings, layout};
+use crate::ui::{self, Tone, lucide};
+use crate::visit::Visit;
+
+/// The actions that concern the operation of nexus more than the team's work.
+const INTERNAL: [&str; 15] = [
+    "approval.close",
+    "approval.expire",
+    "cluster.authority",
+    "cluster.timing",
+    "cluster.upgrade",
+    "conversation.move",
+    "maintenance.prune",
+    "meeting.join",
+    "meeting.leave",
+    "meeting.remove",
+    "node.demote",
+    "node.promote",
+    "node.signer",
+    "run.begin",
+    "run.end",
+];
+
+/// A filter of the feed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Topic {
+    Tasks,
+    Agents,
+    Machines,
+    Content,
+}
+
+impl Topic {
+    pub(super) const ALL: [Self; 4] = [Self::Tasks, Self::Agents, Self::Machines, Self::Content];
+
+    /// Returns the topic of a family of actions.
+    pub(super) fn of(family: &str) -> Self {
+        match family {
+            "task" | "board" | "repo" => Self::Tasks,
+            "agents" | "approval" | "conversation" | "run" | "session" => Self::Agents,
+            "cluster" | "invite" | "node" => Self::Machines,
+            _ => Self::Content,
+        }
+    }
+
+    pub(super) fn id(self) -> &'static str {
+        match self {
+            Self::Tasks => "tasks",
+            Self::Agents => "agents",
+            Self::Machines => "machines",
+            Self::Content => "content",
+        }
+    }
+
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Tasks => layout::tasks(),
+            Self::Agents => layout::agents(),
+            Self::Machines => layout::machines(),
+            Self::Content => strings::chat_and_docs(),
+        }
+    }
+}
+
+/// Returns whether an event is hidden unless it is asked for.
+pub(super) fn is_internal(event: &EventRow) -> bool {
+    INTERNAL.contains(&event.action.as_str()) && !is_failed_run(event)
+}
+
+fn is_failed_run(event: &EventRow) -> bool {
+    event.action == "run.end" && event.detail.as_deref().is_some_and(|it| it.ends_with(", failed"))
+}
+
+/// An event, with the current state of its target.
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) number: u64,
+    pub(super) event: EventRow,
+    /// The page of the target, unless that was deleted.
+    link: Option<String>,
+    /// The topic of a meeting.
+    title: Option<String>,
+}
+
+impl Entry {
+    /// Looks up an event's target.
+    pub(super) fn load(state: &impl Read, number: u64, event: EventRow) -> Result<Self, Fault> {
+        let event = events::for_display(state, event)?;
+        let (id, mut title) = (event.target.as_deref().unwrap_or_default(), None);
+        let link = match event.action.split('.').next().unwrap_or_default() {
+            "task" => tasks::task(state, id.parse().unwrap_or(0))?.map(|_| link(&["tasks", id])),
+            "doc" => documents::document(state, id)?.map(|_| link(&["documents", id])),
+            "project" => projects::project(state, id)?.map(|_| link(&["projects", id])),
+            "meeting" | "room" if rooms::is_named(id) => {
+                let is_open = rooms::list(state)?.iter().any(|room| room.id == id);
+                is_open.then(|| link(&["chat", id]))
+            }
+            "meeting" | "room" => {
+                title = meetings::meeting(state, id)?.map(|meeting| meeting.topic);
+                title.as_ref().map(|_| link(&["chat", "meetings", id]))
+            }
+            "repo" => Some(link(&["repositories"])),
+            "agents" => Some(link(&["permissions"])),
+            "cluster" | "invite" | "node" => Some(link(&["machines"])),
+            "conversation" | "run" | "session" => Some(link(&["agents"])),
+            "principle" => Some("/documents?view=principles".to_owned()),
+            "strategy" => Some(link(&["documents"])),
+            _ => None,
+        };
+        Ok(Self { number, event, link, title })
+    }
+
+    /// Renders its row.
+    pub(super) fn row(&self, visit: &Visit<'_>) -> Markup {
+        let event = &self.event;
+        let (tone, symbol) = symbol(event);
+        let sentence = self.sentence();
+        // For a task, a machine is the actor only because it has scheduled or reported the change.
+        let is_by_machine = event.action.starts_with("task.") && !event.actor.contains(':');
+        html! {
+            li.row id={ "event-" (self.number) } data-row {
+                span.toned.(tone.class()) { (ui::icon(symbol)) }
+                @if let Some(link) = &self.link {
+                    a.row-title href=(link) title=(event.action) { (sentence) }
+                } @else {
+                    span.row-title title=(event.action) { (sentence) }
+                }
+                span.row-detail {
+                    @if let Some(detail) = detail(visit, event) { (ui::text(&detail)) }
+                }
+                span.row-meta {
+                    @if !is_by_machine && !is_presence(event) { (visit.name_of(&event.actor)) }
+                    (ui::time(&time::text(event.at)))
+                }
+            }
+        }
+    }
+
+    /// Describes the event. An unknown action is shown as it is.
+    fn sentence(&self) -> String {
+        let EventRow { action, target, detail, .. } = &self.event;
+        let (target, detail) =
+            (target.as_deref().unwrap_or_default(), detail.as_deref().unwrap_or_default());
+        let name = match action.as_str() {
+            "doc.sync" | "doc.delete" | "meeting.remove" => detail,
+            _ => self.title.as_deref().unwrap_or(target),
+        };
+        let name = ui::isolated(name);
+        let known = match Topic::of(action.split('.').next().unwrap_or_default()) {
+            Topic::Tasks => {
+                about_task(action, target, detail).or_else(|| about_work(action, &name))
+            }
+            Topic::Agents if is_failed_run(&self.event) => Some(strings::run_failed().to_owned()),
+            Topic::Agents => about_agents(action, &name),
+            Topic::Machines => about_machines(action, &name),
+            Topic::Content => about_content(action, &name),
+        };
+        known.unwrap_or_else(|| ui::isolated(action))
+    }
+}
+
+/// Returns whether an event is the leader's observation of another machine.
+fn is_presence(event: &EventRow) -> bool {
+    matches!(event.action.as_str(), "node.offline" | "node.online" | "node.sleep")
+}
+
+fn about_task(action: &str, id: &str, detail: &str) -> Option<String> {
+    let moved = detail.strip_prefix("to ").and_then(|rest| rest.split_once(": "));
+    let (machine, title) = moved.filter(|_| action == "task.move").unwrap_or(("", detail));
+    let task = match title {
+        "" => strings::task(id),
+        title => strings::task_with_title(id, ui::isolated(title)),
+    };
+    Some(match action {
+        "task.create" => strings::task_created(task),
+        "task.confirm" => strings::task_confirmed(task),
+        "task.assign" => strings::task_started(task),
+        "task.release" => strings::task_released(task),
+        "task.submit" => strings::task_submitted(task),
+        "task.return" => strings::task_returned(task),
+        "task.accept" => strings::task_approved(task),
+        "task.escalate" => strings::task_escalated(task),
+        "task.cancel" => strings::task_cancelled(task),
+        "task.reopen" => strings::task_reopened(task),
+        "task.check_fail" => strings::task_check_failed(task),
+        "task.interrupt" => strings::task_interrupted(task),
+        "task.conflict" => strings::task_conflicted(task),
+        "task.land" => strings::task_landed(task),
+        "task.finish" => strings::task_finished(task),
+        "task.fail" => strings::task_failed(task),
+        "task.move" => strings::task_moved(task, ui::isolated(machine)),
+        _ => return None,
+    })
+}
+
+fn about_work(action: &str, name: &str) -> Option<String> {
+    Some(match action {
+        "board.limit" => strings::token_limit_changed().to_owned(),
+        "board.offer" => strings::worker_changed(name),
+        "repo.add" => strings::repository_added(name),
+        "repo.remove" => strings::repository_removed(name),
+        _ => return None,
+    })
+}
+
+fn about_agents(action: &str, name: &str) -> Option<String> {
+    Some(match action {
+        "agents.allow" => strings::permission_granted(name),
+        "agents.deny" => strings::permission_revoked(name),
+        "agents.expire" => strings::permission_expired(name),
+        "approval.ask" => strings::approval_asked(name),
+        "approval.answer" | "approval.close" => strings::approval_answered(name),
+        "approval.expire" => strings::approval_expired(name),
+        "conversation.move" => strings::agent_moved().to_owned(),
+        "run.begin" => strings::run_started().to_owned(),
+        "run.end" => strings::run_ended().to_owned(),
+        "session.move" => strings::session_moved().to_owned(),
+        _ => return None,
+    })
+}
+
+fn about_machines(action: &str, name: &str) -> Option<String> {
+    Some(match action {
+        "cluster.authority" => strings::authority_replaced().to_owned(),
+        "cluster.found" => strings::cluster_created().to_owned(),
+        "cluster.quota" => strings::quota_changed().to_owned(),
+        "cluster.recover" => strings::cluster_recovered().to_owned(),
+        "cluster.restore" => strings::cluster_restored().to_owned(),
+        "cluster.timing" => strings::timing_changed().to_owned(),
+        "cluster.upgrade" => strings::format_upgraded().to_owned(),
+        "invite.burn" => strings::invite_blocked(name),
+        "invite.open" => strings::invite_created(name),
+        "invite.withdraw" => strings::invite_revoked(name),
+        "node.demote" => strings::machine_demoted(name),
+        "node.join" => strings::machine_joined(name),
+        "node.offline" => strings::machine_offline(name),
+        "node.online" => strings::machine_online(name),
+        "node.promote" => strings::machine_promoted(name),
+        "node.remove" => strings::machine_removed(name),
+        "node.signer" => strings::machine_admits(name),
+        "node.sleep" => strings::machine_asleep(name),
+        _ => return None,
+    })
+}
+
+fn about_content(action: &str, name: &str) -> Option<String> {
+    Some(match action {
+        "doc.delete" => strings::document_deleted(name),
+        "doc.sync" => strings::document_saved(name),
+        "maintenance.clear" => strings::chat_cleared().to_owned(),
+        "maintenance.prune" => strings::messages_deleted().to_owned(),
+        "meeting.archive" => strings::meeting_archived(name),
+        "meeting.end" => strings::meeting_ended(name),
+        "meeting.join" => strings::meeting_joined(name),
+        "meeting.leave" => strings::meeting_left(name),
+        "meeting.remove" => strings::meeting_deleted(name),
+        "meeting.reopen" => strings::meeting_reopened(name),
+        "meeting.start" => strings::meeting_started(name),
+        "principle.adopt" => strings::principle_adopted().to_owned(),
+        "principle.retire" => strings::principle_retired().to_owned(),
+        "project.asset" => strings::file_uploaded(name),
+        "project.asset_delete" => strings::file_deleted(name),
+        "project.delete" => strings::project_deleted(name),
+        "project.rename" => strings::project_renamed(name),
+        "project.sync" | "project.update" => strings::project_saved(name),
+        "room.gates" => strings::loop_protection_changed(name),
+        "strategy.update" => strings::strategy_saved().to_owned(),
+        _ => return None,
+    })
+}
+
+/// Returns the details that the sentence lacks: without internals, and with a name for a session.
+fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
+    let detail = event.detail.as_deref()?;
+    match (event.action.as_str(), detail.split_once(" in ")) {
+        ("doc.sync" | "doc.delete" | "meeting.start" | "meeting.remove" | "meeting.join", _) => {
+            None
+        }
+        (action, _) if action.starts_with("task.") => None,
+        ("approval.ask", Some((agent, session))) => {
+            Some(display_name(&visit.node().context, &format!("{agent}:{session}")))
+        }
+        _ => Some(detail.to_owned()),
+    }
+}
+
+fn symbol(event: &EventRow) -> (Tone, Icon) {
+    let neutral = match event.action.as_str() {
+        "task.land" => return (Tone::Success, lucide::LuGitMerge),
+        "task.finish" | "task.accept" => return (Tone::Success, lucide::LuCircleCheck),
+        "task.submit" => return (Tone::Attention, lucide::LuEye),
+        "task.escalate" => return (Tone::Attention, lucide::LuHand),
+        "task.assign" => return (Tone::Active, lucide::LuCircleDot),
+        "task.check_fail" | "task.conflict" | "task.fail" => {
+            return (Tone::Danger, lucide::LuCircleX);
+        }
+        "node.offline" => return (Tone::Danger, lucide::LuServerOff),
+        _ if is_failed_run(event) => return (Tone::Danger, lucide::LuCircleX),
+        "task.create" => lucide::LuPlus,
+        "task.move" => lucide::LuArrowRightLeft,
+        "task.return" | "task.reopen" => lucide::LuUndo2,
+        "task.cancel" => lucide::LuBan,
+        other => match other.split('.').next().unwrap_or_default() {
+            "task" | "board" => lucide::LuCircleDot,
+            "repo" | "project" => lucide::LuFolder,
+            "agents" | "approval" => lucide::LuShieldCheck,
+            "conversation" | "run" | "session" => lucide::LuBot,
+            "cluster" | "invite" | "node" => lucide::LuServer,
+            "meeting" | "room" | "maintenance" => lucide::LuMessagesSquare,
+            _ => lucide::LuFileText,
+        },
+    };
+    (Tone::Neutral, neutral)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_move_has_a_machine_before_its_title() {
+        let sentence = |action, detail| about_task(action, "3", detail).unwrap();
+        assert_eq!(sentence("task.move", "to lap: to do: x"), "Task 3 “to do: x” moved to lap");
+        assert_eq!(sentence("task.move", "to lap: "), "Task 3 moved to lap");
+        assert_eq!(sentence("task.create", "to do: x"), "Task 3 “to do: x” was created");
+        assert!(!sentence("task.land", "\u{202e}drow").contains('\u{202e}'));
+    }
+}

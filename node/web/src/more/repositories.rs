@@ -1,0 +1,144 @@
+//! The Repositories page: each repository's machines, commands and merge queue.
+
+mod forms;
+
+use bytesize::ByteSize;
+pub(super) use forms::submit;
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::repos::{LandMode, Problem, RepoMachine, RepoView};
+use nexus_node_format::tasks::short_commit;
+use nexus_rt::terminal::revealed;
+
+use crate::address::link;
+use crate::strings::{layout, more as strings, ui as words};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+
+/// The number of tasks of a merge queue that are shown.
+const QUEUED_MAX: usize = 20;
+
+/// `/repositories`
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let registry = &visit.node().agents.repos.registry;
+    let (list, agents) = tokio::join!(Box::pin(registry.list()), Box::pin(forms::agents(visit)));
+    let (list, progress) = (list?, registry.progress().await);
+    visit.note_stale(list.marks.as_of);
+    let may_add = visit.check_may_grant().is_ok();
+    let next = html! {
+        @if may_add { button type="button" popovertarget="add" { (words::add_repository()) } }
+        @else { (ui::command("nexus repo add")) }
+    };
+    let body = html! {
+        @if let Some(name) = &progress.repository {
+            (ui::callout(Tone::Active, &html! {
+                (strings::copying(ui::isolated(name), ByteSize(progress.bytes)))
+            }))
+        }
+        @if list.repositories.is_empty() {
+            @let about = strings::about_repositories();
+            (ui::empty(lucide::LuFolderGit2, strings::no_repositories(), about, &next))
+        }
+        @for repository in &list.repositories {
+            (card(repository, &forms::actions(repository, may_add, &agents)))
+        }
+        // Other pages link to this dialog, so a phone gets one too, with the reason.
+        (ui::dialog("add", words::add_repository(), &html! {
+            @if may_add { (forms::settings(None, &agents)) } @else {
+                div.stack { p { (strings::phone_cannot_add()) } (ui::command("nexus repo add")) }
+            }
+        }))
+    };
+    let actions = html! {
+        @if may_add {
+            button.primary type="button" popovertarget="add" data-key="c" {
+                (ui::icon(lucide::LuPlus)) (words::add_repository())
+            }
+        }
+    };
+    Ok(View::new(layout::repositories(), body).actions(actions))
+}
+
+/// Renders a repository, with `actions` beside its name.
+pub(super) fn card(repository: &RepoView, actions: &Markup) -> Markup {
+    let RepoView { name, id, branch, head, queue, .. } = repository;
+    html! {
+        div.card.stack.repository id={ "repository-" (id) } {
+            div.section-head {
+                a.name href=(link(&["projects", name])) { (ui::text(name)) }
+                (ui::chip(lucide::LuGitBranch, branch))
+                (ui::chip(lucide::LuGitCommitHorizontal, short_commit(head)))
+                div.actions { (actions) }
+            }
+            (problems(repository))
+            dl.facts {
+                dt { (layout::machines()) }
+                dd { @for machine in &repository.machines { (machine_line(machine)) } }
+                (commands(repository))
+                dt { (strings::approved_tasks()) }
+                dd { (landing(repository.land)) }
+                dt { (strings::merge_queue()) }
+                dd.actions {
+                    @if queue.is_empty() { span.muted { (strings::empty_queue()) } }
+                    @for task in queue.iter().take(QUEUED_MAX) {
+                        a href=(link(&["tasks", task])) { (crate::strings::activity::task(task)) }
+                    }
+                    @if queue.len() > QUEUED_MAX { (strings::and_more(queue.len() - QUEUED_MAX)) }
+                }
+            }
+        }
+    }
+}
+
+fn problems(repository: &RepoView) -> Markup {
+    html! {
+        @for Problem { text, fix } in &repository.problems {
+            (ui::callout(Tone::Danger, &html! {
+                p { (ui::text(text)) }
+                @if let Some(fix) = fix { p { (ui::text(fix)) } }
+            }))
+        }
+    }
+}
+
+fn machine_line(machine: &RepoMachine) -> Markup {
+    let role = match &machine.agent {
+        Some(agent) => strings::runs_agents(ui::isolated(agent), machine.max_agents),
+        None => strings::keeps_copy().to_owned(),
+    };
+    html! {
+        div.actions title=(ui::isolated(&machine.folder)) {
+            (ui::text(&machine.name))
+            span.muted { (role) }
+            @if machine.full { (ui::badge(Tone::Danger, strings::without_approvals())) }
+        }
+    }
+}
+
+/// Renders the commands exactly, because another machine or `.nexus.toml` may have set them.
+fn commands(repository: &RepoView) -> Markup {
+    let exact = |command: &str| html! { code dir="ltr" { (revealed(command)) } };
+    html! {
+        @if let Some(setup) = &repository.setup {
+            dt { (strings::setup_command()) } dd { (exact(setup)) }
+        }
+        dt { (strings::check_command()) }
+        dd {
+            @match &repository.check {
+                Some(check) => (exact(check)),
+                None if repository.commands_incomplete => span.muted { (strings::unknown()) },
+                None => span.muted { (strings::no_check()) },
+            }
+        }
+    }
+}
+
+fn landing(mode: LandMode) -> &'static str {
+    match mode {
+        LandMode::Merge => strings::land_merge(),
+        LandMode::Push => strings::land_push(),
+        LandMode::Pr => strings::land_pull_request(),
+        LandMode::Branch => strings::land_branch(),
+    }
+}

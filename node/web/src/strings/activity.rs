@@ -1,0 +1,83 @@
+//! The sentences of the activity feed.
+
+catalogue! {
+    chat_and_docs = "Chat and docs", "聊天和文档";
+
+    task(id) = "Task {id}", "任务 {id}";
+    task_with_title(id, title) = "Task {id} “{title}”", "任务 {id}“{title}”";
+    task_created(task) = "{task} was created", "{task}已创建";
+    task_confirmed(task) = "{task} was approved to start", "{task}已获准开始";
+    task_started(task) = "{task} was started", "{task}已开始";
+    task_released(task) = "{task} went back to the queue", "{task}已退回队列";
+    task_submitted(task) = "{task} was submitted for review", "{task}已提交评审";
+    task_returned(task) = "{task} was sent back for changes", "{task}被要求修改";
+    task_approved(task) = "{task} was approved", "{task}已通过评审";
+    task_escalated(task) = "{task} needs a person", "{task}需要人工处理";
+    task_cancelled(task) = "{task} was cancelled", "{task}已取消";
+    task_reopened(task) = "{task} was reopened", "{task}已重新打开";
+    task_check_failed(task) = "{task} failed its check", "{task}未通过检查";
+    task_interrupted(task) = "{task} was interrupted", "{task}被中断";
+    task_conflicted(task) = "{task} has a merge conflict", "{task}存在合并冲突";
+    task_landed(task) = "{task} landed", "{task}已合入";
+    task_finished(task) = "{task} is done", "{task}已完成";
+    task_failed(task) = "{task} failed", "{task}已失败";
+    task_moved(task, machine) = "{task} moved to {machine}", "{task}已转移到 {machine}";
+    token_limit_changed = "A daily token limit was changed", "每日 token 上限已更改";
+    worker_changed(project) = "A worker of {project} was changed", "{project} 的工作机器设置已更改";
+    repository_added(name) = "The repository {name} was added or changed", "仓库 {name} 已添加或更改";
+    repository_removed(name) = "The repository {name} was removed from a machine",
+        "仓库 {name} 已从一台机器上移除";
+
+    permission_granted(name) = "{name} was granted a permission", "已向 {name} 授予权限";
+    permission_revoked(name) = "The permissions of {name} were revoked", "{name} 的权限已撤销";
+    permission_expired(name) = "A permission of {name} expired", "{name} 的权限已过期";
+    approval_asked(tool) = "An agent asked for approval to use {tool}", "智能体请求批准使用 {tool}";
+    approval_answered(tool) = "A request to use {tool} was answered", "使用 {tool} 的请求已答复";
+    approval_expired(tool) = "A request to use {tool} expired", "使用 {tool} 的请求已过期";
+    agent_moved = "An agent changed its machine", "智能体更换了机器";
+    run_started = "A run started", "一次运行已开始";
+    run_ended = "A run ended", "一次运行已结束";
+    run_failed = "A run failed", "一次运行失败";
+    session_moved = "A session moved to another machine", "会话已转移到另一台机器";
+
+    authority_replaced = "The certificate authority was replaced", "证书颁发机构已更换";
+    cluster_created = "The cluster was created", "集群已创建";
+    quota_changed = "The storage quota was changed", "存储配额已更改";
+    cluster_recovered = "The cluster was recovered", "集群已恢复";
+    cluster_restored = "The cluster was restored from a backup", "集群已从备份还原";
+    timing_changed = "The network timing was changed", "网络时序设置已更改";
+    format_upgraded = "The data format was upgraded", "数据格式已升级";
+    invite_blocked(id) = "The invite {id} was blocked", "邀请 {id} 已被封禁";
+    invite_created(id) = "The invite {id} was created", "邀请 {id} 已创建";
+    invite_revoked(id) = "The invite {id} was revoked", "邀请 {id} 已撤销";
+    machine_demoted(name) = "{name} stopped counting towards the majority", "{name} 不再计入多数";
+    machine_joined(name) = "{name} joined the cluster", "{name} 已加入集群";
+    machine_offline(name) = "{name} went offline", "{name} 已离线";
+    machine_online(name) = "{name} is back online", "{name} 已重新上线";
+    machine_promoted(name) = "{name} began to count towards the majority", "{name} 开始计入多数";
+    machine_removed(name) = "{name} was removed from the cluster", "{name} 已从集群中移除";
+    machine_admits(name) = "{name} can admit other machines", "{name} 可以接纳其他机器";
+    machine_asleep(name) = "{name} went to sleep or was stopped", "{name} 已休眠或停止";
+
+    document_deleted(title) = "The document “{title}” was deleted", "文档“{title}”已删除";
+    document_saved(title) = "The document “{title}” was saved", "文档“{title}”已保存";
+    chat_cleared = "The global chat was cleared", "全局聊天已清空";
+    messages_deleted = "Old messages were deleted", "旧消息已删除";
+    meeting_archived(name) = "“{name}” was archived", "“{name}”已归档";
+    meeting_ended(name) = "“{name}” has ended", "“{name}”已结束";
+    meeting_joined(name) = "A member joined “{name}”", "有成员加入“{name}”";
+    meeting_left(name) = "A member left “{name}”", "有成员离开“{name}”";
+    meeting_deleted(name) = "The meeting “{name}” was deleted", "会议“{name}”已删除";
+    meeting_reopened(name) = "“{name}” was reopened", "“{name}”已重新开启";
+    meeting_started(name) = "“{name}” was opened in Chat", "“{name}”已在聊天中开启";
+    principle_adopted = "A principle was adopted", "已采纳一条原则";
+    principle_retired = "A principle was retired", "已停用一条原则";
+    file_uploaded(project) = "A file was uploaded to {project}", "已向 {project} 上传文件";
+    file_deleted(project) = "A file was deleted from {project}", "已从 {project} 删除文件";
+    project_deleted(project) = "The project {project} was deleted", "项目 {project} 已删除";
+    project_renamed(project) = "A project was renamed to {project}", "项目已更名为 {project}";
+    project_saved(project) = "The project {project} was saved", "项目 {project} 已保存";
+    loop_protection_changed(room) = "Loop protection was changed in “{room}”",
+        "“{room}”的循环保护已更改";
+    strategy_saved = "The strategy was saved", "策略已保存";
+}

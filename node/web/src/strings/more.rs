@@ -1,0 +1,287 @@
+//! Texts of the pages under "More".
+
+// The overview, and words that several of these pages use.
+catalogue! {
+    list_separator = ", ", "、";
+    signed_in(name, machine) = "Signed in as {name} on {machine}", "已在 {machine} 上以 {name} 登录";
+    done_in_a_day(count) = "{count} task done in the last 24 hours",
+        "{count} tasks done in the last 24 hours", "过去 24 小时完成 {count} 个任务";
+    project_count(count) = "{count} project", "{count} projects", "{count} 个项目";
+    repository_count(count) = "{count} repository", "{count} repositories", "{count} 个仓库";
+    grant_count(count) = "{count} grant for this machine's agents",
+        "{count} grants for this machine's agents", "本机智能体有 {count} 项授权";
+    request_count(count) = "{count} access request is waiting",
+        "{count} access requests are waiting", "有 {count} 个访问请求待处理";
+    about_usage = "Tokens and time by session, task, machine and day",
+        "按会话、任务、机器和日期统计 token 与时间";
+    about_notifications = "In the browser, on the desktop and on your phone", "浏览器、桌面和手机通知";
+    details = "Details", "详情";
+    remove = "Remove", "移除";
+    remove_named(name) = "Remove {name}", "移除 {name}";
+    revoke = "Revoke", "撤销";
+    expires = "Expires:", "到期时间：";
+    unknown = "Unknown", "未知";
+    period = "Period", "时间范围";
+    seven_days = "7 days", "7 天";
+}
+
+// Activity. Its sentences are in `activity.rs`.
+catalogue! {
+    twelve_hours = "12 hours", "12 小时";
+    one_day = "24 hours", "24 小时";
+    all_time = "All time", "全部时间";
+    topic = "Topic", "类别";
+    all_topics = "All topics", "全部类别";
+    with_internal = "With internal events", "含内部事件";
+    summary = "Summary", "摘要";
+    tasks_done = "Tasks done", "已完成任务";
+    in_review = "In review", "评审中";
+    failed_checks = "Failed checks", "检查失败";
+    need_person = "Need a person", "需人工处理";
+    machines_left = "Machines that left", "离开的机器";
+    older_events = "Older events", "更早的动态";
+    no_events = "Nothing happened in this period", "这段时间没有动态";
+    about_events = "Changes to tasks, agents, machines and documents appear here.",
+        "任务、智能体、机器和文档的变化会显示在这里。";
+    show_all_time = "Show earlier activity", "查看更早的动态";
+    weekdays = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday",
+        "星期日 星期一 星期二 星期三 星期四 星期五 星期六";
+    day(weekday, date) = "{weekday}, {date}", "{date} {weekday}";
+}
+
+// Machines and phones.
+catalogue! {
+    all_online(count) = "{count} machine online", "{count} machines online", "{count} 台机器在线";
+    online_of(online, count) = "{online} of {count} machines online", "{count} 台机器中 {online} 台在线";
+    writes_blocked = "Changes cannot be saved", "无法保存更改";
+    add_two_machines = "With three machines, any one can be switched off.",
+        "有三台机器时，任意一台都可以关机。";
+    can_go_offline(count) = "Any {count} machine can be switched off.",
+        "Any {count} machines can be switched off.", "任意 {count} 台机器可以关机。";
+    must_not_fail(name) = "Changes stop only if {name} goes offline unexpectedly.",
+        "只有 {name} 意外离线时，才无法保存更改。";
+    must_stay_online(names) = "Keep {names} online, or changes cannot be saved.",
+        "请保持 {names} 在线，否则无法保存更改。";
+    online = "Online", "在线";
+    asleep = "Asleep", "休眠";
+    offline = "Offline", "离线";
+    joining = "Joining", "正在加入";
+    this_machine = "This machine", "本机";
+    changes_behind(count) = "{count} change behind", "{count} changes behind", "落后 {count} 项更改";
+    needs_upgrade = "Older version", "版本较旧";
+    version = "Version", "版本";
+    majority = "Majority", "多数";
+    coordinates = "Counts towards the majority, and coordinates changes", "计入多数，并负责协调更改";
+    counts = "Counts towards the majority", "计入多数";
+    does_not_count = "Only keeps a copy", "仅保存副本";
+    status_since = "Status since", "状态起始时间";
+    addresses = "Addresses", "地址";
+    about_removing_machine =
+        "The machine leaves the cluster permanently. Its data stays on its disk.",
+        "该机器将永久离开集群，其数据仍保留在它的磁盘上。";
+    add_machine = "Add a machine", "添加机器";
+    about_invites = "An invite is a command to run on the other machine. That machine gets a copy \
+        of all shared data.", "邀请是一条在另一台机器上运行的命令。该机器将获得全部共享数据的副本。";
+    make_voter = "Count it towards the majority", "将其计入多数";
+    about_voters = "If three machines count, any one can be switched off.",
+        "有三台机器计入多数时，任意一台都可以关机。";
+    create_invite = "Create an invite", "创建邀请";
+    open_invites = "Open invites", "未使用的邀请";
+    without_nexus = "On a machine without nexus", "在未安装 nexus 的机器上";
+    downloads_binary = "This downloads the binary from this machine, and joins the cluster.",
+        "此命令会从本机下载程序并加入集群。";
+    with_nexus = "On a machine that has nexus", "在已安装 nexus 的机器上";
+    without_multicast = "If that does not find this machine (some networks block multicast):",
+        "如果找不到本机（有些网络会屏蔽组播）：";
+    works_once = "It works once. Expires:", "仅可使用一次。到期时间：";
+    phone_cannot_invite = "To add a machine or a phone, use a browser on this machine.",
+        "如需添加机器或手机，请使用本机上的浏览器。";
+    add_phone = "Add a phone", "添加手机";
+    about_phones = "The web UI is served on your network while a phone is signed in. A phone can \
+        read, write and answer approvals, but cannot invite machines or grant permissions.",
+        "有手机登录期间，网页界面会在你的网络上开放。手机可以阅读、撰写和审批，但不能邀请机器或授予权限。";
+    phone_host = "Connect through", "连接方式";
+    other_host = "Or another host name, such as desk.example.ts.net",
+        "或其他主机名，例如 desk.example.ts.net";
+    by_address(address) = "Local network, by address ({address})", "局域网，通过地址（{address}）";
+    by_name = "Local network, by name (survives a new address)", "局域网，通过名称（地址变化后仍可用）";
+    by_vpn(interface, address) = "VPN {interface} ({address})", "VPN {interface}（{address}）";
+    show_code = "Show a QR code", "显示二维码";
+    scan_code = "Scan this with your phone", "请用手机扫描";
+    qr_code = "QR code", "二维码";
+    certificate_warning = "The phone warns once about the certificate, because your cluster signed \
+        it and not a public authority. Choose “Advanced” or “Show details”, then continue.",
+        "证书由你的集群而非公共机构签发，因此手机会警告一次。请选择“高级”或“显示详细信息”，然后继续。";
+    verify_certificate = "Verify the certificate", "验证证书";
+    fingerprint = "The certificate that the phone shows has this SHA-256 fingerprint:",
+        "手机显示的证书应具有以下 SHA-256 指纹：";
+}
+
+// Permissions.
+catalogue! {
+    access_requests = "Access requests", "访问请求";
+    access_here(machine) = "Access to the agents of {machine}", "{machine} 上智能体的访问权限";
+    access_elsewhere = "Your access to other machines", "你对其他机器的访问权限";
+    no_grants = "No other machine has access", "其他机器均无访问权限";
+    about_grants = "People on this machine have full access. Everyone else needs a permission.",
+        "本机用户拥有完整权限，其他人都需要授权。";
+    phone_cannot_grant = "To grant access, use a browser on this machine.",
+        "如需授予权限，请使用本机上的浏览器。";
+    grant_access = "Grant access", "授予权限";
+    may_read = "Read sessions", "查看会话";
+    may_send = "Send prompts", "发送提示词";
+    may_stop = "Stop other people's runs", "停止他人的运行";
+    may_skip_approvals = "Run agents without approvals", "免审批运行智能体";
+    may_approve = "Approve access requests", "批准访问请求";
+    may_steer = "Steer agents, which can run commands", "操控智能体（可运行命令）";
+    only_with(agents) = "Only with {agents}", "仅限 {agents}";
+    only_in(folders) = "Only in {folders}", "仅限文件夹 {folders}";
+    unbound_person = "Any machine can claim this name: use person:NAME@MACHINE.",
+        "任何机器都可以冒用此名称：请使用 person:NAME@MACHINE。";
+    configured = "In the settings", "来自设置";
+    about_configured = "To revoke it, change agentRights in settings.json.",
+        "如需撤销，请修改 settings.json 中的 agentRights。";
+    no_access = "No access", "无访问权限";
+    request_access = "Request access", "请求访问";
+    grantee = "Grant to", "授予对象";
+    duration = "Duration", "有效期";
+    about_grant_fields = "Choose a machine or all, or type person:NAME@MACHINE. Without a \
+        duration, such as 2h or 7d, the grant does not expire.",
+        "请选择一台机器或 all，也可输入 person:NAME@MACHINE。不填有效期（如 2h 或 7d）则永久有效。";
+    steering_warning = "Steering an agent runs commands on this machine.", "操控智能体会在本机上运行命令。";
+    grant_reading = "Grant read access", "授予查看权限";
+    grant_steering = "Grant steering", "授予操控权限";
+    custom_permissions = "Custom permissions", "自定义权限";
+    only_agents = "Only with these agents", "仅限这些智能体";
+    only_folders = "Only in these folders (one per line)", "仅限这些文件夹（每行一个）";
+    grant_these = "Grant these permissions", "授予这些权限";
+    choose_one = "choose at least one", "请至少选择一项";
+    wants_to_read(name, from, to) =
+        "{name} at {from} wants to see the agents of {to} and read their sessions.",
+        "{from} 上的 {name} 请求查看 {to} 上的智能体及其会话。";
+    wants_to_steer(name, from, to) =
+        "{name} at {from} wants to send prompts to the agents of {to}, which run commands there.",
+        "{from} 上的 {name} 请求向 {to} 上的智能体发送提示词，智能体会在该机器上运行命令。";
+    allow_for_an_hour = "Allow for an hour", "允许一小时";
+    always_allow(machine) = "Always allow {machine}", "始终允许 {machine}";
+    deny = "Deny", "拒绝";
+}
+
+// Usage.
+catalogue! {
+    today = "Today", "今天";
+    thirty_days = "30 days", "30 天";
+    group_by = "Group by", "分组方式";
+    per_session = "Session", "会话";
+    per_task = "Task", "任务";
+    per_machine = "Machine", "机器";
+    per_day = "Day", "日期";
+    tokens = "Tokens", "Token";
+    input = "Input", "输入";
+    output = "Output", "输出";
+    cached = "From cache", "缓存命中";
+    time = "Time", "时长";
+    share = "Share", "占比";
+    total = "Total", "合计";
+    at_least(count) = "at least {count}", "至少 {count}";
+    other_sessions = "Other sessions", "其他会话";
+    first_rows(count) = "These are the first {count}. The total includes the others.",
+        "仅显示前 {count} 行，合计包含其余各行。";
+    not_counted(reason) = "Not counted: {reason}.", "未计入：{reason}。";
+    no_usage = "No usage in this period", "这段时间没有用量";
+    about_tokens = "nexus shows the tokens and time that Claude Code and Codex record. It does not \
+        know your prices.", "nexus 显示 Claude Code 和 Codex 记录的 token 与时长，但不了解你的计费价格。";
+}
+
+// Projects.
+catalogue! {
+    find_project = "Find a project", "查找项目";
+    no_projects = "No projects yet", "还没有项目";
+    no_matching_projects = "No project matches", "没有匹配的项目";
+    about_projects = "A project has a repository, its tasks, and the agents that work on them.",
+        "项目包含一个仓库、它的任务，以及处理这些任务的智能体。";
+    show_all_projects = "Show all projects", "显示全部项目";
+    first_projects(count) = "These are the first {count}. Search to find the others.",
+        "仅显示前 {count} 个，请搜索以查找其他项目。";
+    no_such_project(name) = "there is no project {name}", "没有项目 {name}";
+    repository = "Repository", "仓库";
+    no_repository = "This project has no repository.", "此项目没有仓库。";
+    no_tasks = "This project has no tasks.", "此项目没有任务。";
+    no_agents = "No agent works in this project.", "没有智能体在此项目中工作。";
+    open_board = "Open the board", "打开看板";
+    files = "Files", "文件";
+    notes = "Notes", "笔记";
+    project_id = "Id", "标识";
+    built_with = "Built with", "技术栈";
+    last_change = "Last change", "最近更改";
+    operations(count) = "API: {count} operation", "API: {count} operations", "API：{count} 个操作";
+    related_projects = "Related projects", "相关项目";
+    partly_drawn(drawn, count) =
+        "{drawn} of {count} projects are drawn, the most closely related first.",
+        "已绘制 {count} 个项目中关系最近的 {drawn} 个。";
+    depends_on(from, to) = "{from} depends on {to}", "{from} 依赖 {to}";
+    belongs_to(from, to) = "{from} belongs to {to}", "{from} 属于 {to}";
+    contains(from, to) = "{from} contains {to}", "{from} 包含 {to}";
+    is_related_to(from, to) = "{from} is related to {to}", "{from} 与 {to} 相关";
+}
+
+// Repositories.
+catalogue! {
+    no_repositories = "No repositories yet", "还没有仓库";
+    about_repositories = "Add a git repository, and agents work on its tasks in workspaces of \
+        their own. Approved tasks are checked and merged.",
+        "添加 git 仓库后，智能体会在各自的工作区中处理它的任务。通过评审的任务会被检查并合并。";
+    copying(name, size) = "Copying {name}: {size} so far.", "正在复制 {name}：已复制 {size}。";
+    copying_history = "Copying the history. A large repository can take minutes.",
+        "正在复制历史记录，大型仓库可能需要几分钟。";
+    phone_cannot_add = "Adding a repository lets others run commands on this machine, so a phone \
+        cannot do it. Run this in your clone:",
+        "添加仓库会允许他人在本机上运行命令，因此不能在手机上操作。请在你的克隆中运行：";
+    runs_agents(agent, count) = "runs {agent}, up to {count} at a time",
+        "运行 {agent}，最多同时 {count} 个";
+    keeps_copy = "keeps a copy", "保存副本";
+    without_approvals = "No approvals", "免审批";
+    no_check = "None: tasks are not checked", "无：任务不会被检查";
+    approved_tasks = "Approved tasks", "通过评审的任务";
+    land_merge = "Are merged", "合并";
+    land_push = "Are merged, and pushed to origin", "合并并推送到 origin";
+    land_pull_request = "Become pull requests", "创建拉取请求";
+    land_branch = "Stay on their branches", "保留在各自的分支上";
+    merge_queue = "Merge queue", "合并队列";
+    empty_queue = "Empty", "空";
+    and_more(count) = "and {count} more", "另有 {count} 个";
+    settings = "Settings", "设置";
+    more_settings = "More settings", "更多设置";
+    about_adding = "Give the full path of a git clone on this machine. nexus adds the remote \
+        “nexus”, and never changes your files or branches.",
+        "请填写本机上一个 git 克隆的完整路径。nexus 会添加远程仓库“nexus”，不会更改你的文件或分支。";
+    folder = "Folder", "文件夹";
+    name = "Name", "名称";
+    branch = "Target branch", "目标分支";
+    agent = "Agent", "智能体";
+    agents_at_once = "Agents at a time", "同时运行的智能体";
+    only_copy = "None: only keep a copy", "不运行，仅保存副本";
+    default_choice = "Default", "默认";
+    check_command = "Check command", "检查命令";
+    setup_command = "Setup command", "准备命令";
+    check_timeout = "Timeout of each command, such as 10m", "每条命令的超时时间，例如 10m";
+    skip_approvals = "Let agents run any command without asking", "允许智能体无需审批即可运行任何命令";
+    repository_warning = "Every machine in the cluster can read this repository and push to it, \
+        and every person in the cluster can make this machine run commands. Setup, check and \
+        commit hooks run code that agents have changed, without a sandbox.",
+        "集群中的每台机器都可以读取此仓库并向其推送，集群中的每个人都可以让本机运行命令。\
+        准备命令、检查命令和提交钩子会在没有沙箱的情况下运行智能体修改过的代码。";
+    repository_ready(name) = "{name} is ready for tasks.", "{name} 已可接收任务。";
+    open_project = "Open the project", "打开项目";
+    clone_elsewhere = "Clone", "克隆";
+    about_cloning = "Run this on any machine of the cluster, which then also keeps a copy:",
+        "在集群中的任意机器上运行以下命令，该机器也会保存一份副本：";
+    about_removing_repository = "This machine stops keeping the repository and running its tasks. \
+        Your clone stays. If no other machine has it, it leaves the cluster.",
+        "本机将不再保存此仓库，也不再运行它的任务。你的克隆会保留。如果其他机器都没有此仓库，它将从集群中移除。";
+    removed_everywhere(name) = "Removed {name} from the cluster.", "已从集群中移除 {name}。";
+    removed_here(name, machines) = "Removed {name} from this machine. It stays on {machines}.",
+        "已从本机移除 {name}，它仍保留在 {machines} 上。";
+    commits_kept(folder) = "Its commits, including those of tasks, are kept in {folder}",
+        "它的提交（包括任务的提交）保存在 {folder}";
+}
