@@ -13,6 +13,7 @@ mod scan;
 mod search;
 mod segments;
 mod threads;
+mod timeline;
 mod usage;
 
 #[cfg(test)]
@@ -25,6 +26,7 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Session, SessionMessage, Transcript};
+use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_vendors::Homes;
 pub use nexus_vendors::sessions::Answer;
 use nexus_vendors::sessions::files::{self, SessionFile};
@@ -260,6 +262,23 @@ impl Sessions {
         session.truncated |= first > 0;
         let last_turn = self.last_turn(&scanned.file);
         Some(Transcript { session, transcript, first, runs: Vec::new(), last_turn })
+    }
+
+    /// Returns a page of a session's timeline; `None` if there is no session with this id.
+    #[must_use]
+    pub fn timeline(
+        &self,
+        agent: AgentKind,
+        id: &str,
+        anchor: Anchor,
+        now: SystemTime,
+    ) -> Option<Timeline> {
+        let scanned = self.scanned(agent, id, Depth::Whole)?;
+        let session =
+            Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now);
+        let timeline::Page { entries, earlier, later } = timeline::read(&scanned, anchor).ok()?;
+        let last_turn = (anchor == Anchor::Latest).then(|| self.last_turn(&scanned.file)).flatten();
+        Some(Timeline { session, entries, earlier, later, runs: Vec::new(), last_turn })
     }
 
     /// Returns the facts needed to resume a session.

@@ -118,6 +118,12 @@ pub struct Session {
     pub title: String,
     /// The session's working directory.
     pub workspace: String,
+    /// The git branch that the session last recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
+    /// The id under which the session's agent is messaged, if it is not `AGENT:ID`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversation: Option<String>,
     /// The start time, in seconds since 1970.
     pub created_at: f64,
     /// The time of the last write, in seconds since 1970.

@@ -86,6 +86,7 @@ pub mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod text;
+pub mod timeline;
 pub mod tool;
 pub mod upgrade;
 pub mod usage;

@@ -12,6 +12,7 @@ pub mod slug;
 pub mod source;
 pub mod text;
 mod tool_output;
+pub(crate) mod tools;
 pub(crate) mod turns;
 pub(crate) mod value;
 
@@ -24,6 +25,7 @@ use lineage::Reference;
 pub use lookup::Lookup;
 pub use metadata::{Metadata, Position, Record};
 pub use tool_output::ToolOutput;
+pub use tools::{ToolEvent, ToolLine, ToolResult};
 
 /// Adds the token counts in one line of a file to a ledger.
 pub type UsageParser = fn(&mut Ledger, &SessionFile, &[u8]) -> serde_json::Result<()>;
@@ -38,6 +40,15 @@ pub trait SessionReader: Sync {
     /// # Errors
     /// If the line is not valid JSON. The caller then tries to repair it.
     fn parse(&self, metadata: &mut Metadata, line: &[u8]) -> serde_json::Result<Option<Record>>;
+
+    /// Parses the time, the tool calls and the tool results of one JSON line. Paths inside `folder`
+    /// become relative.
+    ///
+    /// # Errors
+    /// If the line is not valid JSON.
+    fn parse_tools(&self, line: &[u8], _folder: &str) -> serde_json::Result<ToolLine> {
+        serde_json::from_slice(line).map(|serde::de::IgnoredAny| ToolLine::default())
+    }
 
     /// Returns the title and origin of a session as the agent itself shows them.
     fn label(&self, _lookup: &Lookup<'_>, _file: &SessionFile, metadata: &Metadata) -> Label {

@@ -1,5 +1,7 @@
 //! `nexus sessions`: lists and shows the stored sessions of coding agents on all machines.
 
+mod timeline;
+
 use nexus_contract::agents::{
     AgentKind, Changes, Role, Session, SessionMessage, SessionStatus, Transcript,
 };
@@ -71,7 +73,7 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.value(&found);
         } else {
             let first = found.transcript.len().saturating_sub(args.count);
-            found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
+            show_from(&args.machine, &session, &found, first, out).await;
             if first > 0 || found.first > 0 {
                 let all = found.session.messages;
                 out.hint(&format!("earlier messages are not shown: use -n {all} to show all"));
@@ -171,6 +173,27 @@ pub(super) async fn read(
     let mut query = query.to_vec();
     query.push(("device", session.device.as_deref().unwrap_or_default()));
     Ok(machine.local.node()?.get(&machine.path(&path, &query)).await?)
+}
+
+/// Prints a transcript without its first `skipped` messages, with tool results if its machine
+/// provides them.
+async fn show_from(
+    machine: &MachineArgs,
+    session: &Session,
+    found: &Transcript,
+    skipped: usize,
+    out: &mut Out,
+) {
+    let first = found.first.saturating_add(skipped.try_into().unwrap_or(u32::MAX));
+    match timeline::read(machine, session, first).await {
+        Ok(entries) => timeline::show(&entries, session, out),
+        Err(_unsupported) => {
+            found.transcript.iter().skip(skipped).for_each(|message| show(message, session, out));
+            out.hint(
+                "tool results are not available: run `nexus upgrade` on the session's machine",
+            );
+        }
+    }
 }
 
 /// Prints a message.

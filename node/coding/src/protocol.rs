@@ -10,6 +10,7 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, RightsRequest};
+use nexus_contract::timeline::Anchor;
 use nexus_contract::usage::Grouping;
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
@@ -50,6 +51,15 @@ pub enum AgentRequest {
         limit: Option<usize>,
         /// Long-polls until the session's modification time differs from this one.
         since: Option<f64>,
+    },
+    /// Reads a session with its tool results: [`nexus_contract::timeline::Timeline`].
+    Timeline {
+        /// The session's agent.
+        agent: AgentKind,
+        /// The session id.
+        id: String,
+        /// The part to read.
+        anchor: Anchor,
     },
     /// Searches sessions: a list of [`nexus_contract::agents::Hit`].
     Search {
@@ -315,6 +325,7 @@ impl AgentRequest {
             Self::Overview { .. } => &[Access::Read, Access::Send, Access::Stop, Access::Approve],
             Self::Sessions(_)
             | Self::Session { .. }
+            | Self::Timeline { .. }
             | Self::Search { .. }
             | Self::RankedSearch { .. }
             | Self::Changes { .. }

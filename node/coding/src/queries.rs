@@ -11,6 +11,7 @@ use nexus_agents::sessions::{self, Page, Sessions, Visible};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Changes, Hit, Run, Session, Transcript};
 use nexus_contract::rights::Access;
+use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_node_search::{Matches, Scope, SessionIndex};
 use nexus_rt::{Clock, Jobs};
 use tokio::time::{Instant, timeout};
@@ -142,8 +143,29 @@ impl SessionQueries {
         // Check again: the permission may have been revoked during the wait.
         let id = self.store.latest_id(agent, id);
         let permissions = self.check_read(requester, agent, &id).await?;
-        let mut found = self.transcript(agent, id, page).await?;
-        found.runs.retain(|run| permissions.covers(Access::Read, run.agent, &run.workspace));
+        let wanted = id.clone();
+        let found = self.store.read(move |all, now| all.read(agent, &wanted, page, now)).await?;
+        let mut found = found.ok_or_else(|| no_session_error(agent, &id))?;
+        self.status.apply_to(vec![&mut found.session]).await?;
+        found.runs = self.runs_in(&found.session, &permissions);
+        Ok(found)
+    }
+
+    /// Returns a page of a session's timeline.
+    pub(crate) async fn timeline(
+        &self,
+        requester: Requester<'_>,
+        agent: AgentKind,
+        id: String,
+        anchor: Anchor,
+    ) -> Result<Timeline, ApiError> {
+        let id = self.store.latest_id(agent, id);
+        let permissions = self.check_read(requester, agent, &id).await?;
+        let wanted = id.clone();
+        let found = self.store.read(move |all, now| all.timeline(agent, &wanted, anchor, now));
+        let mut found = found.await?.ok_or_else(|| no_session_error(agent, &id))?;
+        self.status.apply_to(vec![&mut found.session]).await?;
+        found.runs = self.runs_in(&found.session, &permissions);
         Ok(found)
     }
 
@@ -186,22 +208,15 @@ impl SessionQueries {
         self.control.check_session(&self.store, requester, Access::Read, agent, id).await
     }
 
-    async fn transcript(
-        &self,
-        agent: AgentKind,
-        id: String,
-        page: Page,
-    ) -> Result<Transcript, ApiError> {
-        let wanted = id.clone();
-        let found = self.store.read(move |all, now| all.read(agent, &wanted, page, now)).await?;
-        let mut found = found.ok_or_else(|| no_session_error(agent, &id))?;
-        self.status.apply_to(vec![&mut found.session]).await?;
-        let of_session = |run: &Run| run.agent == agent && belongs_to(run, &id);
-        let runs =
-            self.runs.list(LISTED_RUNS_MAX).into_iter().filter(of_session).map(with_short_output);
-        found.runs = runs.collect();
-        found.runs.reverse();
-        Ok(found)
+    /// Returns the recent runs in a session that the permissions cover, oldest first.
+    fn runs_in(&self, session: &Session, permissions: &Permissions) -> Vec<Run> {
+        let is_shown = |run: &Run| {
+            run.agent == session.agent
+                && belongs_to(run, &session.id)
+                && permissions.covers(Access::Read, run.agent, &run.workspace)
+        };
+        let runs = self.runs.list(LISTED_RUNS_MAX).into_iter().rev();
+        runs.filter(is_shown).map(with_short_output).collect()
     }
 
     /// Waits until a session's file changes, or a turn starts or ends.

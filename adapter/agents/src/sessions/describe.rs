@@ -50,6 +50,8 @@ impl<'a> Describer<'a> {
             id: file.id.clone(),
             title: titles.find(|title| !title.is_empty()).unwrap_or_default(),
             workspace: self.folder(file, &metadata.folder),
+            branch: metadata.branch.clone(),
+            conversation: None,
             created_at: label.created_at.unwrap_or_else(|| seconds(file.created)),
             updated_at: seconds(file.modified),
             messages: outline.messages(),

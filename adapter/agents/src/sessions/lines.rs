@@ -74,7 +74,7 @@ pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -
 }
 
 /// Reads a line, and returns its length in bytes. An overlong line leaves `line` empty.
-fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
+pub(super) fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
     line.clear();
     let mut bytes = lines.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', line)? as u64;
     if bytes == LINE_BYTES_MAX && !line.ends_with(b"\n") {
@@ -111,7 +111,7 @@ fn take_line(
 
 /// Replaces invalid UTF-8 and the escapes of unpaired surrogates, which JavaScript writes when it
 /// cuts an emoji in half. The length stays the same, so positions in the line remain valid.
-fn repaired(line: &[u8]) -> Vec<u8> {
+pub(super) fn repaired(line: &[u8]) -> Vec<u8> {
     const ESCAPE_BYTES: usize = 6;
     let mut valid = Vec::with_capacity(line.len());
     for chunk in line.utf8_chunks() {
@@ -141,7 +141,7 @@ fn repaired(line: &[u8]) -> Vec<u8> {
 }
 
 /// Splits a line into its JSON values, each with its offset.
-fn objects(line: &[u8]) -> Vec<(u64, &[u8])> {
+pub(super) fn objects(line: &[u8]) -> Vec<(u64, &[u8])> {
     let mut found = Vec::new();
     let mut start = 0;
     for part in line.split(|byte| *byte == 0) {

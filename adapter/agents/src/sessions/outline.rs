@@ -61,6 +61,17 @@ impl Outline {
         self.path.binary_search(&node).ok()?.try_into().ok()
     }
 
+    /// Returns the position at which a message starts.
+    pub(super) fn start_of(&self, place: u32) -> Option<u64> {
+        Some(self.nodes.get(*self.path.get(place as usize)?)?.at)
+    }
+
+    /// Returns the number of messages that start before a position.
+    pub(super) fn messages_before(&self, at: u64) -> u32 {
+        let nodes = self.nodes.partition_point(|node| node.at < at);
+        u32::try_from(self.path.partition_point(|node| *node < nodes)).unwrap_or(u32::MAX)
+    }
+
     /// Returns the byte ranges that hold these messages, in a session that was read up to `end`.
     pub(super) fn spans(&self, places: Range<u32>, end: u64) -> Vec<Range<u64>> {
         let at = |node: usize| self.nodes.get(node).map_or(end, |node| node.at);

@@ -59,6 +59,11 @@ impl Scan {
         self.is_partial || self.is_damaged
     }
 
+    /// Returns the position up to which the session was read.
+    pub(super) fn end(&self) -> u64 {
+        self.end
+    }
+
     /// Returns true if the file continues this scan, with at most one read's worth of new bytes.
     pub(super) fn continues_in(&self, file: &SessionFile) -> bool {
         let Some(end) = self.end.checked_sub(self.lineage.bytes()) else { return false };

@@ -1,6 +1,7 @@
 //! The session files of Claude Code: `projects/PROJECT/ID.jsonl`.
 
 mod input;
+mod tools;
 mod usage;
 
 use std::path::Path;
@@ -14,7 +15,7 @@ use crate::sessions::files::{SessionFile, entries, entries_named};
 use crate::sessions::turns::Parent;
 use crate::sessions::value::{Content, Field};
 use crate::sessions::{
-    Lookup, Metadata, OpenSession, Record, SessionReader, ToolOutput, UsageParser, slug,
+    Lookup, Metadata, OpenSession, Record, SessionReader, ToolLine, ToolOutput, UsageParser, slug,
 };
 use input::Input;
 
@@ -30,6 +31,10 @@ impl SessionReader for ClaudeSessions {
 
     fn parse(&self, metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
         parse_line(metadata, object)
+    }
+
+    fn parse_tools(&self, line: &[u8], folder: &str) -> serde_json::Result<ToolLine> {
+        tools::parse(line, folder)
     }
 
     fn tool_output(&self) -> Option<&ToolOutput> {
@@ -104,6 +109,8 @@ struct Line<'a> {
     #[serde(borrow, default)]
     cwd: Field<'a>,
     #[serde(borrow, default)]
+    git_branch: Field<'a>,
+    #[serde(borrow, default)]
     timestamp: Field<'a>,
     #[serde(borrow, default)]
     custom_title: Field<'a>,
@@ -161,6 +168,7 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
         return Ok(None);
     }
     metadata.init_folder(line.cwd.text());
+    metadata.update_branch(line.git_branch.text());
     if let Some(fork) = line.forked_from.as_ref().filter(|_| metadata.parent.is_none()) {
         metadata.parent = Some(fork.session_id.text().to_owned()).filter(|id| !id.is_empty());
     }

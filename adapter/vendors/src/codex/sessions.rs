@@ -7,6 +7,7 @@
 //! thread with only its new turns. In both cases the first line has a `history_base`.
 
 mod steps;
+mod tools;
 mod usage;
 
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ use crate::sessions::lineage::{Reference, first_line};
 use crate::sessions::text::{after_elements, context_tag, is_injected};
 use crate::sessions::value::{Content, Field};
 use crate::sessions::{
-    Label, Lookup, Metadata, Position, Record, SessionReader, ToolOutput, UsageParser,
+    Label, Lookup, Metadata, Position, Record, SessionReader, ToolLine, ToolOutput, UsageParser,
 };
 
 /// The heading under which Codex's editor extension puts the user's own text.
@@ -51,6 +52,10 @@ impl SessionReader for CodexSessions {
 
     fn parse(&self, metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
         parse_line(metadata, object)
+    }
+
+    fn parse_tools(&self, line: &[u8], folder: &str) -> serde_json::Result<ToolLine> {
+        tools::parse(line, folder)
     }
 
     fn tool_output(&self) -> Option<&ToolOutput> {
@@ -238,6 +243,7 @@ fn begin(metadata: &mut Metadata, line: &Value) {
     let text = |key: &str| line.pointer(key).and_then(Value::as_str).unwrap_or_default();
     metadata.has_header = true;
     metadata.init_folder(text("/payload/cwd"));
+    metadata.update_branch(text("/payload/git/branch"));
     metadata.init_created_at(text("/payload/timestamp"));
     let source = Some(text("/payload/originator")).filter(|source| !source.is_empty());
     source.unwrap_or(text("/payload/source")).clone_into(&mut metadata.source);

@@ -12,8 +12,9 @@ use serde_json::Value;
 use super::{Cursor, INFO};
 use crate::sessions::files::{SessionFile, entries, stat};
 use crate::sessions::text::{is_injected, user_text};
+use crate::sessions::tools::block_calls;
 use crate::sessions::value::{Content, Field};
-use crate::sessions::{Label, Lookup, Metadata, Record, SessionReader};
+use crate::sessions::{Label, Lookup, Metadata, Record, SessionReader, ToolLine};
 
 /// The placeholder for removed reasoning.
 const REDACTED: &str = "[REDACTED]";
@@ -41,6 +42,12 @@ impl SessionReader for CursorSessions {
 
     fn parse(&self, metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
         parse_line(metadata, object)
+    }
+
+    /// Cursor records neither times nor results.
+    fn parse_tools(&self, line: &[u8], folder: &str) -> serde_json::Result<ToolLine> {
+        let line: Value = serde_json::from_slice(line)?;
+        Ok(ToolLine { at: None, events: block_calls(&line, folder) })
     }
 
     fn label(&self, lookup: &Lookup<'_>, file: &SessionFile, metadata: &Metadata) -> Label {

@@ -3,7 +3,11 @@
 use jiff::Timestamp;
 use nexus_contract::agents::Role;
 
+use super::text::one_line;
 use super::turns::Turns;
+
+/// Maximum length of a branch name.
+const BRANCH_CHARS_MAX: usize = 200;
 
 /// Facts about a session, collected line by line, and the parser's state between lines.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +18,8 @@ pub struct Metadata {
     pub generated_title: String,
     /// The working directory.
     pub folder: String,
+    /// The git branch, as last recorded.
+    pub branch: Option<String>,
     /// The start, in seconds since 1970.
     pub created_at: Option<f64>,
     /// The interface in which the session was started.
@@ -60,6 +66,13 @@ impl Metadata {
     pub fn update_folder(&mut self, folder: &str) {
         if !folder.is_empty() {
             folder.clone_into(&mut self.folder);
+        }
+    }
+
+    /// Replaces the branch, unless the new one is empty. `HEAD` stands for no branch.
+    pub(crate) fn update_branch(&mut self, branch: &str) {
+        if !branch.is_empty() && self.branch.as_deref() != Some(branch) {
+            self.branch = (branch != "HEAD").then(|| one_line(branch, BRANCH_CHARS_MAX));
         }
     }
 

@@ -194,7 +194,9 @@ pub(crate) fn request_entry(request: &AgentRequest) -> Option<AuditEntry> {
         }
         AgentRequest::Approval { .. } => entry("question"),
         AgentRequest::StoreAnswers { .. } => entry("answer"),
-        AgentRequest::Session { agent, id, .. } => session_entry("session", agent.id(), id),
+        AgentRequest::Session { agent, id, .. } | AgentRequest::Timeline { agent, id, .. } => {
+            session_entry("session", agent.id(), id)
+        }
         AgentRequest::Changes { agent, id } => session_entry("changes", agent.id(), id),
         AgentRequest::Interrupt { agent, id, .. } => session_entry("interrupt", agent.id(), id),
         AgentRequest::Run { id, .. } => {

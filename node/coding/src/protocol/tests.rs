@@ -18,6 +18,7 @@ fn peer_requests_keep_their_wire_names() {
         json!({"atWork": {"agent": "codex", "id": "a"}}),
         json!({"rankedSearch": {"words": "a", "limit": 9, "quick": true}}),
         json!({"move": "copies"}),
+        json!({"timeline": {"agent": "codex", "id": "a", "anchor": {"before": 7}}}),
     ] {
         let envelope = json!({"by": "person:anna", "question": request, "insists": true});
         assert_round_trip::<PeerRequest>(&json!({"agents": envelope}));

@@ -122,6 +122,9 @@ impl Dispatcher {
             AgentRequest::Session { agent, id, before, limit, since } => {
                 encode(&self.queries.read(requester, (agent, id), (before, limit), since).await?)
             }
+            AgentRequest::Timeline { agent, id, anchor } => {
+                encode(&self.queries.timeline(requester, agent, id, anchor).await?)
+            }
             AgentRequest::Search { words, agent, limit, skip } => {
                 encode(&self.queries.search(permissions, words, agent, (skip, limit)).await?)
             }

@@ -7,8 +7,8 @@ use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Run, RunStatus, Session, SessionStatus};
 use nexus_node_core::Context;
-use nexus_raft::Cluster;
 
+use super::ids::session_key;
 use super::owners::SessionOwners;
 use super::store::SessionStore;
 use super::terminals::Terminals;
@@ -19,7 +19,7 @@ const TRAILING_WRITE_SECONDS: f64 = 2.0;
 /// Combines session files with the state of runs, terminals and moves.
 #[derive(Debug)]
 pub(crate) struct LiveStatus {
-    cluster: Cluster,
+    context: Context,
     runs: Runs,
     store: Arc<SessionStore>,
     owners: Arc<SessionOwners>,
@@ -35,7 +35,7 @@ impl LiveStatus {
         terminals: &Arc<Terminals>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            cluster: context.cluster.clone(),
+            context: context.clone(),
             runs: runs.clone(),
             store: Arc::clone(store),
             owners: Arc::clone(owners),
@@ -55,8 +55,11 @@ impl LiveStatus {
                 (_, written) => written,
             };
             apply_activity(session, &runs, &open);
+            let key = session_key(session.agent, &session.id);
+            let conversation = self.context.presence.conversation_of_session(&key);
+            session.conversation = (conversation != key).then_some(conversation);
         }
-        self.owners.fill_moved_to(self.cluster.node(), sessions.into_iter());
+        self.owners.fill_moved_to(self.context.cluster.node(), sessions.into_iter());
         Ok(())
     }
 }

@@ -27,6 +27,7 @@ use nexus_contract::error::coding::{self, CodingCode};
 use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
 use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
+use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::usage::{DAYS, Grouping, PATH_SPENT, PATH_USAGE, Spent, UsageReport};
 use nexus_contract::{ApiError, Reason, json};
 use nexus_node_coding::{AgentRequest, LISTED_RUNS_MAX, SessionFilter, TransferStep};
@@ -67,6 +68,8 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_INTERRUPT, post(interrupt))
         // GET: Get the changes in a session's folder (internal)
         .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/changes"), get(changes))
+        // GET: Get a page of a session's messages and tool results (internal)
+        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/timeline"), get(timeline))
         // POST: Move a session to another machine
         .route(PATH_MOVE, post(move_session))
         // GET: List the sessions that are copied to other machines
@@ -140,7 +143,7 @@ pub(super) struct Params {
     device: Option<String>,
     fresh: bool,
     elsewhere: bool,
-    before: Option<u32>,
+    before: Option<u64>,
     since: Option<f64>,
     after: Option<u64>,
     words: String,
@@ -263,7 +266,7 @@ async fn session(
     let request = AgentRequest::Session {
         agent,
         id,
-        before: params.before,
+        before: params.before.map(|before| before.try_into().unwrap_or(u32::MAX)),
         limit: params.limit,
         since: params.since,
     };
@@ -367,6 +370,18 @@ async fn changes(
     let (agent, id) = session_path(path)?;
     let (by, device) = (caller_or_owner(params.by), params.device);
     let request = AgentRequest::Changes { agent, id };
+    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
+}
+
+async fn timeline(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<(String, String)>, PathRejection>,
+    Query(params): Query<Params>,
+) -> Result<Json<Timeline>, RouteError> {
+    let (agent, id) = session_path(path)?;
+    let anchor = params.before.map_or(Anchor::Latest, Anchor::Before);
+    let (by, device) = (caller_or_owner(params.by), params.device);
+    let request = AgentRequest::Timeline { agent, id, anchor };
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
 

@@ -135,7 +135,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
 
     // The existing session's folder is the home, which is outside the grant.
     let session = format!("sessions/claude/{SESSION}");
-    for path in [session.clone(), format!("{session}?since=1"), format!("{session}/changes")] {
+    for path in ["", "?since=1", "/changes", "/timeline"].map(|rest| format!("{session}{rest}")) {
         assert_eq!(get_outcome(&sofa, &path).await, "not_allowed", "{path}");
     }
     let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});

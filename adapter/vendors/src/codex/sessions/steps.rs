@@ -5,9 +5,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::Finished;
+use crate::sessions::tools::text;
 
 /// Prefixes of the lines in a patch that name a file.
-const PATCH_FILE_PREFIXES: [&str; 3] = ["*** Add File: ", "*** Update File: ", "*** Delete File: "];
+pub(super) const PATCH_FILE_PREFIXES: [&str; 3] =
+    ["*** Add File: ", "*** Update File: ", "*** Delete File: "];
 /// Shell options that are followed by a script.
 const SCRIPT_OPTIONS: [&str; 4] = ["-lc", "-c", "-Command", "/c"];
 /// Maximum length of the detail in a description.
@@ -54,7 +56,7 @@ pub(super) fn describe_item(item: &Finished<'_>, folder: &str) -> Option<String>
 }
 
 /// Splits the name of an MCP tool. Older versions write server and tool as one name.
-fn server_and_tool<'a>(namespace: &'a str, name: &'a str) -> Option<(&'a str, &'a str)> {
+pub(super) fn server_and_tool<'a>(namespace: &'a str, name: &'a str) -> Option<(&'a str, &'a str)> {
     let without_prefix = |name: &'a str| name.strip_prefix("mcp__").unwrap_or(name);
     match namespace.strip_prefix("mcp__") {
         Some(server) => Some((server, name)),
@@ -62,13 +64,18 @@ fn server_and_tool<'a>(namespace: &'a str, name: &'a str) -> Option<(&'a str, &'
     }
 }
 
-fn shell(command: &Value) -> Option<String> {
+/// Returns a command, which is a string or a list of words, without the shell that runs it.
+pub(super) fn command_text(command: &Value) -> String {
     let words = command.as_array().into_iter().flatten();
     let words: Vec<_> = words.chain([command]).filter_map(Value::as_str).collect();
-    let command = match words.as_slice() {
+    match words.as_slice() {
         [_, option, script] if SCRIPT_OPTIONS.contains(option) => (*script).to_owned(),
         words => words.join(" "),
-    };
+    }
+}
+
+fn shell(command: &Value) -> Option<String> {
+    let command = command_text(command);
     let patched = command.starts_with("apply_patch").then(|| patch(&command));
     patched.flatten().or_else(|| (!command.is_empty()).then(|| short("shell", &command)))
 }
@@ -86,10 +93,6 @@ fn edit(mut files: Vec<&str>) -> Option<String> {
 fn short(what: &str, detail: &str) -> String {
     let detail: String = detail.chars().take(DETAIL_CHARS).collect();
     format!("{what}: {detail}")
-}
-
-fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]
