@@ -146,6 +146,10 @@ pub struct SendRequest {
     /// The model that a task asks for. Only the node's own worker sets it, so it is never sent.
     #[serde(skip)]
     pub model: Option<String>,
+    /// True to continue in a copy of the session. Older nodes would ignore a field and resume the
+    /// session, so this is never sent: the node sets it for a separate kind of request.
+    #[serde(skip)]
+    pub is_fork: bool,
     /// The prompt.
     pub text: String,
     /// The session to resume; `None` starts a new one.

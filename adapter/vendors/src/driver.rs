@@ -27,6 +27,8 @@ pub use events::{ApprovalRequest, Decision, Event};
 pub struct Turn<'a> {
     /// The session to resume; `None` starts a new one.
     pub session: Option<&'a str>,
+    /// True if the turn starts a new session with a copy of the history of `session`.
+    pub is_fork: bool,
     /// The working directory.
     pub folder: &'a Path,
     /// The permission mode.
@@ -65,6 +67,11 @@ pub trait Driver: Debug + Sync {
 
     /// Returns true if the driver enforces [`Turn::gate`].
     fn takes_gate(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the driver supports [`Turn::is_fork`].
+    fn can_fork(&self) -> bool {
         false
     }
 

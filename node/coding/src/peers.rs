@@ -67,7 +67,7 @@ impl Peers {
             let text = format!("{name} is {word}: wake it or start its node, then try again");
             return Err(ApiError::because(Reason::DeviceOffline, text));
         }
-        let is_send = matches!(envelope.request, AgentRequest::Send { .. });
+        let is_send = envelope.request.starts_run();
         // The long timeout is safe: the connection fails much earlier if the machine goes offline.
         let is_long = matches!(envelope.request, AgentRequest::Transfer(_));
         let timeout = if is_long { MOVE_TIMEOUT } else { REQUEST_TIMEOUT };

@@ -98,6 +98,13 @@ pub enum AgentRequest {
         #[serde(rename = "order")]
         prompt: SendRequest,
     },
+    /// Sends a prompt to a new copy of a session: [`nexus_contract::agents::Run`].
+    Fork {
+        /// The request id, which deduplicates retries.
+        id: String,
+        /// The prompt, with the session to copy.
+        prompt: SendRequest,
+    },
     /// Reads an approval's details: its folder and the tool's input.
     Approval {
         /// The approval id.
@@ -309,8 +316,17 @@ pub struct SessionFilter {
 impl AgentRequest {
     /// Builds a `Send` request, generating an id if none is given.
     pub fn send(id: Option<String>, prompt: SendRequest) -> Self {
-        let new = || HEXLOWER.encode(&nexus_rt::unique_bytes::<12>());
-        Self::Send { id: id.unwrap_or_else(new), prompt }
+        Self::Send { id: id.unwrap_or_else(new_request_id), prompt }
+    }
+
+    /// Builds a `Fork` request, generating an id if none is given.
+    pub fn fork(id: Option<String>, prompt: SendRequest) -> Self {
+        Self::Fork { id: id.unwrap_or_else(new_request_id), prompt }
+    }
+
+    /// Returns whether the request starts a run.
+    pub(crate) fn starts_run(&self) -> bool {
+        matches!(self, Self::Send { .. } | Self::Fork { .. })
     }
 
     /// Returns the id of the run that the request refers to.
@@ -331,7 +347,7 @@ impl AgentRequest {
             | Self::Changes { .. }
             | Self::Usage { .. } => &[Access::Read],
             Self::Run { .. } => &[Access::Read, Access::Send],
-            Self::Send { .. } => &[Access::Send],
+            Self::Send { .. } | Self::Fork { .. } => &[Access::Send],
             Self::Stop { .. } => &[Access::Stop, Access::Send],
             Self::Interrupt { .. } => &[Access::Stop],
             Self::Transfer(_) | Self::Approval { .. } | Self::StoreAnswers { .. } => {
@@ -341,6 +357,10 @@ impl AgentRequest {
             Self::HasActiveRun { .. } => &[],
         }
     }
+}
+
+fn new_request_id() -> String {
+    HEXLOWER.encode(&nexus_rt::unique_bytes::<12>())
 }
 
 /// The origin of a request.

@@ -74,7 +74,7 @@ impl Router {
             let requester = Requester { node: self.cluster.node(), by, requests_access };
             return decode(self.dispatcher.answer(requester, request, Audited::Commands).await?);
         };
-        let is_send = matches!(request, AgentRequest::Send { .. });
+        let is_send = request.starts_run();
         let envelope = RequestEnvelope::new(by, request, requests_access);
         let answer = self.remote.send(&member, envelope).await?;
         if is_send {

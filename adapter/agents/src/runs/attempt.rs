@@ -49,6 +49,13 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     if let Some(remark) = request.remark {
         shared.change(&task.run, |record| record.note(remark.to_owned()));
     }
+    if let Some(parent) = request.fork_of.as_deref() {
+        let driver = work.vendor().driver();
+        if !driver.can_fork() {
+            return Outcome::Failed(format!("{} cannot fork a session", request.agent));
+        }
+        return work.start(driver, Some(parent), &request.text).await.outcome();
+    }
     let continued = || with_prior(request.prior.as_ref(), &request.text);
     let restart = |remark: &str| shared.change(&task.run, |record| record.restart(remark));
     let Some(session) = request.session_id.as_deref() else {
@@ -237,7 +244,18 @@ fn turn<'a>(
     is_shared: bool,
 ) -> driver::Turn<'a> {
     let (freedom, model) = (task.request.freedom, task.request.model.as_deref());
-    driver::Turn { session, folder, freedom, text, model, is_shared, confinement: None, gate: None }
+    let is_fork = task.request.fork_of.is_some();
+    driver::Turn {
+        session,
+        is_fork,
+        folder,
+        freedom,
+        text,
+        model,
+        is_shared,
+        confinement: None,
+        gate: None,
+    }
 }
 
 /// Returns the arguments that point an agent at the relay of an added model.

@@ -27,6 +27,8 @@ pub struct RunRequest {
     pub text: String,
     /// The session to resume; `None` starts a new one.
     pub session_id: Option<String>,
+    /// The session whose history the new session starts with.
+    pub fork_of: Option<String>,
     /// The working directory. The default is the session's, or else the user's home.
     pub workspace: Option<PathBuf>,
     /// The canonical folders that the working directory must be inside; empty for no limit.
@@ -132,7 +134,8 @@ impl RunRequest {
         if characters > TEXT_CHARACTERS_MAX {
             return Err(RunError::TooLong(characters));
         }
-        if let Some(id) = self.session_id.as_ref().filter(|id| !is_session_id(id)) {
+        if let Some(id) = self.session_id.iter().chain(&self.fork_of).find(|id| !is_session_id(id))
+        {
             return Err(RunError::NoSession(id.chars().take(SESSION_CHARACTERS_MAX).collect()));
         }
         if !programs.may_have(self.agent) {

@@ -45,6 +45,7 @@ impl Driver for ClaudeDriver {
         all.extend(["--verbose", "--permission-prompt-tool", "stdio", "--replay-user-messages"]);
         all.extend(["--include-partial-messages", "--permission-mode", mode]);
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));
+        all.extend(turn.is_fork.then_some("--fork-session"));
         let model = turn.model_option();
         all.extend(model.as_deref());
         let confined = policy(turn).map(|policy| policy.arguments()).unwrap_or_default();
@@ -52,6 +53,10 @@ impl Driver for ClaudeDriver {
     }
 
     fn can_confine(&self) -> bool {
+        true
+    }
+
+    fn can_fork(&self) -> bool {
         true
     }
 

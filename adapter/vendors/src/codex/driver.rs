@@ -44,6 +44,10 @@ impl Driver for CodexDriver {
         true
     }
 
+    fn can_fork(&self) -> bool {
+        true
+    }
+
     fn protocol(&self, turn: &Turn<'_>) -> Box<dyn Protocol> {
         Box::new(AppServerTurn::new(turn))
     }
@@ -144,7 +148,11 @@ impl AppServerTurn {
         if let (Some(fields), Some(model)) = (thread.as_object_mut(), turn.model) {
             fields.insert("model".to_owned(), json!(model));
         }
-        let method = if turn.session.is_some() { "thread/resume" } else { "thread/start" };
+        let method = match turn.session {
+            Some(_) if turn.is_fork => "thread/fork",
+            Some(_) => "thread/resume",
+            None => "thread/start",
+        };
         Self {
             open: (method, thread),
             requests: BTreeMap::new(),

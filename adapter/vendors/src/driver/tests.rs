@@ -20,6 +20,7 @@ fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) ->
         text,
         model: None,
         is_shared: false,
+        is_fork: false,
         confinement: None,
         gate: None,
     }
@@ -63,6 +64,16 @@ fn claude_code_gets_the_permission_mode() {
         of(PermissionMode::Full, None),
         format!("{begin} --permission-mode bypassPermissions")
     );
+}
+
+#[test]
+fn fork_copies_the_session_instead_of_resuming_it() {
+    let turn = Turn { is_fork: true, ..turn(PermissionMode::Edit, Some("s"), "x") };
+    assert!(line(of(AgentKind::Claude), &turn).ends_with("--resume s --fork-session"));
+    let mut server = of(AgentKind::Codex).protocol(&turn);
+    server.start();
+    let sent = format!("{:?}", server.on_line(&json!({"id": 1, "result": {}})));
+    assert!(sent.contains("thread/fork") && !sent.contains("thread/resume"), "{sent}");
 }
 
 #[test]

@@ -209,7 +209,7 @@ pub(crate) fn request_entry(request: &AgentRequest) -> Option<AuditEntry> {
             let text = format!("{}: {}", request.who, request.terms());
             AuditEntry { text: truncated(&text, TEXT_CHARS_MAX), ..entry("admit") }
         }
-        AgentRequest::Send { prompt, .. } => AuditEntry {
+        AgentRequest::Send { prompt, .. } | AgentRequest::Fork { prompt, .. } => AuditEntry {
             workspace: truncated(
                 prompt.workspace.as_deref().unwrap_or_default(),
                 folder_chars_max(),

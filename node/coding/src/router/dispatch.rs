@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use nexus_contract::ApiError;
 use nexus_contract::audit::AuditEntry;
+use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use serde_json::Value;
 
@@ -135,6 +136,10 @@ impl Dispatcher {
                 encode(&self.queries.changes(requester, agent, &id).await?)
             }
             AgentRequest::Send { id, prompt } => {
+                encode(&self.run_control.start(requester, id, prompt).await?)
+            }
+            AgentRequest::Fork { id, prompt } => {
+                let prompt = SendRequest { is_fork: true, now: false, ..prompt };
                 encode(&self.run_control.start(requester, id, prompt).await?)
             }
             AgentRequest::Run { id, after } => {

@@ -96,6 +96,8 @@ impl RunLauncher {
         let target = (agent, session_id.as_deref(), workspace.as_deref());
         let is_restricted = self.check_folders(requester, permissions, freedom, target).await?;
         let (_claim, prior) = match &session_id {
+            // A fork only reads the session, which may therefore be open or busy.
+            Some(id) if request.is_fork => (None, Some(self.store.origin_of(agent, id).await?)),
             Some(id) => (
                 Some(self.claims.claim(requester, agent, id).await?),
                 Some(self.resumable_origin(agent, id).await?),
@@ -104,6 +106,8 @@ impl RunLauncher {
         };
         let lacks_folder = freedom == PermissionMode::Edit && is_restricted && within.is_empty();
         let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
+        let fork_of = session_id.clone().filter(|_| request.is_fork);
+        let session_id = session_id.filter(|_| !request.is_fork);
         let run_request = RunRequest {
             protected: self.protected_data(
                 requester,
@@ -120,25 +124,30 @@ impl RunLauncher {
             model: request.model,
             text: request.text,
             session_id: session_id.map(|id| self.store.successor(agent, &id).unwrap_or(id)),
+            fork_of,
             workspace: workspace.map(PathBuf::from),
             within,
             freedom,
             is_restricted,
             by: requester.by.to_owned(),
             from_node: Some(requester.node).filter(|node| *node != self.context.cluster.node()),
-            prior: prior.map(|origin| PriorSession {
-                is_in_turn: self.is_in_turn(&origin.session),
-                folder: origin.folder,
-                title: origin.session.title,
-                resumable: origin.session.resumable,
-                last: origin.last,
-            }),
+            prior: prior.map(|origin| self.prior_session(origin)),
         };
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(agent).await;
         let run = self.runs.start(run_request).map_err(api_error)?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
+    }
+
+    fn prior_session(&self, origin: Origin) -> PriorSession {
+        PriorSession {
+            is_in_turn: self.is_in_turn(&origin.session),
+            folder: origin.folder,
+            title: origin.session.title,
+            resumable: origin.session.resumable,
+            last: origin.last,
+        }
     }
 
     /// Resolves a requested folder against the user's home, so that permissions are checked for

@@ -41,6 +41,7 @@ fn request(text: &str) -> RunRequest {
         model: None,
         text: text.to_owned(),
         session_id: None,
+        fork_of: None,
         workspace: None,
         within: Vec::new(),
         freedom: PermissionMode::Edit,

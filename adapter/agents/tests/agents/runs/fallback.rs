@@ -160,3 +160,15 @@ async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
     assert!(first.contains("thread/resume") && second.contains("thread/start"), "{threads}");
     assert!(!run.resumed);
 }
+
+#[tokio::test]
+async fn fork_never_falls_back_to_a_session_without_its_history() {
+    for (agent, attempts) in [(AgentKind::Claude, true), (AgentKind::Cursor, false)] {
+        let machine = Machine::new(UNKNOWN);
+        let (session_id, fork_of) = (None, Some(SESSION.to_owned()));
+        let request = RunRequest { agent, session_id, fork_of, prior: prior(true), ..resume("x") };
+        let run = machine.finish(request).await;
+        assert_eq!((run.status.as_str(), run.asked_session_id.as_str()), ("failed", ""));
+        assert_eq!(run.error.contains("cannot fork"), !attempts, "{run:?}");
+    }
+}

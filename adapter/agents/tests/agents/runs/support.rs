@@ -166,6 +166,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         agent,
         text: text.to_owned(),
         session_id: None,
+        fork_of: None,
         workspace: None,
         within: Vec::new(),
         is_restricted: false,
