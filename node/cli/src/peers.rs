@@ -15,12 +15,12 @@ use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
 Statuses:
-  working         is busy, and sees a message at its next step
-  needs approval  waits for a person's answer: see `nexus inbox`
-  listening       is waiting, and reacts to a message at once
-  idle            sees a message at its next prompt
-  asleep          sees a message when its machine wakes
-  offline         has ended, or its machine is down
+  working          is busy, and sees a message at its next step
+  waiting for you  needs an approval or an answer: see `nexus inbox`
+  listening        is waiting, and reacts to a message at once
+  idle             sees a message at its next prompt
+  asleep           sees a message when its machine wakes
+  offline          has ended, or its machine is down
 
 An offline agent gets messages when it resumes. Address it by its id, which
 `nexus peers --all` shows.";
@@ -132,7 +132,7 @@ fn read(answer: &Map<String, Value>) -> Result<PeersOutput, Failure> {
 
 fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
     let status = match peer.status {
-        Status::Working | Status::Idle | Status::Listening if needs_approval => "needs approval",
+        Status::Working | Status::Idle | Status::Listening if needs_approval => "waiting for you",
         Status::Working => "working",
         Status::Idle => "idle",
         Status::Listening => "listening",

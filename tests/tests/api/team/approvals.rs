@@ -30,7 +30,7 @@ async fn agent_that_needs_approval_is_named_and_marked() {
     let person = async {
         wait::until("the status", TIMEOUT, async || {
             let peers = node.nexus(&["peers"]).await.success().stdout;
-            if peers.contains("needs approval") { Ok(()) } else { Err(peers) }
+            if peers.contains("waiting for you") { Ok(()) } else { Err(peers) }
         })
         .await;
         let request = "one on desk asks to use the nexus tool end_meeting:\n  summary: later\n";
@@ -39,12 +39,12 @@ async fn agent_that_needs_approval_is_named_and_marked() {
         let shown = node.nexus(&["meeting", "show", "plan"]).await.success();
         assert_has(&shown.stderr, "one needs approval to continue");
         assert_has(&session.get("/").await.1, "the nexus tool end_meeting");
-        assert_has(&session.get("/conversations").await.1, "needs approval");
+        assert_has(&session.get("/agents").await.1, "id=\"agents-waiting\"");
         anna(&node, &["agents", "answer", "a1", "no"]).await;
     };
     let http = node.http();
     let (answer, ()) = tokio::join!(http.post("/api/ask", &ask), person);
     assert_eq!(answer.unwrap()["ended"], true);
     let peers = node.nexus(&["peers"]).await.success().stdout;
-    assert!(!peers.contains("needs approval"), "{peers}");
+    assert!(!peers.contains("waiting for you"), "{peers}");
 }
