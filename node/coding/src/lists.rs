@@ -88,7 +88,7 @@ impl ClusterLists {
     }
 
     /// Lists like [`Self::list_all`], restricted to one machine if `only` names one.
-    pub(crate) async fn list_sessions(
+    pub async fn list_sessions(
         &self,
         by: &str,
         filter: &SessionFilter,

@@ -1,5 +1,6 @@
 //! Long polls for live updates of the agent views in the web UI.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,10 @@ use crate::router::Router;
 
 /// The refresh interval of an open session list.
 const LIST_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time without events after which a run's session file is watched too. Tool results are
+/// written there without an event.
+const QUIET_RUN_DELAY: Duration = Duration::from_millis(200);
 
 /// The delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -31,6 +36,8 @@ pub enum WatchTarget {
         run: String,
         /// The last event that the page shows.
         after: u64,
+        /// The agent, id and modification time of the run's session, if the page shows it.
+        session: Option<(AgentKind, String, f64)>,
     },
     /// A session without an active run.
     Session {
@@ -66,19 +73,37 @@ impl Watcher {
                 tokio::time::timeout(LIST_REFRESH_INTERVAL, runs.changed()).await.ok();
                 Ok(())
             }
-            WatchTarget::Run { machine, run, after } => {
+            WatchTarget::Run { machine, run, after, session } => {
                 let request = AgentRequest::Run { id: run.clone(), after: Some(*after) };
-                self.router.ask::<RunUpdate>(by, Some(machine), request).await.map(drop)
+                let event = Box::pin(self.router.ask::<RunUpdate>(by, Some(machine), request));
+                let write = async {
+                    let Some((agent, id, since)) = session else { return pending().await };
+                    tokio::time::sleep(QUIET_RUN_DELAY).await;
+                    self.wait_for_write(by, machine, (*agent, id.as_str()), *since).await
+                };
+                tokio::select! {
+                    result = event => result.map(drop),
+                    result = write => result,
+                }
             }
             WatchTarget::Session { machine, agent, id, since } => {
-                let (agent, id, since) = (*agent, id.clone(), Some(*since));
-                let request =
-                    AgentRequest::Session { agent, id, before: None, since, limit: Some(0) };
-                self.router.ask::<Transcript>(by, Some(machine), request).await.map(drop)
+                self.wait_for_write(by, machine, (*agent, id.as_str()), *since).await
             }
         };
         if result.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    async fn wait_for_write(
+        &self,
+        by: &str,
+        machine: &str,
+        (agent, id): (AgentKind, &str),
+        since: f64,
+    ) -> Result<(), ApiError> {
+        let (id, since) = (id.to_owned(), Some(since));
+        let request = AgentRequest::Session { agent, id, before: None, since, limit: Some(0) };
+        Box::pin(self.router.ask::<Transcript>(by, Some(machine), request)).await.map(drop)
     }
 }

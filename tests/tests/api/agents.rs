@@ -9,6 +9,7 @@ mod measure;
 mod moves;
 mod own_machines;
 mod permissions;
+mod pages;
 mod remote;
 mod revocation;
 mod search;
@@ -272,12 +273,12 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
 
     browser.open(&format!("{}/agents", sofa.http().url()));
-    browser.wait_for("document.querySelector('.cards a.title')");
-    browser.run("document.querySelector('.cards a.title').click()");
-    browser.wait_for("document.querySelector('.letter strong')?.innerText === 'twice'");
+    browser.wait_for("document.querySelector('.agent-row a.row-title')");
+    browser.run("document.querySelector('.agent-row a.row-title').click()");
+    browser.wait_for("document.querySelector('.turn-text strong')?.innerText === 'twice'");
     browser.run(
-        "document.querySelector('#say textarea').value = 'wait for me'; \
-         document.querySelector('#say').requestSubmit(document.querySelector('#say .main'))",
+        "document.querySelector('#composer textarea').value = 'wait for me'; \
+         document.querySelector('#composer .primary').click()",
     );
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('Look')");
     std::fs::write(desk.resume_file(), "").unwrap();

@@ -1,219 +1,141 @@
-//! The form actions for coding agents.
+//! The form actions for agents: start, send, stop, fork, move and copy.
 
 use maud::html;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run};
-use nexus_contract::coding::{AgentsView, SendRequest, Stopped};
-use nexus_contract::mail::{Send, SendInput};
+use nexus_contract::ApiError;
+use nexus_contract::agents::{PermissionMode, Run};
+use nexus_contract::coding::{SendRequest, Stopped};
+use nexus_contract::mail::{self, SendInput};
 use nexus_contract::moving::{MoveRequest, Moved};
-use nexus_contract::rights::{Access, AccessRequestView, RightsRequest};
-use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, TransferStep};
 use serde_json::Value;
 
-use super::target::{Subject, Target};
-use super::{approval, permissions};
-use crate::actions::{Outcome, unknown};
-use crate::address::{Form, link};
+use super::source::{self, ask};
+use super::target::{Place, Target, run_link};
+use crate::address::Form;
+use crate::pages::{self, Outcome};
+use crate::strings::agents as strings;
+use crate::ui;
 use crate::visit::Visit;
 
-/// The duration of a temporary grant.
-const TEMPORARY_GRANT_SECONDS: u32 = 3_600;
-
-/// Starts a session, requests access, or changes the permissions for this machine's agents.
-pub(crate) async fn submit_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let request = match form.get("do") {
-        "start" => return start(visit, form).await,
-        "ask" => return request_access(visit, form).await,
-        action => permissions::request(form)?.ok_or_else(|| unknown(action))?,
-    };
-    if !request.rights.is_empty() {
-        visit.check_may_grant()?;
-    }
-    let grants = &visit.node().agents.grants;
-    grants.grant(visit.person, request, form.request_id("access").as_deref()).await?;
-    Ok(Outcome::Redirect(visit.address.path()))
-}
-
-/// Sends an access request for another machine's agents.
-async fn request_access(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let (agents, machine) = (&visit.node().agents, form.get("machine"));
-    let question = AgentRequest::Overview { fresh: false };
-    match agents.router.ask::<AgentsView>(visit.person, Some(machine), question).await {
-        Ok(_) => Ok(Outcome::Redirect(visit.address.path())),
-        Err(error) if error.is(Reason::NotAllowed) => {
-            Ok(Outcome::Notice(html! { p { (error.to_string()) } }))
-        }
-        Err(error) => Err(error),
-    }
-}
-
-async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let machine = form.get("machine").trim();
-    let request = SendRequest {
-        agent: form.get("agent").to_owned(),
+/// Starts an agent. The field `agent` is `AGENT@MACHINE`, unless there is a field `machine`.
+pub(super) async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let agent = form.get("agent");
+    let (agent, machine) = agent.split_once('@').unwrap_or((agent, form.get("machine").trim()));
+    let prompt = SendRequest {
+        agent: agent.to_owned(),
         text: form.get("text").to_owned(),
         workspace: form.optional("folder").map(|folder| folder.trim().to_owned()),
-        freedom: match form.get("freedom") {
-            "read" => PermissionMode::ReadOnly,
-            "full" => PermissionMode::Full,
-            _ => PermissionMode::Edit,
-        },
+        freedom: permission_mode(form),
         ..SendRequest::default()
     };
-    let run = send(visit, form, machine, request).await?;
-    Ok(Outcome::Redirect(Target::of_run(&run, machine)))
+    let run: Run = ask(visit, machine, AgentRequest::send(form.request_id("run"), prompt)).await?;
+    Ok(Outcome::Redirect(run_link(&run, machine)))
 }
 
-async fn send(
+/// Performs an action on an agent's page.
+pub(super) async fn submit(
     visit: &Visit<'_>,
     form: &Form,
-    machine: &str,
-    request: SendRequest,
-) -> Result<Run, ApiError> {
-    let agents = &visit.node().agents;
-    let request = AgentRequest::send(form.request_id("run"), request);
-    agents.router.ask(visit.person, Some(machine), request).await
-}
-
-/// Sends the next message of a session, or stops a run.
-pub(crate) async fn submit_session(
-    visit: &Visit<'_>,
-    form: &Form,
-    target: &str,
+    target: &Target,
 ) -> Result<Outcome, ApiError> {
-    let not_found = || ApiError::new(ErrorCode::NotFound, "there is no such session");
-    let Target { subject, machine } = Target::parse(target).ok_or_else(not_found)?;
-    match (form.get("do"), subject) {
-        ("stop", _) => {
-            let question = AgentRequest::Stop { run: form.get("run").to_owned() };
-            let agents = &visit.node().agents;
-            let _had_ended: Stopped =
-                agents.router.ask(visit.person, Some(&machine), question).await?;
+    let place = match (target, form.get("do")) {
+        (Target::Session(Place { machine, .. }) | Target::Run { machine, .. }, "stop") => {
+            let request = AgentRequest::Stop { run: form.get("run").to_owned() };
+            ask::<Stopped>(visit, machine, request).await?;
+            return Ok(Outcome::Redirect(visit.address.path()));
         }
-        ("interrupt", subject) => {
-            interrupt(visit, session_of(visit, subject, &machine).await?, &machine, false).await?;
+        (Target::Session(place), _) => Some(place.clone()),
+        (Target::Run { id, machine }, _) => source::run(visit, id, machine).await?.1,
+        (Target::Agent(id), _) => source::find(visit, id, None).await.ok(),
+    };
+    let place = &place.ok_or_else(pages::not_found)?;
+    match form.get("do") {
+        "interrupt" => interrupt(visit, place, false).await?,
+        "send" => send(visit, form, place).await?,
+        "write" if !form.is_checked("take") => write(visit, form, place).await?,
+        "write" | "take" => {
+            interrupt(visit, place, true).await?;
+            send(visit, form, place).await?;
         }
-        ("move", Subject::Session(agent, session_id)) => {
-            let (device, to) = (Some(machine.clone()), form.get("machine").to_owned());
-            let request = MoveRequest {
-                agent,
-                session_id,
-                device,
-                to,
-                folder: form.optional("folder"),
-                by: None,
-            };
-            let moved = visit.node().agents.mover.move_session(visit.person, request).await?;
-            return Ok(moved_outcome(&moved));
+        "fork" => {
+            let request = AgentRequest::fork(form.request_id("fork"), prompt(form, place));
+            let run: Run = ask(visit, &place.machine, request).await?;
+            return Ok(Outcome::Redirect(run_link(&run, &place.machine)));
         }
-        ("copy", Subject::Session(agent, id)) => {
-            let on = form.get("machine").to_owned();
-            let copy = TransferStep::SetCopy { agent, id, keeper: Some(on.clone()) };
-            let agents = &visit.node().agents;
-            let copy = AgentRequest::Transfer(copy);
-            agents.router.ask::<Value>(visit.person, Some(&machine), copy).await?;
-            let text = format!("{on} has a copy now, and gets a new one after each turn.");
-            return Ok(Outcome::Notice(html! { p { (text) } }));
+        "move" => return Box::pin(move_session(visit, form, place)).await,
+        "copy" => {
+            let (agent, id, keeper) = (place.agent, place.id.clone(), form.get("machine"));
+            let step = TransferStep::SetCopy { agent, id, keeper: Some(keeper.to_owned()) };
+            ask::<Value>(visit, &place.machine, AgentRequest::Transfer(step)).await?;
+            return Ok(Outcome::Notice(html! { p { (strings::copied(ui::isolated(keeper))) } }));
         }
-        ("write", subject) => {
-            let (agent, id) = session_of(visit, subject, &machine).await?;
-            let (to, text) = (format!("{}:{id}", agent.id()), form.get("text").to_owned());
-            let input =
-                SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
-            visit.call::<Send>(form.request_id("write"), &input).await?;
-            return Ok(Outcome::Notice(html! { p { "Sent to the agent in the terminal." } }));
-        }
-        (word @ ("send" | "take"), subject) => {
-            let (agent, id) = session_of(visit, subject, &machine).await?;
-            if word == "take" {
-                interrupt(visit, (agent, id.clone()), &machine, true).await?;
-            }
-            let freedom =
-                if form.is_checked("full") { PermissionMode::Full } else { PermissionMode::Edit };
-            let request = SendRequest {
-                agent: agent.id().to_owned(),
-                text: form.get("text").to_owned(),
-                session_id: Some(id),
-                freedom,
-                now: !form.is_checked("wait"),
-                ..SendRequest::default()
-            };
-            send(visit, form, &machine, request).await?;
-        }
-        (action, _) => return Err(unknown(action)),
+        action => return Err(pages::unknown_action(action)),
     }
     Ok(Outcome::Redirect(visit.address.path()))
 }
 
-/// Redirects to a moved session, or first shows what was left behind.
-fn moved_outcome(moved: &Moved) -> Outcome {
-    let target = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
-    let there = link(&["agents", &target]);
-    if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
-        return Outcome::Redirect(there);
+fn permission_mode(form: &Form) -> PermissionMode {
+    match form.get("freedom") {
+        "read" => PermissionMode::ReadOnly,
+        "full" => PermissionMode::Full,
+        _ if form.is_checked("full") => PermissionMode::Full,
+        _ => PermissionMode::Edit,
     }
-    Outcome::Notice(html! {
-        p { a href=(there) { (moved.device) " has the session now." } }
-        @for what in &moved.left_out { p { "Not moved: " (what) } }
-        @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
-        @if let Some(why) = &moved.trouble { p { "Not all work was resumed: " (why) } }
-    })
+}
+
+fn prompt(form: &Form, place: &Place) -> SendRequest {
+    SendRequest {
+        agent: place.agent.id().to_owned(),
+        text: form.get("text").to_owned(),
+        session_id: Some(place.id.clone()),
+        freedom: permission_mode(form),
+        now: !form.is_checked("wait"),
+        ..SendRequest::default()
+    }
+}
+
+/// Sends the next prompt of a session.
+async fn send(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<(), ApiError> {
+    let request = AgentRequest::send(form.request_id("run"), prompt(form, place));
+    ask::<Run>(visit, &place.machine, request).await.map(drop)
+}
+
+/// Sends a direct message to the agent of a session that is open in a terminal.
+async fn write(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<(), ApiError> {
+    let to = form.optional("to").unwrap_or_else(|| place.key());
+    let text = form.get("text").to_owned();
+    let input = SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+    Box::pin(visit.call::<mail::Send>(form.request_id("write"), &input)).await.map(drop)
 }
 
 /// Stops a session's current turn. With `close`, also ends the client that has it open.
-async fn interrupt(
-    visit: &Visit<'_>,
-    (agent, id): (AgentKind, String),
-    machine: &str,
-    close: bool,
-) -> Result<(), ApiError> {
-    let question = AgentRequest::Interrupt { agent, id, close };
-    let agents = &visit.node().agents;
-    let _had_ended: Stopped = agents.router.ask(visit.person, Some(machine), question).await?;
-    Ok(())
+async fn interrupt(visit: &Visit<'_>, place: &Place, close: bool) -> Result<(), ApiError> {
+    let request = AgentRequest::Interrupt { agent: place.agent, id: place.id.clone(), close };
+    ask::<Stopped>(visit, &place.machine, request).await.map(drop)
 }
 
-/// Returns the session that a page shows.
-async fn session_of(
-    visit: &Visit<'_>,
-    subject: Subject,
-    machine: &str,
-) -> Result<(AgentKind, String), ApiError> {
-    match subject {
-        Subject::Session(agent, id) => Ok((agent, id)),
-        Subject::Run(id) => {
-            let question = AgentRequest::Run { id, after: None };
-            let agents = &visit.node().agents;
-            let found: nexus_contract::coding::RunUpdate =
-                agents.router.ask(visit.person, Some(machine), question).await?;
-            Ok((found.run.agent, found.run.session_id))
-        }
-    }
-}
-
-/// Answers an approval or an access request.
-pub(crate) async fn answer_request(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
-    if form.optional("approval").is_some() {
-        return approval::answer(visit, form).await;
-    }
-    let access =
-        if form.get("access") == Access::Steer.as_str() { Access::Steer } else { Access::Read };
-    let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
-    let (node, device) = (visit.node(), form.optional("on"));
-    let (rights, seconds) = match form.get("do") {
-        "always" => (vec![access], None),
-        "once" => (vec![access], Some(TEMPORARY_GRANT_SECONDS)),
-        "never" if device.is_some() => (Vec::new(), None),
-        "never" => {
-            node.agents.approver.deny_access_request(&AccessRequestView { machine, by, access });
-            return Ok(());
-        }
-        action => return Err(unknown(action)),
+/// Moves a session, and redirects to it or first shows what was left behind.
+async fn move_session(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<Outcome, ApiError> {
+    let request = MoveRequest {
+        agent: place.agent,
+        session_id: place.id.clone(),
+        device: Some(place.machine.clone()),
+        to: form.get("machine").to_owned(),
+        folder: form.optional("folder"),
+        by: None,
     };
-    let request = RightsRequest { who: machine, rights, seconds, device, ..Default::default() };
-    if !request.rights.is_empty() {
-        visit.check_may_grant()?;
+    let moved: Moved =
+        Box::pin(visit.node().agents.mover.move_session(visit.person, request)).await?;
+    let (id, machine) = (moved.session_id.clone(), moved.device.clone());
+    let there = Place { agent: moved.agent, id, machine }.link();
+    if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
+        return Ok(Outcome::Redirect(there));
     }
-    let grants = &node.agents.grants;
-    grants.grant(visit.person, request, form.request_id("access").as_deref()).await.map(drop)
+    let machine = ui::isolated(&moved.device);
+    Ok(Outcome::Notice(html! {
+        p { a href=(there) { (strings::moved_to(&machine)) } }
+        @for what in &moved.left_out { p { (strings::not_moved(ui::isolated(what))) } }
+        @for note in &moved.notes { p { (strings::move_note(&machine, ui::isolated(note))) } }
+        @if let Some(why) = &moved.trouble { p { (strings::not_resumed(ui::isolated(why))) } }
+    }))
 }

@@ -1,48 +1,68 @@
-//! The session or run in a page's path: `claude:ID@MACHINE` or `run_ID@MACHINE`.
+//! The agent in a page's path: `claude:ID`, `claude:ID@MACHINE`, `run_ID@MACHINE`, or the id of an
+//! agent whose sessions nexus cannot read.
 
-use nexus_contract::agents::{AgentKind, Run, Session};
+use nexus_contract::ApiError;
+use nexus_contract::agents::{AgentKind, Run};
 
 use crate::address::link;
+use crate::pages;
 
-/// A session or run, and its machine.
+/// The agent that a page is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Target {
-    /// The session or the run.
-    pub(super) subject: Subject,
-    /// The machine.
+pub(super) enum Target {
+    /// A session on a known machine.
+    Session(Place),
+    /// A run, which may not have a session yet.
+    Run { id: String, machine: String },
+    /// An agent's id, for which a session has to be looked up.
+    Agent(String),
+}
+
+/// A session and its machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) agent: AgentKind,
+    pub(super) id: String,
     pub(super) machine: String,
 }
 
-/// A session or a run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Subject {
-    /// A session of an agent.
-    Session(AgentKind, String),
-    /// A run, which may not have a session yet.
-    Run(String),
+impl Target {
+    /// Parses a path segment. A machine's name may contain `@`, but a session's id cannot.
+    pub(super) fn parse(text: &str) -> Result<Self, ApiError> {
+        let on_machine = text.split_once('@').and_then(|(id, machine)| {
+            let machine = machine.to_owned();
+            Some(match id.split_once(':') {
+                Some((agent, id)) => {
+                    Self::Session(Place { agent: agent.parse().ok()?, id: id.to_owned(), machine })
+                }
+                None => Self::Run { id: id.to_owned(), machine },
+            })
+        });
+        let agent = || text.contains(':').then(|| Self::Agent(text.to_owned()));
+        on_machine.or_else(agent).ok_or_else(pages::not_found)
+    }
 }
 
-impl Target {
-    /// Parses a path segment. A machine's name may contain `@`, but an id cannot.
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let (id, machine) = text.split_once('@')?;
-        let subject = match id.split_once(':') {
-            Some((agent, id)) => Subject::Session(agent.parse().ok()?, id.to_owned()),
-            None => Subject::Run(id.to_owned()),
-        };
-        Some(Self { subject, machine: machine.to_owned() })
+impl Place {
+    /// Returns the id of the session with its kind, such as `claude:ID`.
+    pub(super) fn key(&self) -> String {
+        format!("{}:{}", self.agent.id(), self.id)
     }
 
-    /// Returns the link to a session; `here` is this machine's name.
-    pub(super) fn of_session(session: &Session, here: &str) -> String {
-        let machine = session.device.as_deref().unwrap_or(here);
-        link(&["agents", &format!("{}:{}@{machine}", session.agent.id(), session.id)])
+    /// Returns the path segment.
+    pub(super) fn segment(&self) -> String {
+        format!("{}@{}", self.key(), self.machine)
     }
 
-    /// Returns the link to a run.
-    pub(super) fn of_run(run: &Run, machine: &str) -> String {
-        link(&["agents", &format!("{}@{machine}", run.id)])
+    /// Returns the path of the session's page.
+    pub(super) fn link(&self) -> String {
+        link(&["agents", &self.segment()])
     }
+}
+
+/// Returns the path of a run's page.
+pub(super) fn run_link(run: &Run, machine: &str) -> String {
+    link(&["agents", &format!("{}@{machine}", run.id)])
 }
 
 #[cfg(test)]
@@ -50,13 +70,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_sessions_and_runs_with_their_machine() {
-        let target = |text| Target::parse(text).map(|target| (target.subject, target.machine));
-        let session = Subject::Session(AgentKind::Codex, "019a-b2".to_owned());
-        assert_eq!(target("codex:019a-b2@root@desk"), Some((session, "root@desk".to_owned())));
-        let run = Subject::Run("run_0a1b2c3d".to_owned());
-        assert_eq!(target("run_0a1b2c3d@desk"), Some((run, "desk".to_owned())));
-        assert_eq!(target("aider:1@desk"), None);
-        assert_eq!(target("claude:1"), None);
+    fn parses_sessions_runs_and_agents() {
+        let target = |text| Target::parse(text).ok();
+        let (id, machine) = ("019a-b2".to_owned(), "root@desk".to_owned());
+        let session = Target::Session(Place { agent: AgentKind::Codex, id, machine });
+        assert_eq!(target("codex:019a-b2@root@desk"), Some(session));
+        let run = Target::Run { id: "run_0a1b2c3d".to_owned(), machine: "desk".to_owned() };
+        assert_eq!(target("run_0a1b2c3d@desk"), Some(run));
+        for id in ["aider:1@desk", "claude:1"] {
+            assert_eq!(target(id), Some(Target::Agent(id.to_owned())));
+        }
+        assert_eq!(target("claude"), None);
     }
 }

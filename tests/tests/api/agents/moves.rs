@@ -195,7 +195,7 @@ async fn web_ui_resumes_a_copy_in_the_given_folder() {
     let button = "document.querySelector('button[value=move]')";
     browser.wait_for(&format!("{button}?.innerText === 'Resume from the copy'"));
     browser.run(&format!("{button}.form.folder.value = '~/oven'; {button}.click()"));
-    browser.wait_for("document.querySelector('#say textarea')");
+    browser.wait_for("document.querySelector('#transcript ~ #composer textarea')");
     let folder = team.sofa_home.path().join("oven");
     assert_eq!(std::fs::read_to_string(folder.join("clock.rs")).unwrap(), "two\n");
     assert!(!team.there().exists());

@@ -15,8 +15,7 @@ async fn sign_in(node: &Node) -> Session {
 async fn pages_are_named_after_what_they_list() {
     let node = desk().await;
     let session = sign_in(&node).await;
-    assert_has(&session.get("/conversations").await.1, "<h1>Agents</h1>");
-    assert_has(&session.get("/agents").await.1, "<h1>Sessions</h1>");
+    assert_has(&session.get("/agents").await.1, "<h1><bdi>Agents</bdi></h1>");
     assert_has(&session.get("/").await.1, "start a session here");
 }
 

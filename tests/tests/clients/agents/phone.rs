@@ -56,10 +56,10 @@ impl Phone {
 
     /// Writes the next message of a session, and sends it with one of the buttons.
     pub(crate) fn send(&mut self, words: &str, button: &str) {
-        let button = format!("#say button[value={button}]");
+        let button = format!("#composer button[value={button}]");
         self.browser.wait_for(&format!("document.querySelector('{button}')"));
-        self.browser
-            .run(&format!("document.querySelector('#say textarea').value = {}", json!(words)));
+        let field = "document.querySelector('#composer textarea')";
+        self.browser.run(&format!("{field}.value = {}", json!(words)));
         self.tap(&button);
     }
 }

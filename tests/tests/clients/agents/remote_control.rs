@@ -127,8 +127,8 @@ async fn check_remote_control(program: Program) {
     phone.shows("answered at the keyboard");
     let id = text(&session(sofa, "desk", true).await["id"]);
     phone.open("/agents");
-    phone.shows("working");
-    phone.tap(&format!("a.title[href*='{id}']"));
+    phone.shows("Working");
+    phone.tap(&format!("a.row-title[href*='{id}']"));
     phone.shows(WORK);
     phone.tap("button[value=interrupt]");
     session(sofa, "desk", false).await;
@@ -151,7 +151,10 @@ async fn check_remote_control(program: Program) {
     }
     session(sofa, "desk", false).await;
 
-    phone.send("from the sofa", if program == Program::Claude { "take" } else { "send" });
+    if program == Program::Claude {
+        phone.tap("#composer input[name=take]");
+    }
+    phone.send("from the sofa", if program == Program::Claude { "write" } else { "send" });
     let run = last_run(sofa).await;
     assert_eq!((&run["status"], &run["resumed"]), (&json!("done"), &json!(true)), "{run}");
     assert_eq!(run["output"], "done: there", "{run}");

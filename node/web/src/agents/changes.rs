@@ -1,0 +1,74 @@
+//! The page with the uncommitted changes in an agent's folder.
+
+use maud::{Markup, html};
+use nexus_contract::agents::Changes;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_coding::AgentRequest;
+
+use super::source;
+use super::target::Target;
+use crate::strings::{Language, agents as strings};
+use crate::ui::{self, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+use crate::{error, pages, review};
+
+/// `/agents/{target}/changes`
+pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, ApiError> {
+    let place = match target {
+        Target::Session(place) => Some(place.clone()),
+        Target::Run { id, machine } => source::run(visit, id, machine).await?.1,
+        Target::Agent(id) => source::find(visit, id, None).await.ok(),
+    };
+    let place = place.ok_or_else(pages::not_found)?;
+    let request = AgentRequest::Changes { agent: place.agent, id: place.id.clone() };
+    let (facts, body) = match source::ask::<Changes>(visit, &place.machine, request).await {
+        Ok(found) => {
+            let (language, back) = (Language::current(), place.link());
+            let work = move || language.sync_scope(|| (facts(&found), render(&found, &back)));
+            let rendered = visit.node().context.jobs.blocking("render changes", work).await;
+            rendered.map_err(ApiError::internal)?
+        }
+        // The agent's page links here without knowing whether its folder is a repository.
+        Err(error) if error.code == ErrorCode::Internal => {
+            (html! {}, ui::callout(Tone::Neutral, &error::render(&error, visit.address)))
+        }
+        Err(error) => return Err(error),
+    };
+    let toolbar = html! { (facts) (ui::chip(lucide::LuMonitor, &place.machine)) };
+    let view = View::new(strings::changes(), html! { div.agent-changes { (body) } });
+    Ok(view.parent(strings::back_to_agent(), place.link()).toolbar(toolbar).full_width())
+}
+
+fn facts(found: &Changes) -> Markup {
+    html! {
+        span.small title=(ui::isolated(&found.folder)) { (strings::changed_files(found.files.len())) }
+        @if let Some(branch) = &found.branch { (ui::chip(lucide::LuGitBranch, branch)) }
+    }
+}
+
+fn render(found: &Changes, back: &str) -> Markup {
+    html! {
+        @if found.files.is_empty() {
+            (ui::empty(lucide::LuFileDiff, strings::no_changes(), strings::no_changes_help(), &html! {
+                a.button href=(back) { (strings::back_to_agent()) }
+            }))
+        } @else {
+            ul.rows.boxed {
+                @for file in &found.files {
+                    li.row {
+                        (ui::icon(lucide::LuFileText))
+                        span.row-title { (ui::text(&file.path)) }
+                        @if let (Some(added), Some(removed)) = (file.added, file.removed) {
+                            span.row-meta {
+                                span.toned.success { "+" (added) } span.toned.danger { "−" (removed) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+        @if !found.diff.is_empty() { (review::patch("changes", &found.diff)) }
+        @if found.truncated { (ui::callout(Tone::Neutral, &html! { (strings::diff_truncated()) })) }
+    }
+}

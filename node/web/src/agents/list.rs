@@ -1,0 +1,237 @@
+//! The list of all agents, grouped by state.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::agents::{AgentKind, SessionStatus};
+use nexus_contract::coding::SessionList;
+use nexus_domain::tasks::is_in_project;
+use nexus_node_coding::{SessionFilter, WatchTarget};
+use nexus_node_format::time;
+
+use super::directory::{Agent, Directory, State, is_live};
+use super::start;
+use crate::address::{link, query_link};
+use crate::markdown;
+use crate::strings::{agents as strings, ui as words};
+use crate::ui::{self, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+
+/// The default number of sessions that are read, and of ended agents that are shown.
+const SESSIONS_DEFAULT: usize = 100;
+/// The maximum number of agents on a project's page.
+const PROJECT_ROWS_MAX: usize = 20;
+/// The maximum length of an agent's last line.
+const LAST_LINE_CHARS_MAX: usize = 120;
+/// The groups, with their HTML ids.
+const GROUPS: [(State, &str); 4] = [
+    (State::Waiting, "agents-waiting"),
+    (State::Working, "agents-working"),
+    (State::Idle, "agents-idle"),
+    (State::Ended, "agents-ended"),
+];
+
+/// `/agents`
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    visit.follow(WatchTarget::Runs);
+    let address = visit.address;
+    let kind = address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
+    let limit = address.get("limit").and_then(|limit| limit.parse::<usize>().ok());
+    let limit = limit.unwrap_or(SESSIONS_DEFAULT).max(1);
+    let (mut agents, found) = load(visit, kind, limit).await?;
+    let (machine, text) = (address.get("machine"), address.get("words").map(str::to_lowercase));
+    agents.retain(|agent| {
+        kind.is_none_or(|kind| kind.id() == agent.kind)
+            && machine.is_none_or(|machine| machine == agent.machine)
+            && text.as_deref().is_none_or(|text| mentions(agent, text))
+    });
+    let shown = agents.partition_point(|agent| agent.state < State::Ended).saturating_add(limit);
+    let has_more = found.more || agents.len() > shown;
+    agents.truncate(shown);
+    let is_filtered = kind.is_some() || machine.is_some() || text.is_some();
+    let body = html! {
+        @if agents.is_empty() { (empty(visit, is_filtered)) }
+        @for (state, id) in GROUPS { (group(&agents, state, id)) }
+        div.agents-foot #agents-foot {
+            @if has_more {
+                @let limit = limit.saturating_mul(5).to_string();
+                a.button href=(address.with(&[("limit", limit.as_str())])) { (strings::older()) }
+            }
+            (omissions(&found))
+        }
+        (start::dialog(&found))
+    };
+    let button = html! {
+        button.primary type="button" popovertarget="start" data-key="c" {
+            (ui::icon(lucide::LuPlus)) (words::start_agent()) (ui::key("C"))
+        }
+    };
+    let view = View::new(strings::title(), body).actions(button).full_width();
+    Ok(if agents.is_empty() && !is_filtered { view } else { view.toolbar(filters(visit, &found)) })
+}
+
+/// Renders the agents that work in a project; `None` if there are none.
+pub(crate) async fn rows_in_project(
+    visit: &Visit<'_>,
+    project: &str,
+) -> Result<Option<Markup>, ApiError> {
+    let (mut agents, _) = Box::pin(load(visit, None, SESSIONS_DEFAULT)).await?;
+    agents.retain(|agent| {
+        agent.task.as_ref().is_some_and(|task| task.project.eq_ignore_ascii_case(project))
+            || is_in_project(&agent.folder, project)
+    });
+    agents.truncate(PROJECT_ROWS_MAX);
+    let rows = || html! { ul.rows.boxed { @for agent in &agents { (row(agent, true)) } } };
+    Ok((!agents.is_empty()).then(rows))
+}
+
+/// Returns every agent once, by state and then newest first.
+async fn load(
+    visit: &Visit<'_>,
+    agent: Option<AgentKind>,
+    limit: usize,
+) -> Result<(Vec<Agent>, SessionList), ApiError> {
+    let filter = SessionFilter { agent, limit, ..SessionFilter::default() };
+    let found = Box::pin(visit.node().agents.lists.list_all(visit.person, &filter)).await;
+    let (directory, here) = (Directory::load(&visit.node().context)?, visit.node().name());
+    let mut all: BTreeMap<String, Agent> = BTreeMap::new();
+    let sessions = found.sessions.iter();
+    for session in sessions.filter(|it| it.messages > 0 || it.status == SessionStatus::Running) {
+        let agent = directory.describe_session(session, session.device.as_deref().unwrap_or(&here));
+        // Machines with a shared home folder list the same session.
+        if all.get(&agent.id).is_none_or(|known| agent.state < known.state) {
+            all.insert(agent.id.clone(), agent);
+        }
+    }
+    for machine in found.machines.iter().filter(|machine| machine.trouble.is_none()) {
+        for run in machine.runs.iter().filter(|run| is_live(run)) {
+            let session = found.sessions.iter().find(|session| session.id == run.session_id);
+            let mut agent = directory.describe_run(run, &machine.name);
+            if let Some(id) = session.and_then(|session| session.conversation.as_ref()) {
+                agent.id.clone_from(id);
+            }
+            match all.get_mut(&agent.id) {
+                Some(known) if known.last_line.is_empty() => known.last_line = agent.last_line,
+                Some(_) => {}
+                None => {
+                    all.insert(agent.id.clone(), agent);
+                }
+            }
+        }
+    }
+    for agent in directory.registered()? {
+        all.entry(agent.id.clone()).or_insert(agent);
+    }
+    let mut agents: Vec<_> = all.into_values().collect();
+    agents.sort_by_key(|agent| (agent.state, Reverse(agent.active_at)));
+    Ok((agents, found))
+}
+
+/// Returns whether an agent's row or folder has a lower-case text.
+fn mentions(agent: &Agent, text: &str) -> bool {
+    let texts = [&agent.name, &agent.title, &agent.last_line, &agent.folder];
+    texts.into_iter().chain(&agent.branch).any(|it| it.to_lowercase().contains(text.trim()))
+}
+
+fn group(agents: &[Agent], state: State, id: &str) -> Markup {
+    let own: Vec<_> = agents.iter().filter(|agent| agent.state == state).collect();
+    html! {
+        @if !own.is_empty() {
+            section id=(id) {
+                h2.group-head {
+                    span.dot.(state.tone().class()) {}
+                    (state.label()) " " span.muted { (own.len()) }
+                }
+                ul.rows { @for agent in &own { (row(agent, false)) } }
+            }
+        }
+    }
+}
+
+fn row(agent: &Agent, with_state: bool) -> Markup {
+    let last_line = markdown::plain(&agent.last_line, LAST_LINE_CHARS_MAX);
+    html! {
+        li.row.agent-row id=(format!("agent-{}", agent.id)) data-row {
+            (ui::avatar(&agent.kind, &agent.name))
+            a.row-title href=(agent.link) { (ui::text(&agent.name)) }
+            span.row-detail {
+                @if !agent.title.is_empty() { span.agent-title { (ui::text(&agent.title)) } " " }
+                @if !last_line.is_empty() { (ui::text(&last_line)) }
+            }
+            span.row-meta {
+                @if with_state { (ui::badge(agent.state.tone(), agent.state.label())) }
+                @if let Some(task) = &agent.task {
+                    a.chip.desktop-only href=(link(&["tasks", &task.id.to_string()])) {
+                        (strings::task(task.id))
+                    }
+                }
+                (agent.chips())
+                (ui::time(&time::text(agent.active_at)))
+            }
+        }
+    }
+}
+
+fn filters(visit: &Visit<'_>, found: &SessionList) -> Markup {
+    let value = |name| visit.address.get(name).unwrap_or_default();
+    html! {
+        form.agents-filters #agents-filters method="get" action="/agents" role="search" {
+            input name="words" type="search" value=(value("words")) dir="auto" autocomplete="off"
+                aria-label=(strings::filter()) placeholder=(strings::filter());
+            select name="agent" aria-label=(strings::kind()) data-submit {
+                option value="" { (strings::all_kinds()) }
+                @for kind in AgentKind::ALL {
+                    option value=(kind.id()) selected[kind.id() == value("agent")] { (kind.name()) }
+                }
+            }
+            @if found.machines.len() > 1 {
+                select name="machine" aria-label=(strings::machine()) data-submit {
+                    option value="" { (strings::all_machines()) }
+                    @for machine in &found.machines {
+                        option value=(machine.name) selected[machine.name == value("machine")] {
+                            (ui::isolated(&machine.name))
+                        }
+                    }
+                }
+            }
+            noscript { button { (strings::apply()) } }
+        }
+    }
+}
+
+fn empty(visit: &Visit<'_>, is_filtered: bool) -> Markup {
+    if !is_filtered {
+        let start = html! { button type="button" popovertarget="start" { (words::start_agent()) } };
+        return ui::empty(lucide::LuBot, strings::none(), strings::none_help(), &start);
+    }
+    let actions = html! {
+        a.button href="/agents" { (strings::clear_filters()) }
+        @if let Some(text) = visit.address.get("words") {
+            a.button href=(query_link(&["search"], &[("q", text)])) { (strings::search_sessions()) }
+        }
+    };
+    ui::empty(lucide::LuSearch, strings::no_match(), strings::no_match_help(), &actions)
+}
+
+/// Renders the reasons why the list may be incomplete.
+fn omissions(found: &SessionList) -> Markup {
+    html! {
+        @for machine in found.machines.iter().filter(|machine| machine.trouble.is_some()) {
+            @let name = ui::isolated(&machine.name);
+            p {
+                @if machine.is_refused {
+                    (strings::not_permitted(name)) " "
+                    a href="/permissions" { (strings::request_access()) }
+                } @else if let Some(as_of) = &machine.as_of {
+                    (strings::unreachable_cached(name)) " " (ui::time(as_of))
+                } @else {
+                    (strings::unreachable(name))
+                }
+            }
+        }
+        @for reason in &found.left_out { p { (ui::text(reason)) } }
+    }
+}
