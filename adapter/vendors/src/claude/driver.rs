@@ -171,7 +171,9 @@ impl Protocol for StreamJson {
     fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
         let decision = match decision {
             Decision::Allow(input) => json!({"behavior": "allow", "updatedInput": input}),
-            Decision::Deny(reason) | Decision::DenyWithReason(reason) => json!({"behavior": "deny", "message": reason}),
+            Decision::Deny(reason) | Decision::DenyWithReason(reason) => {
+                json!({"behavior": "deny", "message": reason})
+            }
         };
         let response = json!({"subtype": "success", "request_id": id, "response": decision});
         Some(json!({"type": "control_response", "response": response}).to_string())

@@ -9,11 +9,11 @@ use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use serde_json::Value;
 
-use crate::approvals::pending::Reply;
 use crate::access::audit::{self, AuditLog};
 use crate::access::control::AccessControl;
 use crate::access::remote_approval::RemoteApproval;
 use crate::approvals::pending::Approvals;
+use crate::approvals::pending::Reply;
 use crate::archives::SessionArchives;
 use crate::components::Components;
 use crate::copies::sender::CopySender;

@@ -109,7 +109,8 @@ impl Approvals {
             "threadId": asked.get("threadId")?, "expectedTurnId": asked.get("turnId")?,
             "input": [{"type": "text", "text": reason}],
         });
-        let request = json!({"id": format!("reason-{id}"), "method": "turn/steer", "params": params});
+        let request =
+            json!({"id": format!("reason-{id}"), "method": "turn/steer", "params": params});
         Some(request.to_string())
     }
 
