@@ -42,17 +42,19 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
 
 fn facts(found: &Changes) -> Markup {
     html! {
-        span.small title=(ui::isolated(&found.folder)) { (strings::changed_files(found.files.len())) }
+        span.small title=(ui::isolated(&found.folder)) {
+            (strings::changed_files(found.files.len()))
+        }
         @if let Some(branch) = &found.branch { (ui::chip(lucide::LuGitBranch, branch)) }
     }
 }
 
 fn render(found: &Changes, back: &str) -> Markup {
+    let back = html! { a.button href=(back) { (strings::back_to_agent()) } };
+    let help = strings::no_changes_help();
     html! {
         @if found.files.is_empty() {
-            (ui::empty(lucide::LuFileDiff, strings::no_changes(), strings::no_changes_help(), &html! {
-                a.button href=(back) { (strings::back_to_agent()) }
-            }))
+            (ui::empty(lucide::LuFileDiff, strings::no_changes(), help, &back))
         } @else {
             ul.rows.boxed {
                 @for file in &found.files {
@@ -61,7 +63,8 @@ fn render(found: &Changes, back: &str) -> Markup {
                         span.row-title { (ui::text(&file.path)) }
                         @if let (Some(added), Some(removed)) = (file.added, file.removed) {
                             span.row-meta {
-                                span.toned.success { "+" (added) } span.toned.danger { "−" (removed) }
+                                span.toned.success { "+" (added) }
+                                span.toned.danger { "−" (removed) }
                             }
                         }
                     }

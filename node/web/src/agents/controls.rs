@@ -115,8 +115,9 @@ fn destinations(page: &Page<'_>) -> Vec<String> {
 /// Offers to resume from this machine's copy of a session, if there is one.
 pub(super) fn resume_from_copy(visit: &Visit<'_>, place: &Place) -> Markup {
     let mut copies = visit.node().agents.copies.list().copies.into_iter();
-    let copy = copies
-        .find(|it| it.agent == place.agent && it.session_id == place.id && it.from == place.machine);
+    let copy = copies.find(|it| {
+        it.agent == place.agent && it.session_id == place.id && it.from == place.machine
+    });
     html! {
         @if let Some(copy) = &copy {
             @if let Some(as_of) = &copy.as_of {
@@ -144,7 +145,9 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
     let is_busy = page.found.runs.iter().any(|run| run.status == RunStatus::Running);
     let extra = html! {
         @if session.open {
-            span.agent-delivery.agent-as-note { b { (strings::as_note()) } " " (strings::is_open()) }
+            span.agent-delivery.agent-as-note {
+                b { (strings::as_note()) } " " (strings::is_open())
+            }
             span.agent-delivery.agent-as-instruction {
                 b { (strings::as_instruction()) } " " (strings::closes_terminal())
             }
@@ -179,5 +182,7 @@ pub(super) fn note_composer(visit: &Visit<'_>, agent: &Agent) -> Markup {
 }
 
 fn checkbox(name: &str, label: &str) -> Markup {
-    html! { label.check id=(format!("option-{name}")) { input type="checkbox" name=(name); (label) } }
+    html! {
+        label.check id=(format!("option-{name}")) { input type="checkbox" name=(name); (label) }
+    }
 }

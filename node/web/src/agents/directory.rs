@@ -126,7 +126,12 @@ impl<'a> Directory<'a> {
                     let has_branch = work.repo().is_some();
                     let Some(owner) = work.owner else { continue };
                     let (title, project) = (task.title.unwrap_or_default(), work.project);
-                    owned.entry(owner).or_insert(OwnTask { id: task.id, title, project, has_branch });
+                    owned.entry(owner).or_insert(OwnTask {
+                        id: task.id,
+                        title,
+                        project,
+                        has_branch,
+                    });
                 }
             }
             Ok((Machines::load(view)?, owned))

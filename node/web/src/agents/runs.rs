@@ -26,7 +26,8 @@ pub(super) fn after_transcript(page: &Page<'_>) -> Markup {
     let last = found.runs.last().filter(|run| {
         let mut later = written(run, &found.entries).unwrap_or_default().iter();
         let is_later = |at: f64| run.ended_at.is_some_and(|ended| at > ended);
-        !later.any(|entry| matches!(entry.content, Content::User(_)) && entry.at.is_none_or(is_later))
+        !later
+            .any(|entry| matches!(entry.content, Content::User(_)) && entry.at.is_none_or(is_later))
     });
     let is_last = |run: &Run| last.is_some_and(|last| last.id == run.id);
     let is_shown = |run: &&Run| is_live(run) || (is_last(run) && run.status != RunStatus::Done);

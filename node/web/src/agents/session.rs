@@ -5,7 +5,6 @@ use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::WatchTarget;
-use nexus_node_tools::inbox::approval_key;
 use nexus_node_tools::people;
 
 use super::directory::{Agent, Directory, State};
@@ -186,7 +185,6 @@ async fn approvals(visit: &Visit<'_>, agent: &Agent, session: &str) -> Result<Ma
             || format!("{}:{}", it.agent, it.session_id) == agent.id
     });
     let approvals = Box::pin(approver.with_details(visit.person, approvals)).await;
-    approvals.iter().for_each(|approval| visit.note_shown(approval_key(&approval.id)));
     Ok(html! {
         @for approval in &approvals {
             div.card.agent-approval id=(format!("pending-{}", approval.id)) {
@@ -223,7 +221,8 @@ async fn run_view(
         div.transcript #transcript role="log" { (runs::alone(visit, run, &path)) (approvals) }
     };
     let is_running = run.status == RunStatus::Running;
-    Ok(header(&agent, body).actions(html! { @if is_running { (controls::stop(&path, Some(run))) } }))
+    Ok(header(&agent, body)
+        .actions(html! { @if is_running { (controls::stop(&path, Some(run))) } }))
 }
 
 /// Shows an agent for which no session was found.

@@ -52,8 +52,11 @@ pub(super) fn dialog(found: &SessionList) -> Markup {
 
 /// Renders the picker of what an agent may do without approval.
 pub(super) fn permission_field() -> Markup {
-    let modes =
-        [("read", strings::may_read()), ("edit", strings::may_edit()), ("full", strings::may_all())];
+    let modes = [
+        ("read", strings::may_read()),
+        ("edit", strings::may_edit()),
+        ("full", strings::may_all()),
+    ];
     ui::select_field("freedom", strings::allowed(), "edit", &modes)
 }
 
@@ -91,7 +94,8 @@ mod tests {
                 json!({"id": id, "name": id, "installed": true, "cli": cli, "version": "",
                     "sessions_root": "", "running": 0})
             };
-            let agents = [agent("claude", Some("c")), agent("codex", Some("c")), agent("cursor", None)];
+            let agents =
+                [agent("claude", Some("c")), agent("codex", Some("c")), agent("cursor", None)];
             let machine = json!({"name": "desk", "agents": agents, "runs": [], "may": [may]});
             let all = choices(&serde_json::from_value(machine).unwrap());
             all.into_iter().map(|(id, _)| id).collect::<Vec<_>>()

@@ -62,7 +62,8 @@ pub(super) fn render(
 pub(super) fn details(id: &str, call: &ToolUse) -> Markup {
     let is_prose = matches!(call.kind, ToolKind::Message | ToolKind::Post);
     // The result of a message or an edit only confirms it.
-    let has_output = call.status == ToolStatus::Failed || !(is_prose || call.kind == ToolKind::Edit);
+    let has_output =
+        call.status == ToolStatus::Failed || !(is_prose || call.kind == ToolKind::Edit);
     html! {
         div.tool-details {
             @if is_prose { (markdown::render(&call.input)) }

@@ -81,7 +81,11 @@ async fn fork_starts_the_agent_with_a_copy_of_the_session() {
     assert!(answer.status().is_redirection(), "{answer:?}");
     wait::until("the fork", TIMEOUT, async || {
         let given = std::fs::read_to_string(desk.home.path().join("arguments")).unwrap_or_default();
-        if given.contains(&format!("--resume {SESSION} --fork-session")) { Ok(()) } else { Err(given) }
+        if given.contains(&format!("--resume {SESSION} --fork-session")) {
+            Ok(())
+        } else {
+            Err(given)
+        }
     })
     .await;
 }
