@@ -85,7 +85,7 @@ pub(crate) use crate::tasks::promises::fire_promise_alarm;
 pub(crate) use crate::tasks::reports::report;
 pub use crate::tasks::result_checks::checker;
 pub(crate) use crate::tasks::rows::History;
-pub use crate::tasks::rows::{Promise, PromiseStatus, Started, Step, StepKind, Work};
+pub use crate::tasks::rows::{Commits, Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
 pub use crate::tasks::stages::{Action, Stage};

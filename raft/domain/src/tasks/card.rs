@@ -102,7 +102,17 @@ impl Card {
     /// Returns a step of the caller that has only a text.
     pub(super) fn step(&self, at: u64, kind: StepKind, text: &str) -> Step {
         let (by, text) = (self.by.clone(), text.into());
-        Step { at, by, kind, text, evidence: None, file: None, line: None, check: None }
+        Step {
+            at,
+            by,
+            kind,
+            text,
+            evidence: None,
+            file: None,
+            line: None,
+            check: None,
+            commits: None,
+        }
     }
 
     /// Appends a step to the history, and deletes the oldest one if there are too many.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::card::Card;
-use super::{Action, Stage, StepKind, Task, Work, leases, steps};
+use super::{Action, Commits, Stage, StepKind, Task, Work, leases, steps};
 use crate::command::repos::{Check, Checkpoint, Stored};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
@@ -90,6 +90,13 @@ impl Code {
     pub fn has_changes(&self) -> bool {
         let base = self.base.as_ref().map(|base| &base.commit);
         self.result.as_ref().is_some_and(|result| Some(&result.commit) != base)
+    }
+
+    /// Returns the base and the result, if they differ.
+    #[must_use]
+    pub fn commits(&self) -> Option<Commits> {
+        let (base, result) = (&self.base.as_ref()?.commit, &self.result.as_ref()?.commit);
+        (base != result).then(|| Commits { base: base.clone(), result: result.clone() })
     }
 
     /// Records a result and its base, which is an ancestor and so has the same copies.

@@ -189,6 +189,7 @@ pub(super) fn comment(
         file: comment.file.clone(),
         line: comment.line,
         check: None,
+        commits: None,
     };
     card.push_step(context.state, &step)?;
     notifications::notify_commented(context, &card, &step)?;

@@ -16,7 +16,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
 use crate::wording::{Approval, Reason};
-use crate::{people, tally};
+use crate::{VERSION_NOTIFICATIONS, people, tally};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -48,7 +48,9 @@ pub(super) fn submit(
     result_checks::request(&mut card.work, context.version);
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     let step = card.step(context.now.at, StepKind::Submitted, text);
-    let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), ..step };
+    let commits = card.work.code.as_ref().and_then(Code::commits);
+    let commits = commits.filter(|_| context.version >= VERSION_NOTIFICATIONS);
+    let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, ..step };
     card.push_step(context.state, &step)?;
     if !is_shown {
         let why = context.render(&Reason::NoEvidenceThreeTimes);

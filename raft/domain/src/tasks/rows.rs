@@ -216,6 +216,20 @@ pub struct Step {
     /// The check that nexus ran for this step.
     #[n(7)]
     pub check: Option<Check>,
+    /// The commits of a submission that has changes. State version 10.
+    #[n(8)]
+    pub commits: Option<Commits>,
+}
+
+/// The two commits whose difference was submitted.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Commits {
+    /// The commit before the changes.
+    #[n(0)]
+    pub base: String,
+    /// The commit after the changes.
+    #[n(1)]
+    pub result: String,
 }
 
 /// An action in a task's history.

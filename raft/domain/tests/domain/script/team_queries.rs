@@ -56,6 +56,7 @@ pub(super) fn run(
                 lines.push(format!("{:?} by {} {:?}", step.kind, step.by, step.text));
             }
         }
+        "commits" => lines = submitted_commits(state, position(args, "task")?)?,
         "focus" => {
             let id = id_of(state, args.next_pos().unwrap_or_default())?;
             lines.push(tasks::has_task_in_progress(state, &id)?.to_string());
@@ -86,6 +87,15 @@ pub(super) fn run(
         lines.push("none".into());
     }
     Ok(Some(lines.iter().map(|line| format!("{name}: {line}\n")).collect()))
+}
+
+/// Returns the commits that a task's history records, newest first.
+fn submitted_commits(state: &MemoryStore, task: u64) -> Result<Vec<String>> {
+    let mut lines = Vec::new();
+    for step in tasks::steps(state, task) {
+        lines.extend(step?.commits.map(|it| format!("{:.7}..{:.7}", it.base, it.result)));
+    }
+    Ok(lines)
 }
 
 /// Returns the id of the cluster's last notification.
