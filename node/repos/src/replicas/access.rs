@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use nexus_agents::repos::Replica;
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::{Fault, NodeId, Read};
+use nexus_domain::{Fault, NodeId, Read, tasks};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::Cluster;
 
@@ -52,7 +52,10 @@ pub(super) fn check(
     let access = Access::of(&row, &workers, from);
     let commits = match request {
         Request::Diff { base, commit, .. } if access == Access::Diffs => {
-            let is_task_diff = cluster.read_local(|view| is_task_diff(view, repo, base, commit))?;
+            let is_task_diff = cluster.read_local(|view| {
+                Ok(is_task_diff(view, repo, base, commit)?
+                    || is_submitted_diff(view, repo, base, commit)?)
+            })?;
             return allow(is_task_diff, "these commits are not those of a task");
         }
         Request::Fetch { .. } | Request::Copy { .. } if access == Access::Diffs => {
@@ -98,6 +101,28 @@ fn is_task_diff(state: &impl Read, repo: &str, base: &str, commit: &str) -> Resu
     Ok(false)
 }
 
+/// Returns whether a task of a repository has submitted this diff, or both commits on one base.
+fn is_submitted_diff(state: &impl Read, repo: &str, from: &str, to: &str) -> Result<bool, Fault> {
+    for task in repos::tasks_of(state, repo) {
+        let mut submitted = Vec::new();
+        for step in tasks::steps(state, task?.id) {
+            submitted.extend(step?.commits);
+        }
+        if has_diff(&submitted, from, to) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Results on different bases do not count: their diff would show changes that are not the task's.
+fn has_diff(submitted: &[tasks::Commits], from: &str, to: &str) -> bool {
+    let has = |base: &str, result: &str| {
+        submitted.iter().any(|it| it.base == base && it.result == result)
+    };
+    has(from, to) || submitted.iter().any(|it| it.result == from && has(&it.base, to))
+}
+
 /// Returns the commits that the log records for a repository, without the sessions.
 fn logged_code(state: &impl Read, row: &Repository) -> Result<BTreeSet<String>, Fault> {
     let mut commits = BTreeSet::from_iter(row.target.as_ref().map(|it| it.head.commit.clone()));
@@ -114,6 +139,18 @@ mod tests {
     use nexus_domain::repos::{Holder, Target};
 
     use super::*;
+
+    #[test]
+    fn submissions_are_compared_only_on_the_same_base() {
+        let submitted = [("a", "1"), ("a", "2"), ("b", "3")]
+            .map(|(base, result)| tasks::Commits { base: base.into(), result: result.into() });
+        for (from, to) in [("a", "1"), ("1", "2"), ("b", "3")] {
+            assert!(has_diff(&submitted, from, to), "{from}..{to}");
+        }
+        for (from, to) in [("a", "b"), ("2", "3"), ("a", "3"), ("1", "x")] {
+            assert!(!has_diff(&submitted, from, to), "{from}..{to}");
+        }
+    }
 
     #[test]
     fn offered_repository_is_for_its_holders_and_sessions_are_for_workers() {
