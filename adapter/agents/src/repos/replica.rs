@@ -228,8 +228,29 @@ impl Replica {
     /// # Errors
     /// If one of the commits is not here, or the output fails. A part may have been written.
     pub fn write_diff(&self, base: &str, commit: &str, to: &mut dyn Write) -> Result<(), GitError> {
-        let diff = ["diff-tree", "-p", "--binary", check_id(base)?, check_id(commit)?];
+        let diff = ["diff-tree", "-p", "-M", "--binary", check_id(base)?, check_id(commit)?];
         self.git().stream(&diff, &self.cancel, io::empty(), |output| copy_output(output, to))
+    }
+
+    /// Returns those of `paths` that have the attribute `linguist-generated` in a commit.
+    ///
+    /// # Errors
+    /// If the commit is not here, or git fails.
+    pub fn generated(&self, commit: &str, paths: &[String]) -> Result<Vec<String>, GitError> {
+        // Before git 2.40, attributes can be read only from an index or a work tree.
+        let (git, _index) = self.git().with_index(None)?;
+        git.run(&["read-tree", check_id(commit)?])?;
+        let input: String = paths.iter().map(|path| format!("{path}\0")).collect();
+        let query = ["check-attr", "--cached", "-z", "--stdin", "linguist-generated"];
+        let output = git.run_with_input(&query, input.as_bytes())?;
+        let fields: Vec<_> = output.split(|byte| *byte == 0).map(String::from_utf8_lossy).collect();
+        let marked = fields.chunks_exact(3).filter_map(|answer| match answer {
+            [path, _attribute, value] if *value == "set" || *value == "true" => {
+                Some(path.clone().into_owned())
+            }
+            _ => None,
+        });
+        Ok(marked.collect())
     }
 }
 

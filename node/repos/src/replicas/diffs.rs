@@ -52,6 +52,22 @@ impl Replicas {
         Err(peers::all_failed(&action, &failures))
     }
 
+    /// Returns those of `paths` that a commit's `.gitattributes` mark as generated. Without a
+    /// replica on this machine, it returns none.
+    ///
+    /// # Errors
+    /// If the replica lacks the commit, or git fails.
+    pub async fn generated(
+        &self,
+        repo: &str,
+        commit: &str,
+        paths: Vec<String>,
+    ) -> Result<Vec<String>, RepoError> {
+        let Some(replica) = Replica::existing(&self.folder(repo)?) else { return Ok(Vec::new()) };
+        let commit = commit.to_owned();
+        blocking(&self.context.jobs, move || replica.generated(&commit, &paths)).await
+    }
+
     async fn local_diff(
         &self,
         replica: Replica,

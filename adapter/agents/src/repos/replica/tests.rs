@@ -316,6 +316,16 @@ fn diff_of_binary_and_odd_files_applies() {
 }
 
 #[test]
+fn generated_files_are_those_that_the_given_commit_marks() {
+    let fixture = Fixture::new();
+    let rules = b"gen/** linguist-generated\n*.pb.go linguist-generated=true\n";
+    let commit = fixture.commit(&fixture.first, &[(".gitattributes", &rules[..])]);
+    let paths = ["a.go", "a.pb.go", "gen/a b"].map(String::from);
+    assert_eq!(fixture.replica.generated(&commit, &paths).unwrap(), ["a.pb.go", "gen/a b"]);
+    assert!(fixture.replica.generated(&fixture.first, &paths).unwrap().is_empty());
+}
+
+#[test]
 fn refs_follow_the_log_and_unmerged_branches_stay() {
     let fixture = Fixture::new();
     let (replica, first) = (&fixture.replica, &fixture.first);
