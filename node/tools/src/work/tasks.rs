@@ -9,6 +9,8 @@ pub(crate) mod board;
 mod code;
 pub mod diffs;
 mod edits;
+pub mod overview;
+pub mod reviews;
 pub mod view;
 mod waiting;
 

@@ -20,11 +20,11 @@ use crate::messaging::rooms;
 use crate::work::deadlines::{parse_at, parse_duration};
 
 /// The maximum number of listed tasks for each stage, with criteria and again without.
-const STAGE_MAX: usize = 50;
+pub(super) const STAGE_MAX: usize = 50;
 /// The maximum number of listed tasks that are done.
-const DONE_MAX: usize = 10;
+pub(super) const DONE_MAX: usize = 10;
 /// The listed stages. Those that need action come first.
-const LISTED: [Stage; 8] = [
+pub(super) const LISTED: [Stage; 8] = [
     Stage::Escalated,
     Stage::Unconfirmed,
     Stage::Review,

@@ -33,7 +33,12 @@ pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
 pub(super) fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
-    Ok(tasks::last_check(state, task)?.map(|check| Check {
+    Ok(tasks::last_check(state, task)?.map(check))
+}
+
+/// Converts a check.
+pub(super) fn check(check: nexus_domain::command::repos::Check) -> Check {
+    Check {
         passed: check.passed(),
         command: check.command,
         commit: check.commit,
@@ -41,5 +46,5 @@ pub(super) fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, 
         timed_out: check.timed_out,
         output: check.output,
         duration_ms: check.millis,
-    }))
+    }
 }

@@ -1,0 +1,172 @@
+//! The submissions of a task, as a reviewer sees them: each with its changes, its check, and the
+//! comments and the verdict that followed it.
+//!
+//! Submissions are numbered from 1. Number 0 is the task's latest result, which may never have been
+//! submitted, for example because its check failed.
+
+use nexus_contract::ApiError;
+use nexus_contract::board::{Check, Evidence, Step};
+use nexus_contract::tasks::Task;
+use nexus_domain::command::repos::Stored;
+use nexus_domain::tasks::{self, Commits, Stage, StepKind, Work};
+use nexus_domain::{Fault, Read};
+use nexus_node_core::Context;
+use nexus_raft::Fresh;
+
+use super::{code, parse_task_id, task_not_found, task_with_text, view};
+
+/// The source of a diff.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Changes {
+    /// The difference between two commits.
+    Git {
+        /// The repository's id.
+        repo: String,
+        /// The commit before the changes.
+        base: String,
+        /// The commit after the changes, and the machines to ask first.
+        result: Stored,
+    },
+    /// A diff that was submitted as text.
+    Text(String),
+}
+
+/// One submission of a task.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Submission {
+    /// Its number.
+    pub number: u32,
+    /// The step that submitted it, unless the history has dropped that step.
+    pub step: Option<Step>,
+    /// The owner's report, without the diff.
+    pub evidence: Evidence,
+    /// Its changes, if it has any and they are still known.
+    pub changes: Option<Changes>,
+    /// The latest check of its commit, or of that commit's merge.
+    pub check: Option<Check>,
+    /// The comments before the next submission, oldest first.
+    pub comments: Vec<Step>,
+    /// The step that decided it.
+    pub verdict: Option<Verdict>,
+}
+
+impl Submission {
+    /// Returns the submitted commit.
+    #[must_use]
+    pub fn commit(&self) -> Option<&str> {
+        match self.changes.as_ref()? {
+            Changes::Git { result, .. } => Some(&result.commit),
+            Changes::Text(_) => None,
+        }
+    }
+}
+
+/// The decision of a reviewer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    /// True for an approval, and false for a change request.
+    pub is_approval: bool,
+    /// The reviewer, the time and the comment.
+    pub step: Step,
+}
+
+/// A task with one of its submissions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Review {
+    /// The task, with its text and its latest check.
+    pub task: Task,
+    /// The requested submission.
+    pub shown: Submission,
+    /// The number of the submission to show when none is requested.
+    pub latest: u32,
+    /// The changes of the latest earlier submission that had a verdict.
+    pub reviewed: Option<Changes>,
+}
+
+/// Returns a task with a submission, or with its latest one.
+///
+/// # Errors
+/// If the task does not exist, or the local state cannot be read.
+pub async fn load(
+    context: &Context,
+    given: &str,
+    number: Option<u32>,
+) -> Result<Fresh<Review>, ApiError> {
+    let id = parse_task_id("id", given)?;
+    let Fresh { value, applied, stale } = context.read(|view| review(view, id, number)).await?;
+    Ok(Fresh { value: value.ok_or_else(|| task_not_found("id", given))?, applied, stale })
+}
+
+fn review(state: &impl Read, id: u64, number: Option<u32>) -> Result<Option<Review>, Fault> {
+    let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
+        return Ok(None);
+    };
+    let work = row.work.unwrap_or_default();
+    let submissions = submissions(state, id, &work)?;
+    let result = work.code.as_ref().and_then(tasks::Code::commits).and_then(|it| git(&work, it));
+    let is_result_submitted =
+        is_submitted(&work) || submissions.first().is_some_and(|newest| newest.changes == result);
+    let latest = if result.is_some() && !is_result_submitted { 0 } else { work.submissions };
+    let number = number.unwrap_or(latest);
+    let reviewed = submissions.iter().find(|it| it.number < number && it.verdict.is_some());
+    let reviewed = reviewed.and_then(|submission| submission.changes.clone());
+    let found = submissions.into_iter().find(|submission| submission.number == number);
+    let mut shown = found.unwrap_or_else(|| Submission { number, ..Submission::default() });
+    // Before state version 10, only the task has the commits.
+    if result.is_some() && (number == 0 || (number == work.submissions && is_submitted(&work))) {
+        shown.changes = result;
+    }
+    if shown.check.is_none() {
+        let last = code::last_check(state, id)?;
+        shown.check = last.filter(|check| Some(check.commit.as_str()) == shown.commit());
+    }
+    Ok(Some(Review { task, shown, latest, reviewed }))
+}
+
+fn is_submitted(work: &Work) -> bool {
+    matches!(work.stage, Stage::Review | Stage::Merging | Stage::Done)
+}
+
+fn git(work: &Work, Commits { base, result }: Commits) -> Option<Changes> {
+    let code = work.code.as_ref()?;
+    let copies = code.result.iter().flat_map(|stored| &stored.copies).copied().collect();
+    Some(Changes::Git { repo: code.repo.clone(), base, result: Stored { commit: result, copies } })
+}
+
+/// Returns the submissions that a task's history still has, newest first.
+fn submissions(state: &impl Read, id: u64, work: &Work) -> Result<Vec<Submission>, Fault> {
+    let (converted, _evidence) = view::history(state, id)?;
+    let (mut all, mut next) = (Vec::new(), Submission::default());
+    let mut number = work.submissions;
+    for (row, step) in tasks::steps(state, id).zip(converted.into_iter().rev()) {
+        let row = row?;
+        if row.kind.is_rejection() {
+            // Any later check was of later work.
+            next.check = None;
+        }
+        next.check = next.check.take().or_else(|| row.check.map(code::check));
+        if row.kind == StepKind::Commented {
+            next.comments.insert(0, step);
+        } else if matches!(row.kind, StepKind::Accepted | StepKind::Returned) {
+            next.verdict = Some(Verdict { is_approval: row.kind == StepKind::Accepted, step });
+        } else if row.kind == StepKind::Assigned {
+            next.check = None;
+        } else if row.kind == StepKind::Submitted {
+            let given = row.evidence.unwrap_or_default();
+            let text = Some(given.diff).filter(|diff| !diff.is_empty()).map(Changes::Text);
+            all.push(Submission {
+                number,
+                step: Some(step),
+                evidence: Evidence {
+                    files: given.files,
+                    output: given.output,
+                    ..Evidence::default()
+                },
+                changes: row.commits.and_then(|commits| git(work, commits)).or(text),
+                ..std::mem::take(&mut next)
+            });
+            number = number.saturating_sub(1);
+        }
+    }
+    Ok(all)
+}
