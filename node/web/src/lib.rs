@@ -56,8 +56,8 @@ use nexus_node_http::{Shared, assets};
 use nexus_rt::Jobs;
 use pages::Outcome;
 use phone_server::PhoneServer;
+use review::DiffCache;
 use sessions::{Browser, SessionStore};
-use tasks::diff::PreviewCache;
 use view::View;
 use visit::Visit;
 
@@ -81,8 +81,8 @@ pub struct WebUi {
     browsers: SessionStore,
     /// The TLS listener for phones.
     phones: PhoneServer,
-    /// The beginnings of the large diffs that were shown last.
-    diff_previews: PreviewCache,
+    /// The diffs that were shown last.
+    diffs: DiffCache,
 }
 
 impl WebUi {
@@ -92,7 +92,7 @@ impl WebUi {
         let Context { data, clock, jobs, .. } = node.context.clone();
         let browsers = SessionStore::open(&data, token, clock, jobs.clone());
         let phones = PhoneServer::new(&data, port, jobs.clone());
-        Arc::new(Self { api, node, jobs, browsers, phones, diff_previews: PreviewCache::default() })
+        Arc::new(Self { api, node, jobs, browsers, phones, diffs: DiffCache::default() })
     }
 
     /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.
@@ -153,6 +153,9 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
         return redirect(&format!("{}{to}", browser.prefix()));
     }
     let visit = Visit::new(&web, &browser, &address);
+    if let Some(to) = Box::pin(review::pinned_url(&visit)).await {
+        return redirect(&format!("{}{to}", browser.prefix()));
+    }
     if headers.contains_key(PART) {
         return match Box::pin(pages::view(&visit)).await {
             Ok(view) => layout::part(view).into_response(),

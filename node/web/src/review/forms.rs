@@ -1,0 +1,216 @@
+//! The forms of a review, and their handlers.
+//!
+//! Every form carries the epoch of the assignment that made the submission. Each new submission has
+//! a new epoch, so the log refuses a comment or a verdict on one that has been replaced.
+
+use maud::{Markup, html};
+use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_format::names::shown_name;
+use nexus_node_format::tasks::short_commit;
+use nexus_node_tools::work::tasks::reviews::{self, Review};
+
+use super::cache::LOAD_TIMEOUT;
+use super::comments::Anchor;
+use super::diff::File;
+use super::page::{self, Page};
+use super::{files, lines};
+use crate::address::Form;
+use crate::strings::tasks::review as strings;
+use crate::strings::ui as words;
+use crate::tasks;
+use crate::ui::{self, Tone, lucide};
+use crate::visit::Visit;
+
+/// The length of a path that an error repeats.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// Renders the form for a comment on a file or a line.
+pub(super) fn comment(page: &Page, file: &File, anchor: Anchor) -> Markup {
+    let line = if anchor == Anchor::File { String::new() } else { anchor.to_string() };
+    html! {
+        form.stack.review-editor #new-comment method="post" action=(page.url(&[])) {
+            (tasks::epoch(&page.review.task))
+            (ui::hidden("file", &file.name))
+            (ui::text_field("text", &lines::comment_label(anchor), "", true))
+            label.field.review-editor-line hidden[anchor != Anchor::File] {
+                span { (strings::line_optional()) }
+                input name="line" value=(line) inputmode="numeric" autocomplete="off";
+            }
+            div.actions.end {
+                a.button href=(page.url(&[])) data-cancel { (words::cancel()) }
+                button.primary name="do" value="comment" { (strings::add_comment()) }
+            }
+        }
+    }
+}
+
+/// Renders the template from which `review.js` makes that form.
+pub(super) fn comment_template(page: &Page) -> Markup {
+    // The parser keeps a template's children apart from the document, where updates do not reach
+    // them. A new id replaces the whole element.
+    let epoch = page.review.task.board.as_ref().map_or(0, |work| work.epoch);
+    html! {
+        @if page.is_open {
+            template id={ "comment-template-" (epoch) } data-comment-form {
+                (comment(page, &File::default(), Anchor::File))
+            }
+        }
+    }
+}
+
+/// Renders the buttons that open the dialogs of the verdict.
+pub(super) fn verdict_buttons(page: &Page) -> Markup {
+    html! {
+        @if page.may_decide {
+            div.review-verdict #review-verdict {
+                button type="button" popovertarget="request-changes" data-key="d" {
+                    (strings::request_changes())
+                    @if !page.review.shown.comments.is_empty() {
+                        span.count { (page.review.shown.comments.len()) }
+                    }
+                    (ui::key("d"))
+                }
+                button.primary type="button" popovertarget="approve" data-key="a" {
+                    (ui::icon(lucide::LuCheck)) (tasks::approve_label(&page.review.task))
+                    (ui::key("a"))
+                }
+            }
+        }
+    }
+}
+
+/// Renders the dialogs of the verdict.
+pub(super) fn verdict_dialogs(page: &Page) -> Markup {
+    let Review { task, shown, .. } = &page.review;
+    let form = |action: &str, label: &str, fields: Markup| {
+        html! {
+            form.stack method="post" action=(page.url(&[])) {
+                (tasks::epoch(task))
+                (fields)
+                div.actions.end {
+                    // An approval needs no text, so a phone should not open its keyboard.
+                    button.primary name="do" value=(action) autofocus[action == "accept"] {
+                        (label)
+                    }
+                }
+            }
+        }
+    };
+    let comments = shown.comments.len();
+    let changes = html! {
+        (ui::text_field("text", strings::what_to_change(), "", comments == 0))
+        @if comments > 0 { p.muted { (strings::comments_are_sent(comments)) } }
+    };
+    let target = task.board.as_ref().and_then(|work| work.code.as_ref()?.target.as_deref());
+    let approval = html! {
+        @if let (Some(commit), Some(target)) = (shown.commit(), target) {
+            p { (strings::approval_merges(short_commit(commit), ui::isolated(target))) }
+        } @else {
+            p { (strings::approval_finishes()) }
+        }
+        @if shown.check.as_ref().is_some_and(|check| !check.passed) {
+            (ui::callout(Tone::Danger, &html! { (strings::approval_despite_check()) }))
+        }
+        (ui::text_field("text", strings::comment_optional(), "", false))
+    };
+    let (approve, request) = (tasks::approve_label(task), strings::request_changes());
+    html! {
+        @if page.may_decide {
+            (ui::dialog("request-changes", request, &form("return", request, changes)))
+            (ui::dialog("approve", approve, &form("accept", approve, approval)))
+        }
+    }
+}
+
+/// Adds a comment on a file or a line of the page's diff. Returns the file's position.
+pub(super) async fn add_comment(
+    visit: &Visit<'_>,
+    form: &Form,
+    page: &Page,
+) -> Result<usize, ApiError> {
+    let id = &page.review.task.id;
+    if !page.is_open {
+        return Err(refusal(&page.review));
+    }
+    let selection = page.selection(visit, LOAD_TIMEOUT).await?;
+    let selection = selection.ok_or_else(super::too_slow)?;
+    let name = form.get("file");
+    let invalid = |text: String| ApiError::new(ErrorCode::BadRequest, text);
+    let quoted = ui::isolated(&name.chars().take(QUOTED_CHARS_MAX).collect::<String>());
+    // A file that changes its type is in the diff twice.
+    let mut named: Vec<_> = selection.diff.files.iter().enumerate().collect();
+    named.retain(|(_, file)| !name.is_empty() && file.name == name);
+    if named.is_empty() {
+        return Err(invalid(strings::file_not_in_diff(&quoted)));
+    }
+    let no_line = || invalid(strings::line_not_in_diff(&quoted));
+    let anchor = Anchor::parse(form.get("line"))
+        .filter(|it| files::has_base_numbers(page, &selection) || !matches!(it, Anchor::Removed(_)))
+        .ok_or_else(no_line)?;
+    let found = named.iter().find(|(_, file)| {
+        anchor == Anchor::File || file.lines.iter().any(|line| Anchor::of(line) == Some(anchor))
+    });
+    let index = found.ok_or_else(no_line)?.0;
+    let (line, text) = anchor.stored(form.get("text"));
+    let input = BoardInput {
+        action: Action::Comment,
+        text: Some(text),
+        file: Some(name.to_owned()),
+        line,
+        ..BoardInput::default()
+    };
+    call(visit, form, id, input).await?;
+    Ok(index)
+}
+
+/// Approves a submission, or requests changes.
+pub(crate) async fn decide(
+    visit: &Visit<'_>,
+    form: &Form,
+    id: &str,
+    action: Action,
+) -> Result<(), ApiError> {
+    let input = BoardInput { action, text: form.optional("text"), ..BoardInput::default() };
+    call(visit, form, id, input).await
+}
+
+/// Sends an action to the log with the form's epoch. Only the log decides whether it is too late,
+/// so that a retry gets the answer of the first attempt.
+async fn call(visit: &Visit<'_>, form: &Form, id: &str, input: BoardInput) -> Result<(), ApiError> {
+    let incomplete = || ApiError::new(ErrorCode::BadRequest, strings::form_incomplete());
+    let epoch: u64 = form.number("epoch")?.ok_or_else(incomplete)?;
+    let input = BoardInput { task_id: Some(id.to_owned()), epoch: Some(epoch), ..input };
+    let error = match visit.call::<Board>(form.request_id("move"), &input).await {
+        Ok(_) => return Ok(()),
+        Err(error) if error.code == ErrorCode::Conflict => error,
+        Err(error) => return Err(error),
+    };
+    let number = page::number(visit.address);
+    let Ok(fresh) = reviews::load(&visit.node().context, id, number).await else {
+        return Err(error);
+    };
+    let work = fresh.value.task.board.as_ref();
+    let is_late = work.is_some_and(|work| work.stage != Stage::Review || work.epoch != epoch);
+    Err(if is_late { refusal(&fresh.value) } else { error })
+}
+
+/// Returns the error for an action that came too late.
+fn refusal(review: &Review) -> ApiError {
+    let is_in_review = review.task.stage() == Stage::Review;
+    let text = if is_in_review && review.shown.number != review.latest {
+        strings::refused_replaced().to_owned()
+    } else if is_in_review {
+        strings::refused_changed().to_owned()
+    } else if let Some(verdict) = &review.shown.verdict {
+        let by = ui::isolated(shown_name(&verdict.step.by.id, &verdict.step.by.name));
+        if verdict.is_approval {
+            strings::refused_approved(by)
+        } else {
+            strings::refused_returned(by)
+        }
+    } else {
+        strings::refused_not_in_review().to_owned()
+    };
+    ApiError::new(ErrorCode::Conflict, text)
+}

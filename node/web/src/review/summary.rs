@@ -1,0 +1,126 @@
+//! The top of a review: the state of the submission, its check, and its owner's report.
+
+use maud::{Markup, html};
+use nexus_contract::board::{Code, Stage};
+use nexus_node_format::names::shown_name;
+use nexus_node_format::tasks::short_commit;
+use nexus_node_tools::work::tasks::reviews::{Changes, Review};
+
+use super::comments;
+use super::page::{Page, SUBMISSION};
+use crate::strings::tasks::review as strings;
+use crate::ui::{self, Tone, lucide};
+use crate::{markdown, tasks};
+
+/// Renders the header's second row, which stays in view.
+pub(super) fn toolbar(page: &Page) -> Markup {
+    let review = &page.review;
+    let scopes = [
+        ("", page.url(&[("since", ""), ("page", "")]), strings::all_changes()),
+        ("since", page.url(&[("since", "review"), ("page", "")]), strings::since_last_review()),
+    ];
+    let layouts = [
+        ("", page.url(&[("layout", "")]), strings::unified()),
+        ("split", page.url(&[("layout", "split")]), strings::split()),
+    ];
+    html! {
+        @if review.reviewed.is_some() {
+            (ui::tabs(strings::scope(), if page.is_since { "since" } else { "" }, &scopes))
+        }
+        @if let Some(commit) = review.shown.commit() {
+            span #review-commit title=(commit) {
+                (ui::chip(lucide::LuGitCommitHorizontal, short_commit(commit)))
+            }
+        }
+        @if let Some(check) = &review.shown.check { (tasks::code::check_chip(check.passed)) }
+        @if review.shown.changes.is_some() {
+            div.push.desktop-only #review-layouts {
+                (ui::tabs(strings::layout(), if page.is_split { "split" } else { "" }, &layouts))
+            }
+        }
+        (replaced(page))
+    }
+}
+
+/// Renders the notice that the page does not show the latest work.
+fn replaced(page: &Page) -> Markup {
+    let review = &page.review;
+    let latest = review.latest.to_string();
+    let since = if review.shown.verdict.is_some() { "review" } else { "" };
+    let url = page.url(&[(SUBMISSION, &latest), ("since", since), ("page", "")]);
+    let text = if review.latest == 0 { strings::newer_work() } else { strings::newer_submission() };
+    html! {
+        div.review-replaced #review-replaced role="status" {
+            @if review.shown.number != review.latest {
+                (ui::callout(Tone::Attention, &html! {
+                    (text) " " a href=(url) { (strings::show_latest()) }
+                }))
+            }
+        }
+    }
+}
+
+/// Renders everything above the files.
+pub(super) fn render(page: &Page) -> Markup {
+    let Review { task, shown, .. } = &page.review;
+    let code = task.board.as_ref().and_then(|work| work.code.as_ref());
+    let criteria = task.board.as_ref().map(|work| work.criteria.as_slice()).unwrap_or_default();
+    html! {
+        div.review-summary #review-summary {
+            (outcome(page, code))
+            @if page.address.get("since").is_some() && !page.is_since {
+                (ui::callout(Tone::Neutral, &html! { (strings::no_earlier_review()) }))
+            }
+            @if let Some(check) = &shown.check { (tasks::code::check(check)) }
+            @else if shown.commit().is_some() {
+                (ui::callout(Tone::Neutral, &html! { (strings::unchecked()) }))
+            }
+            @if matches!(shown.changes, Some(Changes::Text(_))) {
+                (ui::callout(Tone::Neutral, &html! { (strings::submitted_as_text()) }))
+            }
+            @if let Some(code) = code.filter(|_| page.is_open) { (tasks::code::overlaps(code)) }
+            div.review-reports {
+                @if let Some(step) = &shown.step {
+                    (tasks::code::report(step, &shown.evidence, shown.changes.is_none()))
+                }
+                (tasks::code::criteria(criteria))
+            }
+            @for comment in shown.comments.iter().filter(|comment| comment.file.is_none()) {
+                (comments::with_place(comment))
+            }
+        }
+    }
+}
+
+/// Renders the verdict, and what has become of the submission since.
+fn outcome(page: &Page, code: Option<&Code>) -> Markup {
+    let Review { task, shown, latest, .. } = &page.review;
+    let is_latest = shown.number == *latest;
+    let landing = code.filter(|_| is_latest).map(|code| tasks::code::landing(task.stage(), code));
+    html! {
+        @if shown.number == 0 && shown.changes.is_some() {
+            (ui::callout(Tone::Neutral, &html! { (strings::not_submitted()) }))
+        }
+        @if page.is_open && !page.may_decide {
+            (ui::callout(Tone::Neutral, &html! { (strings::own_work()) }))
+        }
+        @if let Some(verdict) = &shown.verdict {
+            @let by = ui::isolated(shown_name(&verdict.step.by.id, &verdict.step.by.name));
+            @let tone = if verdict.is_approval { Tone::Success } else { Tone::Neutral };
+            div #review-outcome {
+                (ui::callout(tone, &html! {
+                    p {
+                        b {
+                            @if verdict.is_approval { (strings::approved_by(&by)) }
+                            @else { (strings::changes_requested_by(&by)) }
+                        }
+                        " " (ui::time(&verdict.step.at))
+                    }
+                    @if !verdict.step.text.is_empty() { (markdown::render(&verdict.step.text)) }
+                }))
+            }
+        }
+        @if let Some(landing) = landing { (landing) }
+        @if is_latest && task.stage() != Stage::Done { (tasks::code::obstacles(task)) }
+    }
+}
