@@ -1,145 +1,232 @@
-//! Task cards.
-//!
-//! Every action on a card is a button or a link. Dragging the card to a column, or pressing Shift
-//! and an arrow key, triggers the action that leads there.
+//! A task in brief: as a card of the board, as a row of a list, and in the Inbox.
 
+use icondata_core::Icon;
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Stage};
+use nexus_contract::board::{Code, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::tasks::started_agent_name;
-use nexus_node_format::time::local_times;
+use nexus_node_tools::work::tasks::overview;
 
+use super::moves::{self, Control};
+use super::{code, path};
 use crate::address::link;
-use crate::ui;
+use crate::strings::tasks as strings;
+use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
-/// Renders tasks as cards. `stays` selects the page that their buttons return to.
-pub(crate) fn list(visit: &Visit<'_>, all: &[Task], stays: &str) -> Markup {
+fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
+    match stage {
+        Stage::PendingApproval => {
+            (Tone::Attention, lucide::LuCirclePause, strings::needs_approval())
+        }
+        Stage::Waiting => (Tone::Neutral, lucide::LuCircleDashed, strings::waiting()),
+        Stage::Ready => (Tone::Neutral, lucide::LuCircle, strings::not_started()),
+        Stage::InProgress => (Tone::Active, lucide::LuCircleDot, strings::in_progress()),
+        Stage::Review => (Tone::Attention, lucide::LuGitPullRequest, strings::in_review()),
+        Stage::Merging => (Tone::Active, lucide::LuGitMerge, strings::merging()),
+        Stage::Escalated => (Tone::Attention, lucide::LuCircleAlert, strings::needs_person()),
+        Stage::Done => (Tone::Success, lucide::LuCircleCheck, strings::done()),
+        Stage::Cancelled => (Tone::Neutral, lucide::LuCircleSlash, strings::cancelled()),
+        Stage::Failed => (Tone::Danger, lucide::LuCircleX, strings::failed()),
+    }
+}
+
+/// Renders the name of a stage in its colour.
+pub(crate) fn stage_badge(stage: Stage) -> Markup {
+    let (tone, _, label) = stage_style(stage);
+    ui::badge(tone, label)
+}
+
+/// Renders the icon of a stage in its colour.
+pub(super) fn stage_icon(stage: Stage) -> Markup {
+    let (tone, icon, _) = stage_style(stage);
+    html! { span.toned.(tone.class()) { (ui::icon(icon)) } }
+}
+
+/// Renders a card. It names its stage unless that is `usual` for its column.
+pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> Markup {
+    let stage = task.stage();
+    let (main, others) = moves::of(task, visit.person);
+    let needs_person = matches!(stage, Stage::PendingApproval | Stage::Escalated | Stage::Review);
+    let in_menu = main.filter(|_| !needs_person).into_iter().chain(others);
+    let in_menu: Vec<_> =
+        in_menu.filter(|it| it.column.is_some() || it.control == Control::Dialog("edit")).collect();
     html! {
-        @if all.is_empty() { p.empty { "No tasks." } }
-        ul.cards {
-            @for task in all {
-                @let to = link(&["tasks", &task.id]);
-                li id=(format!("task-{}", task.id)) draggable="true" {
-                    a.title href=(to) { bdi { (task.display_title()) } }
-                    (progress(task))
-                    div.quiet { (summary(task)) }
-                    form.moves method="post" action=(to) {
-                        input type="hidden" name="stays" value=(stays);
-                        (epoch(task))
-                        (moves(visit, task, &to))
-                    }
+        li.board-card id={ "task-" (task.id) } data-row draggable="true" {
+            a.row-title href=(path(&task.id)) draggable="false" {
+                (ui::text(&task.display_title()))
+            }
+            div.board-card-head {
+                span.task-number { "#" (task.id) }
+                @if stage != usual { (stage_badge(stage)) }
+                (risk(task))
+                @if !in_menu.is_empty() {
+                    (ui::menu(&html! {
+                        @for one in &in_menu { (one.render(task, None, Some(back))) }
+                    }))
+                }
+            }
+            (progress(task))
+            @if let Some(why) = why(task) { p.board-card-why { (why) } }
+            div.task-facts { (facts(task)) }
+            div.board-card-foot {
+                (owner(task))
+                @if let Some(main) = main.filter(|_| needs_person) {
+                    (main.render(task, Some("button small"), Some(back)))
                 }
             }
         }
     }
 }
 
-/// Renders a task's number, stage and owner.
-pub(super) fn summary(task: &Task) -> Markup {
-    let (stage, work) = (task.stage(), task.board.clone().unwrap_or_default());
-    let class = match stage {
-        _ if work.trouble.is_some() => "bad",
-        Stage::Failed => "bad",
-        Stage::InProgress | Stage::Merging | Stage::Done => "good",
-        Stage::PendingApproval | Stage::Ready | Stage::Review | Stage::Escalated => "fair",
-        Stage::Waiting | Stage::Cancelled => "away",
-    };
+/// Renders a row of a list.
+pub(super) fn row(task: &Task) -> Markup {
     html! {
-        "#" (task.id) " " (ui::badge(class, stage.label()))
-        @if stage == Stage::Waiting { " for #" (work.depends_on.join(", #")) }
-        @if let Some(owner) = &work.owner {
-            " · "
-            @if let Some(machine) = &work.started_on {
-                a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
-                    bdi { (started_agent_name(owner)) } " on " (machine)
-                }
-            } @else { (ui::actor(owner)) }
-        } @else if let Some(name) = task.owner_name() {
-            " · " bdi { (name) }
-        }
-        @if let Some(tokens) = work.tokens { " · " (ui::count(tokens, "token")) }
-        @for overlap in work.code.iter().flat_map(|code| &code.overlaps) {
-            " " (ui::badge("fair", &format!("overlaps #{}", overlap.task)))
-        }
-        @if let Some(trouble) = &work.trouble { " · " bdi { (trouble) } }
-        @if let Some(waiting) = work.waiting.as_ref().filter(|_| stage != Stage::Waiting) {
-            " · " (with_code_spans(&local_times(waiting)))
-        }
-    }
-}
-
-/// Renders a sentence whose commands are in backticks.
-fn with_code_spans(text: &str) -> Markup {
-    html! {
-        bdi {
-            @for (index, part) in text.split('`').enumerate() {
-                @if index % 2 == 1 { code { (part) } } @else { (part) }
+        li.row.task-row id={ "task-" (task.id) } data-row {
+            (stage_icon(task.stage()))
+            span.task-number { "#" (task.id) }
+            a.row-title href=(path(&task.id)) { (ui::text(&task.display_title())) }
+            span.row-detail { @if let Some(why) = why(task) { (why) } }
+            div.row-meta {
+                (risk(task))
+                div.task-facts { (facts(task)) (owner(task)) }
+                (stage_badge(task.stage()))
+                (ui::time(&task.updated_at))
             }
         }
     }
 }
 
-/// Returns the label of the button that approves a task, which says if that starts a merge.
-pub(super) fn approve_label(task: &Task) -> &'static str {
-    let code = task.board.as_ref().and_then(|work| work.code.as_ref());
-    let lands = code.is_some_and(|code| code.target.is_some() && code.has_changes());
-    if lands { "Approve and land" } else { "Approve" }
+/// Renders why a task is in the Inbox, and the controls that answer it.
+pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
+    let mut task = task.clone();
+    let number = task.id.parse::<u64>().ok();
+    if let (Some(code), Some(number)) =
+        (task.board.as_mut().and_then(|it| it.code.as_mut()), number)
+    {
+        let read = visit.node().cluster.read_local(|view| overview::last_check(view, number));
+        code.check = read.unwrap_or_default();
+    }
+    let (main, mut others) = moves::of(&task, visit.person);
+    // A verdict is given on the review page, which shows what it is about.
+    others.retain(|it| {
+        let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
+        task.stage() != Stage::Review && (it.column.is_some() || is_alternative)
+    });
+    html! {
+        div.stack {
+            @if let Some(why) = why(&task) { p.small { (why) } }
+            div.task-facts { (risk(&task)) (facts(&task)) (owner(&task)) }
+            div.actions {
+                @if let Some(main) = main {
+                    (main.render(&task, Some("button primary"), Some("/")))
+                }
+                @for one in &others { (one.render(&task, Some("button"), Some("/"))) }
+            }
+        }
+    }
+}
+
+/// Renders the mark of a high-risk task that is not finished.
+pub(super) fn risk(task: &Task) -> Markup {
+    let is_risky = task.board.as_ref().is_some_and(|work| work.risk == Risk::High);
+    html! { @if is_risky && is_open(task) { (ui::badge(Tone::Danger, strings::high_risk())) } }
+}
+
+fn is_open(task: &Task) -> bool {
+    matches!(task.status, TaskStatus::Pending | TaskStatus::Running)
 }
 
 /// Renders the reported progress of a running task.
 pub(super) fn progress(task: &Task) -> Markup {
     html! {
         @if task.status == TaskStatus::Running && task.progress.millionths() > 0 {
-            progress max="1000000" value=(task.progress.millionths()) {}
+            progress.task-progress max="1000000" value=(task.progress.millionths())
+                aria-label=(strings::progress()) {}
         }
     }
 }
 
-/// Renders the field that ties a form to the assignment that the page shows.
-pub(super) fn epoch(task: &Task) -> Markup {
-    html! {
-        @if let Some(work) = &task.board { input type="hidden" name="epoch" value=(work.epoch); }
+/// Renders the reason why a task does not move.
+fn why(task: &Task) -> Option<Markup> {
+    let work = task.board.as_ref()?;
+    if let Some(trouble) = &work.trouble {
+        return Some(html! { span.error { (code::sentence(trouble)) } });
     }
+    if work.stage == Stage::Waiting {
+        let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
+        return Some(html! { (strings::waits_for(numbers.join(", "))) });
+    }
+    if work.stage == Stage::PendingApproval {
+        return Some(html! { (strings::waits_for_approval()) });
+    }
+    work.waiting.as_deref().map(code::sentence)
 }
 
-/// Returns whether a task allows an action to a person. With criteria, only the owner submits or
-/// releases it, and the owner never reviews it.
-pub(super) fn is_allowed(task: &Task, person: &str, action: Action) -> bool {
-    let is_permitted = task.board.as_ref().is_none_or(|work| {
-        let is_owner = work.owner.as_ref().is_some_and(|owner| owner.id == person);
-        let needs_owner = matches!(action, Action::HandIn | Action::Release);
-        let is_review = matches!(action, Action::Accept | Action::Return);
-        if is_owner { !is_review } else { !needs_owner }
-    });
-    task.allows(action) && is_permitted
-}
-
-/// Renders the actions that move a card to another column: buttons, or links if input is needed.
-fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
-    let button = |action: &str, to: &str, label: &str| {
-        html! { button name="do" value=(action) data-to=(to) { (label) } }
+/// Renders the owner, with a link to an agent's page.
+pub(super) fn owner(task: &Task) -> Markup {
+    let work = task.board.as_ref();
+    let Some(owner) = work.and_then(|work| work.owner.as_ref()) else {
+        return html! {
+            @if let Some(name) = task.owner_name() { (ui::chip(lucide::LuUserRound, name)) }
+        };
     };
-    let form_link =
-        |to: &str, label: &str| html! { a href={ (page) "#act" } data-to=(to) { (label) } };
-    let can = |action| is_allowed(task, visit.person, action);
-    let (stage, has_criteria) = (task.stage(), task.board.is_some());
     html! {
-        @if stage == Stage::PendingApproval { (button("confirm", "running", "Approve start")) }
-        @if stage == Stage::Escalated { (button("assign", "running", "Reassign")) }
-        @if can(Action::Claim) { (button("claim", "running", "Claim")) }
-        @if can(Action::HandIn) {
-            @if has_criteria { (form_link("review", "Submit")) }
-            @else { (button("hand_in", "completed", "Done")) }
+        span.task-owner {
+            (ui::avatar(&owner.id, &owner.name))
+            @if let Some(machine) = work.and_then(|work| work.started_on.as_ref()) {
+                a.name href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
+                    (ui::text(started_agent_name(owner)))
+                }
+            } @else {
+                (ui::actor(owner))
+            }
         }
-        @if can(Action::Release) { (button("release", "pending", "Release")) }
-        @else if stage == Stage::InProgress { (form_link("pending", "Reassign")) }
-        @if can(Action::Accept) {
-            (form_link("running", "Review")) (button("accept", "completed", approve_label(task)))
+    }
+}
+
+/// Renders the repository, the machine, the check, the due date and overlaps with other tasks.
+fn facts(task: &Task) -> Markup {
+    let Some(work) = &task.board else { return html! {} };
+    let required = work.placement.as_ref().and_then(|placement| placement.machine.as_ref());
+    html! {
+        @if let Some(project) = &work.project { (ui::chip(lucide::LuFolderGit2, project)) }
+        @if let Some(machine) = work.started_on.as_ref().or(required) {
+            (ui::chip(lucide::LuServer, machine))
         }
-        @if can(Action::Reopen) {
-            @if has_criteria { (form_link("running", "Reopen")) }
-            @else { (button("reopen", "pending", "Reopen")) }
+        @if let Some(commits) = &work.code {
+            (check(work.stage, commits))
+            @if let Some(position) = commits.queue_position {
+                (ui::chip(lucide::LuGitMerge, &strings::queue_chip(position)))
+            }
+            @for overlap in &commits.overlaps {
+                (ui::chip(lucide::LuLayers, &strings::overlaps_chip(&overlap.task)))
+            }
+        }
+        @if is_open(task) { (due_date(work)) }
+    }
+}
+
+/// Renders the latest check, unless it says nothing about the task's current commit.
+fn check(stage: Stage, commits: &Code) -> Markup {
+    html! {
+        @if let Some(check) = code::current_check(stage, commits) {
+            (code::check_chip(check.passed))
+        } @else if stage == Stage::Review && commits.has_changes() {
+            (ui::chip(lucide::LuCircleDashed, strings::not_checked()))
+        }
+    }
+}
+
+fn due_date(work: &Work) -> Markup {
+    html! {
+        @if let Some(promise) = work.promise.as_ref().filter(|promise| promise.state != "void") {
+            @let is_missed = promise.state == "broken";
+            span.chip.task-overdue[is_missed] {
+                (ui::icon(lucide::LuCalendarClock))
+                @if is_missed { (strings::overdue()) } @else { (strings::due()) }
+                " " (ui::time(&promise.at))
+            }
         }
     }
 }

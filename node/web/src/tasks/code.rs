@@ -1,59 +1,187 @@
-//! The commits of a task, the check that a node ran on them, and overlaps with other tasks.
+//! The result of a task: the check that a node ran, its owner's own report, and where it lands.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Code, Work};
-use nexus_node_format::tasks::{check_text, overlap_files, short_commit, unchecked_warning};
+use nexus_contract::board::{Check, Code, Evidence, Stage, Step};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::tasks::Task;
+use nexus_node_format::tasks::{overlap_files, short_commit};
+use nexus_node_format::time::local_times;
+use nexus_rt::terminal::escaped;
 
-use crate::address::link;
-use crate::ui;
+use super::path;
+use crate::markdown;
+use crate::strings::tasks as strings;
+use crate::ui::{self, Tone, lucide};
 
-/// Renders the branches and commits of a task.
-pub(super) fn commits(code: &Code) -> Markup {
-    let commits = [("Base", &code.base), ("Commit", &code.commit), ("Landed as", &code.landed)];
+/// Returns the latest check, unless it says nothing about the task's current commit.
+pub(super) fn current_check(stage: Stage, code: &Code) -> Option<&Check> {
+    code.check.as_ref().filter(|check| {
+        // The merge queue checks a merge, which is another commit.
+        let is_of_merge = if check.passed {
+            stage == Stage::Done && (code.landed.is_some() || code.pull_request.is_some())
+        } else {
+            !matches!(stage, Stage::Review | Stage::Merging | Stage::Done)
+        };
+        code.commit.as_ref() == Some(&check.commit) || is_of_merge
+    })
+}
+
+/// Renders the outcome of a check in two words.
+pub(crate) fn check_chip(has_passed: bool) -> Markup {
+    let (tone, icon, label) = if has_passed {
+        (Tone::Success, lucide::LuCircleCheck, strings::check_passed())
+    } else {
+        (Tone::Danger, lucide::LuCircleX, strings::check_failed())
+    };
+    html! { span.chip.toned.(tone.class()) { (ui::icon(icon)) (label) } }
+}
+
+/// Renders a check. The output of a failed one is unfolded.
+pub(crate) fn check(check: &Check) -> Markup {
+    let outcome = match check.exit_code {
+        _ if check.passed => strings::check_passed().to_owned(),
+        _ if check.timed_out => strings::check_timed_out().to_owned(),
+        Some(code) => strings::check_exited(code),
+        None => strings::check_killed().to_owned(),
+    };
+    let (tone, icon) = if check.passed {
+        (Tone::Success, lucide::LuCircleCheck)
+    } else {
+        (Tone::Danger, lucide::LuCircleX)
+    };
+    let seconds = format!("{}.{}", check.duration_ms / 1_000, check.duration_ms % 1_000 / 100);
     html! {
-        dl #commits {
-            @if let Some(branch) = &code.branch { dt { "Branch" } dd { code { (branch) } } }
-            @for (label, commit) in commits {
-                @if let Some(commit) = commit {
-                    dt { (label) } dd { code title=(commit) { (short_commit(commit)) } }
-                }
+        // The id changes with the result, so that a live page unfolds a new failure.
+        details.task-check.(tone.class()) id={ "check-" (check.commit) "-" (tone.class()) }
+            open[!check.passed] {
+            summary {
+                b.toned { (ui::icon(icon)) (outcome) }
+                code.truncate { (ui::text(&check.command)) }
+                span.muted { (strings::check_run(short_commit(&check.commit), seconds)) }
             }
-            @if let Some(at) = &code.checkpoint_at { dt { "Checkpoint" } dd { (ui::time(at)) } }
-            @if let Some(url) = &code.pull_request {
-                dt { "Pull request" } dd { (ui::user_text(url)) }
-            }
-            @if !code.rescued.is_empty() {
-                dt { "Rescued work" }
-                dd { @for branch in &code.rescued { code { (branch) } " " } }
-            }
+            @if check.output.trim().is_empty() { p.muted { (strings::no_output()) } }
+            @else { (ui::output(&check.output)) }
         }
-        @for overlap in &code.overlaps {
-            p.card.fair {
-                a href=(link(&["tasks", &overlap.task])) { "Task " (overlap.task) }
-                " also changed " bdi { (overlap_files(overlap)) } ", so the two may conflict."
+    }
+}
+
+/// Renders the report of a submission, and says whose word it is.
+pub(crate) fn report(submitted: &Step, evidence: &Evidence, lists_files: bool) -> Markup {
+    let is_person = submitted.by.id.starts_with(PERSON);
+    let mut texts = vec![submitted.text.trim(), evidence.output.trim()];
+    texts.retain(|text| !text.is_empty());
+    texts.dedup();
+    let files = if lists_files { evidence.files.as_slice() } else { &[] };
+    html! {
+        @if !texts.is_empty() || !files.is_empty() {
+            section.card.stack.task-report #report {
+                div.task-report-head {
+                    (ui::avatar(&submitted.by.id, &submitted.by.name))
+                    h2 {
+                        @if is_person { (strings::owner_says()) } @else { (strings::agent_says()) }
+                    }
+                    span.muted.small { (strings::not_verified()) }
+                }
+                @for text in &texts { (markdown::render(text)) }
+                @if !files.is_empty() {
+                    p.task-facts { @for file in files { code { (ui::text(file)) } } }
+                }
             }
         }
     }
 }
 
-/// Renders the latest check. The output of a failed one is unfolded.
-pub(super) fn check(work: &Work) -> Markup {
-    let check = work.code.as_ref().and_then(|code| code.check.as_ref());
-    let warning = unchecked_warning(work);
+/// Renders the acceptance criteria.
+pub(crate) fn criteria(criteria: &[String]) -> Markup {
     html! {
-        @if check.is_some() || warning.is_some() {
-            section #check {
-                h2 { "Check (run by nexus)" }
-                @if let Some(warning) = &warning { p.card.fair { (warning) } }
-                @if let Some(check) = check {
-                    // The id changes with the commit, so that a live page unfolds a new failure.
-                    @let class = if check.passed { "card good" } else { "card bad" };
-                    details class=(class) id={ "check-" (check.commit) } open[!check.passed] {
-                        summary { code { (check.command) } " " (check_text(check)) }
-                        pre.code-block dir="ltr" tabindex="0" { (check.output) }
-                    }
-                }
+        @if !criteria.is_empty() {
+            section.card.stack.task-criteria #criteria {
+                h2 { (strings::criteria()) }
+                ul { @for criterion in criteria { li { (sentence(criterion)) } } }
             }
         }
+    }
+}
+
+/// Renders the place of an approved commit: in the queue, on the target, or on its own branch.
+pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
+    let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return html! {} };
+    let target = ui::isolated(target);
+    let (tone, body) = if let Some(position) = code.queue_position {
+        (Tone::Active, html! { (strings::queue_position(position, target)) })
+    } else if stage != Stage::Done || !code.has_changes() {
+        return html! {};
+    } else if let Some(commit) = &code.landed {
+        (Tone::Success, html! { (strings::merged(target, short_commit(commit))) })
+    } else if let Some(url) = &code.pull_request {
+        (Tone::Success, html! { p { (strings::pull_request_opened()) } (markdown::render(url)) })
+    } else {
+        let command = ui::command(&format!("git fetch nexus {branch}"));
+        (Tone::Success, html! { p { (strings::stays_on_branch(branch)) } (command) })
+    };
+    html! { div #landing { (ui::callout(tone, &body)) } }
+}
+
+/// Renders the reasons why a task needs a person, or waits.
+pub(crate) fn obstacles(task: &Task) -> Markup {
+    let Some(work) = &task.board else { return html! {} };
+    html! {
+        @if let Some(trouble) = &work.trouble { (ui::callout(Tone::Danger, &sentence(trouble))) }
+        @if work.stage == Stage::PendingApproval {
+            (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
+        } @else if let Some(waiting) = &work.waiting {
+            (ui::callout(Tone::Neutral, &sentence(waiting)))
+        }
+    }
+}
+
+/// Renders the other tasks that changed the same files.
+pub(crate) fn overlaps(code: &Code) -> Markup {
+    html! {
+        @for overlap in &code.overlaps {
+            (ui::callout(Tone::Attention, &html! {
+                (strings::overlaps(&overlap.task, ui::isolated(&overlap_files(overlap)))) " "
+                a href=(path(&overlap.task)) { (strings::open_other(&overlap.task)) }
+            }))
+        }
+    }
+}
+
+/// Renders a sentence whose commands are in backticks, with its times in the local zone.
+pub(super) fn sentence(text: &str) -> Markup {
+    let text = local_times(text);
+    let text = escaped(&text);
+    let is_balanced = text.matches('`').count().is_multiple_of(2);
+    html! {
+        bdi {
+            @for (index, part) in text.split(|it: char| it == '`' && is_balanced).enumerate() {
+                @if index % 2 == 1 { code { (part) } } @else { (part) }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_of_an_earlier_commit_does_not_vouch_for_the_current_one() {
+        let shown = |stage, commit: &str, passed| {
+            let check = Some(Check { commit: commit.to_owned(), passed, ..Check::default() });
+            let code = Code { commit: Some("bb".to_owned()), check, ..Code::default() };
+            current_check(stage, &code).is_some()
+        };
+        assert!(shown(Stage::Review, "bb", true) && shown(Stage::InProgress, "merge", false));
+        assert!(!shown(Stage::Review, "aa", true) && !shown(Stage::Review, "aa", false));
+        assert!(!shown(Stage::Done, "aa", true));
+    }
+
+    #[test]
+    fn failed_check_is_unfolded_and_escaped() {
+        let (command, output) = ("<i>".to_owned(), "<script>FAILED".to_owned());
+        let html = check(&Check { command, output, exit_code: Some(1), ..Check::default() }).0;
+        assert!(html.contains(" open>") && html.contains("&lt;script&gt;FAILED"), "{html}");
+        assert!(html.contains("exit code 1") && !html.contains("<i>"), "{html}");
     }
 }

@@ -1,198 +1,266 @@
-//! The page of a task: its criteria, its result, its actions and its history.
+//! `/tasks/{id}`: a task's description, its result, its history and its properties.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Board, BoardInput, Evidence, Risk, Stage, Work};
+use nexus_contract::board::{Action, Board, BoardInput, Code, Evidence, Risk, Stage, Step, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
-use nexus_node_format::tasks::{placement_text, step_text, summary_heading};
+use nexus_domain::rooms;
+use nexus_node_core::errors::read_failed;
+use nexus_node_format::tasks::short_commit;
+use nexus_node_tools::work::tasks::overview::{self, Choices};
 
-use super::{cards, code, diff, forms};
-use crate::address::link;
-use crate::layout::View;
-use crate::ui;
+use super::moves::{self, Control};
+use super::{cards, code, dialogs, history, path, review_path};
+use crate::address::{link, query_link};
+use crate::markdown;
+use crate::strings::tasks as strings;
+use crate::ui::{self, Composer, Tone, lucide};
+use crate::view::View;
 use crate::visit::Visit;
 
-/// `/tasks/{id}`
-pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+/// Renders the page of a task.
+pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let input =
         BoardInput { action: Action::Show, task_id: Some(id.to_owned()), ..BoardInput::default() };
     let found = visit.query::<Board>(&input).await?;
     let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
-    let (work, title) = (task.board.clone().unwrap_or_default(), task.display_title());
-    let submitted = match &found.evidence {
-        Some(evidence) => submission(visit, &task, &work, evidence).await,
-        None => html! {},
+    let choices = visit.node().cluster.read_local(|view| overview::choices(view));
+    let choices = choices.map_err(read_failed)?;
+    let work = task.board.clone().unwrap_or_default();
+    let (main, mut others) = moves::of(&task, visit.person);
+    // A verdict is given on the review page, which shows what it is about.
+    others.retain(|it| !matches!(it.control, Control::Review(_) | Control::Post("accept")));
+    let actions = html! {
+        @if let Some(main) = main {
+            @let class = if task.stage() == Stage::Done { "button" } else { "button primary" };
+            (main.render(&task, Some(class), None))
+        }
+        @if !others.is_empty() {
+            (ui::menu(&html! { @for one in &others { (one.render(&task, None, None)) } }))
+        }
     };
     let body = html! {
-        h1 { bdi { (title) } }
-        p { (cards::summary(&task)) }
-        (cards::progress(&task))
-        @if let Some(reason) = task.reason() { div.card #reason { (ui::user_text(reason)) } }
-        @if let Some(text) = &task.text { (ui::user_text(text)) }
-        @if !work.criteria.is_empty() {
-            h2 { "Acceptance criteria" }
-            ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
+        div.task-page {
+            div.task-main #task-main {
+                h2.task-title { (ui::text(&task.display_title())) }
+                (cards::progress(&task))
+                div.stack #task-state { (state(visit, &task, &work)) }
+                @if let Some(text) = &task.text { div #description { (markdown::render(text)) } }
+                (code::criteria(&work.criteria))
+                (result(&task, &work, &found.steps, found.evidence.as_ref()))
+            }
+            (properties(&task, &work))
+            div.task-main #task-activity {
+                (history::render(visit, &task, &found.steps))
+                @if task.board.is_some() { (composer(&task, &choices)) }
+            }
         }
-        @if let Some(result) = &task.result_uri { h2 { "Result" } (ui::user_text(result)) }
-        @if let Some(commits) = &work.code { (code::commits(commits)) }
-        (code::check(&work))
-        (submitted)
-        section #act { (actions(visit, &task, &work)) (edit_and_comment(visit, &task)) }
-        (facts(&task, &work))
-        h2 { "History" }
-        ol.steps {
-            li { (ui::time(&task.created_at)) " " (visit.name_of(&task.created_by)) " created it" }
-            @for step in &found.steps {
-                li { (ui::time(&step.at)) " " (ui::actor(&step.by)) " " bdi { (step_text(step)) } }
-            }
-            @if found.steps.is_empty() && task.updated_at != task.created_at {
-                li {
-                    (ui::time(&task.updated_at)) " " (visit.name_of(&task.updated_by))
-                    " changed it last"
-                }
-            }
+        @for one in main.iter().chain(&others) {
+            @if let Control::Dialog(id) = one.control { (dialogs::of_task(id, &task, &choices)) }
         }
     };
-    Ok(View::new(title, body))
+    Ok(View::new(format!("#{} {}", task.id, task.display_title()), body)
+        .parent(strings::tasks(), "/tasks")
+        .symbol(cards::stage_icon(task.stage()))
+        .actions(actions)
+        .full_width())
 }
 
-async fn submission(visit: &Visit<'_>, task: &Task, work: &Work, evidence: &Evidence) -> Markup {
-    let diff = diff::render(visit, task, evidence).await;
-    html! {
-        section #evidence {
-            @if !evidence.output.is_empty() {
-                h2 { (summary_heading(work)) }
-                (ui::user_text(&evidence.output))
-            }
-            @if !evidence.files.is_empty() || !diff.0.is_empty() {
-                h2 { "Changes" }
-                p { @for file in &evidence.files { code { (file) } " " } }
-                (diff)
-            }
-        }
-    }
-}
-
-fn facts(task: &Task, work: &Work) -> Markup {
-    html! {
-        dl {
-            @if let Some(who) = &work.approver { dt { "Approver" } dd { (ui::actor(who)) } }
-            @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
-            @if let Some(placement) = &work.placement {
-                dt { "Requires" } dd { bdi { (placement_text(placement)) } }
-            }
-            @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
-            @if !work.depends_on.is_empty() {
-                dt { "Depends on" }
-                dd {
-                    @for id in &work.depends_on { a href=(link(&["tasks", id])) { "#" (id) } " " }
-                }
-            }
-            @if let Some(until) = &work.until { dt { "Deadline" } dd { (ui::time(until)) } }
-            @if let Some(promise) = &work.promise {
-                dt { "Due date" }
-                dd {
-                    (ui::actor(&promise.by)) ", " (ui::time(&promise.at)) ": "
-                    (due_date_label(&promise.state))
-                }
-            }
-            @if work.seconds > 0 { dt { "Time spent" } dd { (work.seconds) " s" } }
-            @if let Some(most) = work.max_tokens { dt { "Token limit" } dd { (most) " tokens" } }
-            @if let Some(meeting) = &task.source_meeting_id {
-                dt { "From" }
-                dd { a href=(link(&["meetings", meeting])) { "a meeting or room" } }
-            }
-            @for (key, value) in task.metadata.iter().flatten() {
-                dt { bdi { (key) } }
-                dd { bdi { (value.as_str().map_or_else(|| value.to_string(), str::to_owned)) } }
-            }
-        }
-    }
-}
-
-fn due_date_label(state: &str) -> &str {
-    match state {
-        "asked" => "requested",
-        "kept" => "met",
-        "broken" => "missed",
-        "void" => "no longer applies",
-        other => other,
-    }
-}
-
-/// Renders a form with a button for each pair of action and label.
-fn action_form(task: &Task, fields: &Markup, buttons: &[(&str, &str)]) -> Markup {
-    let to = link(&["tasks", &task.id]);
-    html! {
-        form.say method="post" action=(to) id=[buttons.first().map(|(action, _)| action)] {
-            (cards::epoch(task))
-            (fields)
-            div.row {
+/// Renders what the task waits for, or how it has ended.
+fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
+    let can = |action| moves::is_allowed(task, visit.person, action);
+    let question = |text: &Markup, buttons: &[(&str, &str)]| {
+        let body = html! {
+            form.actions method="post" action=(path(&task.id)) {
+                (moves::epoch(task))
+                span.task-question { (text) }
                 @for (action, label) in buttons { button name="do" value=(action) { (label) } }
             }
-        }
-    }
-}
-
-fn edit_and_comment(visit: &Visit<'_>, task: &Task) -> Markup {
-    let file = visit.address.get("file");
-    html! {
-        @if task.board.is_some() {
-            details #commenting open[file.is_some()] {
-                summary { "Add a comment" }
-                (action_form(task, &forms::comment_fields(file), &[("comment", "Comment")]))
-            }
-        }
-        @if matches!(task.status, TaskStatus::Pending | TaskStatus::Running) {
-            details #editing {
-                summary { "Edit" }
-                (action_form(task, &forms::edit_fields(task), &[("edit", "Save")]))
-            }
-        }
-    }
-}
-
-fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
-    let form = |fields: Markup, buttons: &[(&str, &str)]| action_form(task, &fields, buttons);
-    let can = |action| cards::is_allowed(task, visit.person, action);
-    let (stage, has_criteria) = (task.stage(), task.board.is_some());
-    let is_asked = work.promise.as_ref().is_some_and(|promise| promise.by.id == visit.person);
-    let result = ui::lines_field("output", "The result: a link, files, or test output");
-    let mut endings = vec![("hand_in", if has_criteria { "Submit" } else { "Done" })];
-    if can(Action::Release) {
-        endings.extend((!has_criteria).then_some(("fail", "Mark as failed")));
-        endings.push(("release", "Release"));
-    }
-    let comment = ui::lines_field("text", "Comment, or what is missing");
-    let findings = html! { @if has_criteria { (ui::lines_field("text", "What is wrong")) } };
-    let assignment = html! {
-        (ui::line_field("owner", "Assignee (empty: anyone)", false))
-        @if work.max_tokens.is_some() { (ui::line_field("tokens", "New token limit", false)) }
+        };
+        ui::callout(Tone::Attention, &body)
     };
-    let reason = ui::line_field("text", "Reason", false);
+    let asked = work.promise.as_ref().filter(|it| it.by.id == visit.person && can(Action::Decline));
+    let is_unconfirmed = can(Action::Confirm)
+        && task.status == TaskStatus::Pending
+        && task.stage() != Stage::PendingApproval;
     html! {
-        @if stage == Stage::PendingApproval {
-            (form(html! {}, &[("confirm", "Approve start")]))
-        } @else if can(Action::Confirm) && task.status == TaskStatus::Pending {
-            (form(html! {}, &[("confirm", "Let a machine start an agent for it")]))
+        @if let Some(reason) = task.reason() {
+            @let tone = if task.stage() == Stage::Failed { Tone::Danger } else { Tone::Neutral };
+            div #reason { (ui::callout(tone, &markdown::render(reason))) }
         }
-        @if can(Action::Claim) { (form(html! {}, &[("claim", "Claim")])) }
-        @if can(Action::Decline) && is_asked {
-            (form(html! {}, &[("promise", "Commit to the due date"), ("decline", "Decline")]))
+        @if let Some(commits) = &work.code {
+            (code::landing(work.stage, commits)) (code::overlaps(commits))
         }
-        @if can(Action::HandIn) { (form(result, &endings)) }
-        @if can(Action::Accept) {
-            @let approve = ("accept", cards::approve_label(task));
-            (form(comment, &[approve, ("return", "Request changes")]))
+        (code::obstacles(task))
+        @if is_unconfirmed {
+            (question(&html! { (strings::unconfirmed()) }, &[("confirm", strings::allow_agent())]))
         }
-        @if can(Action::Reopen) { (form(findings, &[("reopen", "Reopen")])) }
-        @if can(Action::Cancel) {
-            @let is_of_another = stage == Stage::InProgress && !can(Action::Release);
-            details open[stage == Stage::Escalated || is_of_another] {
-                summary { "Assign or cancel" }
-                @if can(Action::Assign) { (form(assignment, &[("assign", "Assign")])) }
-                (form(reason, &[("cancel", "Cancel the task")]))
+        @if let Some(promise) = asked {
+            @let buttons = [("promise", strings::promise()), ("decline", strings::decline())];
+            (question(&html! { (strings::due_date_asked()) " " (ui::time(&promise.at)) }, &buttons))
+        }
+    }
+}
+
+fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>) -> Markup {
+    let commits = work.code.as_ref();
+    let has_diff = commits.is_some_and(Code::has_changes)
+        || evidence.is_some_and(|evidence| !evidence.diff.is_empty());
+    let submitted = steps.iter().rfind(|step| step.did == "handed in");
+    let check = commits.and_then(|commits| code::current_check(work.stage, commits));
+    html! {
+        @if has_diff || submitted.is_some() || task.result_uri.is_some() {
+            section.section #evidence {
+                div.section-head {
+                    h2 { (strings::result()) }
+                    @if has_diff {
+                        div.actions {
+                            a.button href=(review_path(&task.id)) {
+                                (ui::icon(lucide::LuFileDiff)) (strings::view_changes())
+                            }
+                        }
+                    }
+                }
+                @if let Some(result) = &task.result_uri { div.card { (markdown::render(result)) } }
+                @if let Some(check) = check { (code::check(check)) }
+                @else if work.stage == Stage::Review && commits.is_some_and(Code::has_changes) {
+                    (ui::callout(Tone::Neutral, &html! { (strings::review::unchecked()) }))
+                }
+                @if let (Some(step), Some(evidence)) = (submitted, evidence) {
+                    (code::report(step, evidence, !has_diff))
+                }
             }
+        }
+    }
+}
+
+fn composer(task: &Task, choices: &Choices) -> Markup {
+    let names: Vec<_> = choices.participants.iter().map(|it| it.name.as_str()).collect();
+    let to = path(&task.id);
+    let composer = Composer {
+        to: &to,
+        action: "comment",
+        label: strings::comment_prompt(),
+        names: &names,
+        extra: html! {},
+    };
+    html! { (composer) }
+}
+
+fn properties(task: &Task, work: &Work) -> Markup {
+    let owner = cards::owner(task);
+    html! {
+        aside.task-properties #properties aria-label=(strings::properties()) {
+            dl.facts {
+                dt { (strings::stage()) } dd { (cards::stage_badge(task.stage())) }
+                dt { (strings::assignee()) }
+                dd {
+                    @if owner.0.is_empty() { span.muted { (strings::nobody()) } } @else { (owner) }
+                }
+                @if let Some(who) = &work.approver {
+                    dt { (strings::approver()) } dd { (ui::actor(who)) }
+                }
+                @if work.risk == Risk::High {
+                    dt { (strings::risk()) } dd { (ui::badge(Tone::Danger, strings::high_risk())) }
+                }
+                (place(work))
+                (schedule(work))
+                @if let Some(commits) = &work.code { (self::commits(commits)) }
+                @if let Some(id) = &task.source_meeting_id {
+                    dt { (strings::source()) }
+                    dd {
+                        @if rooms::is_named(id) { a href=(link(&["chat", id])) { (ui::text(id)) } }
+                        @else { a href=(link(&["chat", "meetings", id])) { (strings::meeting()) } }
+                    }
+                }
+                @for (key, value) in task.metadata.iter().flatten() {
+                    @let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                    dt { (ui::text(key)) } dd { (ui::text(&value)) }
+                }
+            }
+        }
+    }
+}
+
+/// Renders the project, and the machine, agent and model.
+fn place(work: &Work) -> Markup {
+    let required = work.placement.clone().unwrap_or_default();
+    let named = [
+        (strings::machine(), work.started_on.as_ref().or(required.machine.as_ref())),
+        (strings::agent(), required.agent.as_ref()),
+        (strings::model(), required.model.as_ref()),
+    ];
+    html! {
+        @if let Some(project) = &work.project {
+            @let tasks = query_link(&["tasks"], &[("project", project.as_str())]);
+            dt { (strings::project()) } dd { a href=(tasks) { (ui::text(project)) } }
+        }
+        @for (label, name) in named {
+            @if let Some(name) = name { dt { (label) } dd { (ui::text(name)) } }
+        }
+    }
+}
+
+/// Renders the dependencies, dates and costs.
+fn schedule(work: &Work) -> Markup {
+    html! {
+        @if !work.depends_on.is_empty() {
+            dt { (strings::depends_on()) }
+            dd { @for id in &work.depends_on { a href=(path(id)) { "#" (id) } " " } }
+        }
+        @if let Some(promise) = &work.promise {
+            dt { (strings::due()) }
+            dd {
+                (ui::time(&promise.at)) " · " (promise_state(&promise.state)) " · "
+                (ui::actor(&promise.by))
+            }
+        }
+        @if let Some(until) = &work.until { dt { (strings::times_out()) } dd { (ui::time(until)) } }
+        @if work.seconds > 0 { dt { (strings::time_spent()) } dd { (duration(work.seconds)) } }
+        @if let Some(tokens) = work.tokens { dt { (strings::tokens()) } dd { (tokens) } }
+        @if let Some(limit) = work.max_tokens { dt { (strings::token_limit()) } dd { (limit) } }
+    }
+}
+
+fn promise_state(state: &str) -> &'static str {
+    match state {
+        "asked" => strings::due_requested(),
+        "confirmed" => strings::due_confirmed(),
+        "kept" => strings::due_met(),
+        "broken" => strings::due_missed(),
+        _ => strings::due_void(),
+    }
+}
+
+fn duration(seconds: u64) -> String {
+    match seconds {
+        0..60 => strings::seconds(seconds),
+        60..3_600 => strings::minutes(seconds / 60),
+        _ => strings::hours(seconds / 3_600, seconds % 3_600 / 60),
+    }
+}
+
+fn commits(code: &Code) -> Markup {
+    let commits = [
+        (strings::base(), &code.base),
+        (strings::commit(), &code.commit),
+        (strings::merged_as(), &code.landed),
+    ];
+    html! {
+        @if let Some(branch) = &code.branch {
+            dt { (strings::branch()) } dd { code { (ui::text(branch)) } }
+        }
+        @for (label, commit) in commits {
+            @if let Some(commit) = commit {
+                dt { (label) } dd { code title=(commit) { (short_commit(commit)) } }
+            }
+        }
+        @if let Some(at) = &code.checkpoint_at {
+            dt { (strings::checkpoint()) } dd { (ui::time(at)) }
+        }
+        @if !code.rescued.is_empty() {
+            dt { (strings::rescued()) }
+            dd { @for branch in &code.rescued { code { (ui::text(branch)) } " " } }
         }
     }
 }

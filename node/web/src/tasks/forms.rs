@@ -1,95 +1,34 @@
-//! The form for a new task, and the handlers of all task forms.
+//! The handlers of the forms that create and change tasks.
 
-use maud::{Markup, html};
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
 use nexus_contract::tasks::{
-    CreateTask, CreateTaskInput, Task, TaskStatus, UpdateTask, UpdateTaskInput,
+    CreateTask, CreateTaskInput, GetTask, GetTaskInput, Task, TaskStatus, UpdateTask,
+    UpdateTaskInput,
 };
 use nexus_contract::{ApiError, ErrorCode};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
 
 use crate::address::Form;
-use crate::ui;
+use crate::strings::tasks as strings;
 use crate::visit::Visit;
-
-/// Shows the form for a new task.
-pub(super) fn new_task(names: &[&str]) -> Markup {
-    let criteria = "Acceptance criteria (one per line; without any, no agent gets it \
-                    automatically)";
-    html! {
-        details #new {
-            summary { "New task" }
-            form.say method="post" action="/tasks" {
-                (ui::line_field("title", "Title", true))
-                (ui::lines_field("text", "Details"))
-                (ui::lines_field("criteria", criteria))
-                div.fields {
-                    (ui::name_field("assignee", "Assignee (empty: anyone)", names))
-                    label {
-                        span { "Approver (empty: you)" }
-                        input name="approver" list="names" dir="auto" autocomplete="off";
-                    }
-                    (ui::line_field("project", "Project (its repository or folder)", false))
-                    (ui::line_field("agent", "Agent (empty: the worker's)", false))
-                    (ui::line_field("model", "Model (empty: the agent's default)", false))
-                    (ui::line_field("machine", "Machine (empty: any)", false))
-                    (ui::line_field("room", "Room (only its members get the task)", false))
-                    (ui::line_field("depends_on", "Depends on (task numbers, such as 3, 4)", false))
-                    (ui::line_field("tokens", "Token limit (then a person is asked)", false))
-                }
-                div.row {
-                    label.box {
-                        input type="checkbox" name="risk";
-                        " high risk: a person must approve the start"
-                    }
-                    button.main name="do" value="create" { "Create" }
-                }
-            }
-        }
-    }
-}
-
-/// Renders the fields for editing a task, with its current values.
-pub(super) fn edit_fields(task: &Task) -> Markup {
-    html! {
-        label {
-            span { "Title" }
-            input name="title" value=(task.display_title()) required dir="auto" autocomplete="off";
-        }
-        label {
-            span { "Details" }
-            textarea name="details" rows="3" dir="auto" { (task.text.as_deref().unwrap_or("")) }
-        }
-        @if let Some(work) = &task.board {
-            label {
-                span { "Acceptance criteria (one per line)" }
-                textarea name="criteria" rows="3" required dir="auto" { (work.criteria.join("\n")) }
-            }
-        }
-    }
-}
-
-/// Renders the fields of a comment, which may be about a file.
-pub(super) fn comment_fields(file: Option<&str>) -> Markup {
-    html! {
-        (ui::lines_field("text", "Comment"))
-        div.fields {
-            label {
-                span { "File (optional)" }
-                input name="file" value=[file] dir="auto" autocomplete="off";
-            }
-            (ui::line_field("line", "Line (optional)", false))
-        }
-    }
-}
+use crate::{layout, pages, review};
 
 /// Creates a task.
-pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let (title, project) = (form.get("title").trim().to_owned(), form.optional("project"));
+    let criteria = match form.get("do") {
+        "create" => Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
+        // An agent is started only for a task with criteria, and one line has only its title.
+        "add" => project.is_some().then(|| vec![title.clone()]),
+        other => return Err(pages::unknown_action(other)),
+    };
     let mut input = CreateTaskInput {
-        title: Some(form.get("title").trim().to_owned()),
+        title: Some(title),
         text: form.optional("text"),
-        criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
+        criteria,
         approver: form.optional("approver"),
-        project: form.optional("project"),
+        project,
         agent: form.optional("agent"),
         model: form.optional("model"),
         machine: form.optional("machine"),
@@ -100,9 +39,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         ..CreateTaskInput::default()
     };
     if input.criteria.is_none() && input.needs_criteria() {
-        let text = "an approver, project, agent, model, machine, dependency, token limit or high \
-                    risk needs acceptance criteria: add at least one";
-        return Err(ApiError::new(ErrorCode::BadRequest, text));
+        return Err(ApiError::new(ErrorCode::BadRequest, strings::needs_criteria()));
     }
     if let Some(name) = form.optional("assignee") {
         input.assign_to(&name);
@@ -111,7 +48,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
 }
 
 /// Applies an action to a task, at the epoch that the page showed.
-pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     // Failing is a status that only `update_task` sets.
     if form.get("do") == "fail" {
         let input = UpdateTaskInput {
@@ -124,6 +61,17 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         return visit.call::<UpdateTask>(form.request_id("fail"), &input).await.map(drop);
     }
     let action: Action = form.action()?;
+    if matches!(action, Action::Accept | Action::Return) {
+        return Box::pin(review::decide(visit, form, id, action)).await;
+    }
+    let is_edit = action == Action::Edit;
+    if is_edit {
+        check_revision(visit, form, id).await?;
+    }
+    // In an edit, an empty field deletes the value.
+    let placed = |name: &str| {
+        (is_edit && form.is_checked("has_placement")).then(|| form.get(name).trim().to_owned())
+    };
     let input = BoardInput {
         action,
         task_id: Some(id.to_owned()),
@@ -135,14 +83,37 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         at: form.optional("at"),
         max_tokens: form.number("tokens")?,
         title: form.optional("title"),
-        // An empty field deletes the description.
-        details: (action == Action::Edit).then(|| form.get("details").to_owned()),
+        details: is_edit.then(|| form.get("details").to_owned()),
         criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
-        file: form.optional("file"),
-        line: form.number("line")?,
+        project: placed("project"),
+        agent: placed("agent"),
+        model: placed("model"),
+        machine: placed("machine"),
         ..BoardInput::default()
     };
     visit.call::<Board>(form.request_id("move"), &input).await.map(drop)
+}
+
+/// Returns a hash of the fields that the form for editing replaces.
+pub(super) fn revision(task: &Task) -> String {
+    let work = task.board.as_ref().map(|it| (&it.criteria, &it.project, &it.placement));
+    let limit = task.board.as_ref().and_then(|work| work.max_tokens);
+    let fields = json!([task.title, task.text, work, limit]);
+    layout::short_hash(Sha256::new_with_prefix(fields.to_string()))
+}
+
+/// Refuses an edit that would undo another person's. The person's own change may be the first
+/// attempt of this request, so it does not count.
+async fn check_revision(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    let Some(shown) = form.optional("revision") else { return Ok(()) };
+    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    let is_applied = task.updated_by == visit.person
+        && task.display_title() == form.get("title").trim()
+        && task.text.as_deref().unwrap_or_default() == form.get("details");
+    if revision(&task) == shown || is_applied {
+        return Ok(());
+    }
+    Err(ApiError::new(ErrorCode::Conflict, strings::edited_meanwhile()))
 }
 
 fn numbers(form: &Form) -> Vec<String> {

@@ -1,0 +1,190 @@
+//! Texts of the board, the list of tasks and the page of a task.
+
+pub(crate) mod review;
+
+catalogue! {
+    tasks = "Tasks", "任务";
+    view = "View", "视图";
+    board = "Board", "看板";
+    list = "List", "列表";
+    filters = "Filters", "筛选";
+    filter_text = "Title or number", "标题或编号";
+    apply_filters = "Apply the filters", "应用筛选";
+    clear_filters = "Clear filters", "清除筛选";
+    me = "Me", "我";
+    show_all = "Show all", "显示全部";
+    older_tasks = "Older tasks", "更早的任务";
+    none = "No open tasks", "没有进行中的任务";
+    none_hint = "Describe some work, and an agent does it on a branch for you to review.",
+        "描述一项工作，智能体会在分支上完成并交给你评审。";
+    no_match = "No matching tasks", "没有匹配的任务";
+    no_match_hint = "Change or clear the filters.", "请修改或清除筛选条件。";
+    add_prompt = "Add a task…", "添加任务…";
+    add_without_agent = "To-do, without an agent", "待办，不启动智能体";
+    add_with_agent(project) = "Start an agent in {project}", "在 {project} 中启动智能体";
+    add = "Add", "添加";
+    drag_hint = "Drag a card, or select it with the arrow keys and move it with Shift+← →.",
+        "拖动卡片，或用方向键选中后按 Shift+← → 移动。";
+    no_workers = "No machine starts agents for tasks.", "还没有机器会为任务启动智能体。";
+    offer(count, agent, folder) = "Starts {agent} in {folder}, {count} at a time",
+        "在 {folder} 中启动 {agent}，同时最多 {count} 个";
+    tokens_a_day(count) = "{count} tokens a day", "每天 {count} 个 token";
+    limit_reached = "Limit reached", "已达上限";
+    paused(agent) = "{agent} is paused", "{agent} 已暂停";
+    resumes = "Resumes:", "恢复时间：";
+
+    not_started = "Not started", "未开始";
+    needs_approval = "Needs approval", "待审批";
+    waiting = "Waiting", "等待中";
+    in_progress = "In progress", "进行中";
+    in_review = "In review", "评审中";
+    merging = "Merging", "合并中";
+    needs_person = "Needs a person", "需人工处理";
+    done = "Done", "已完成";
+    cancelled = "Cancelled", "已取消";
+    failed = "Failed", "已失败";
+
+    high_risk = "High risk", "高风险";
+    progress = "Progress", "进度";
+    waits_for(tasks) = "Waits for {tasks}", "等待 {tasks}";
+    waits_for_approval = "A person has to approve its start.", "需经人工批准后才能开始。";
+    queue_chip(position) = "No. {position} in the queue", "队列第 {position} 位";
+    overlaps_chip(task) = "Overlaps #{task}", "与 #{task} 重叠";
+    due = "Due", "截止";
+    overdue = "Overdue", "已逾期";
+
+    not_checked = "Not checked", "未检查";
+    check_passed = "Check passed", "检查通过";
+    check_failed = "Check failed", "检查未通过";
+    check_timed_out = "Check timed out", "检查超时";
+    check_exited(code) = "Check failed with exit code {code}", "检查未通过，退出码 {code}";
+    check_killed = "Check was killed", "检查被终止";
+    check_run(commit, seconds) = "Run by nexus on {commit} in {seconds} s",
+        "由 nexus 在 {commit} 上运行，用时 {seconds} 秒";
+    no_output = "The command printed nothing.", "该命令没有输出。";
+    agent_says = "The agent says", "智能体自述";
+    owner_says = "The assignee says", "负责人自述";
+    not_verified = "Not verified by nexus", "未经 nexus 核实";
+    queue_position(position, branch) = "Number {position} in the merge queue of {branch}.",
+        "在 {branch} 的合并队列中排第 {position} 位。";
+    merged(branch, commit) = "Merged into {branch} as {commit}.", "已合并到 {branch}，提交为 {commit}。";
+    pull_request_opened = "A pull request was opened:", "已创建拉取请求：";
+    stays_on_branch(branch) = "The commit stays on the branch {branch}. To get it, run:",
+        "提交保留在分支 {branch} 上。获取命令：";
+    overlaps(task, files) = "Task {task} also changed {files}, so the two may conflict.",
+        "任务 {task} 也修改了 {files}，两者可能冲突。";
+    open_other(task) = "Open #{task}", "打开 #{task}";
+    view_changes = "View the changes", "查看更改";
+
+    approve_start = "Approve start", "批准开始";
+    review = "Review", "评审";
+    approve = "Approve", "批准";
+    approve_and_merge = "Approve and merge", "批准并合并";
+    retry = "Try again", "重试";
+    claim = "Claim", "认领";
+    submit = "Submit", "提交";
+    finish = "Finish", "完成";
+    add_result = "Finish with a result", "填写结果并结束";
+    mark_failed = "Mark as failed", "标记为失败";
+    release = "Release", "放弃";
+    reopen = "Reopen", "重新打开";
+    assign = "Assign", "指派";
+    edit = "Edit", "编辑";
+    set_dependencies = "Set dependencies", "设置依赖";
+    cancel_task = "Cancel the task", "取消任务";
+    create = "Create", "创建";
+    unconfirmed = "No person has confirmed this task, so no machine starts an agent for it.",
+        "此任务尚未经人工确认，机器不会为它启动智能体。";
+    allow_agent = "Let a machine start an agent", "允许机器启动智能体";
+    due_date_asked = "You are asked to commit to this due date:", "请你确认以下截止时间：";
+    promise = "Commit to the due date", "承诺按时完成";
+    decline = "Decline", "拒绝";
+
+    properties = "Properties", "属性";
+    title_field = "Title", "标题";
+    description = "Description", "描述";
+    criteria = "Acceptance criteria", "验收标准";
+    comment = "Comment", "评论";
+    comment_prompt = "Write a comment…", "写评论…";
+    result = "Result", "结果";
+    stage = "Stage", "阶段";
+    assignee = "Assignee", "负责人";
+    nobody = "Unassigned", "未指派";
+    approver = "Approver", "审批人";
+    risk = "Risk", "风险";
+    project = "Project", "项目";
+    machine = "Machine", "机器";
+    agent = "Agent", "智能体";
+    model = "Model", "模型";
+    room = "Room", "房间";
+    source = "From", "来源";
+    meeting = "A meeting", "会议";
+    depends_on = "Depends on", "依赖";
+    times_out = "Times out", "超时时间";
+    time_spent = "Time spent", "已用时间";
+    seconds(seconds) = "{seconds} s", "{seconds} 秒";
+    minutes(minutes) = "{minutes} min", "{minutes} 分钟";
+    hours(hours, minutes) = "{hours} h {minutes} min", "{hours} 小时 {minutes} 分钟";
+    tokens = "Tokens", "Token 用量";
+    token_limit = "Token limit", "Token 上限";
+    due_requested = "requested", "待确认";
+    due_confirmed = "confirmed", "已承诺";
+    due_met = "met", "已按时完成";
+    due_missed = "missed", "已逾期";
+    due_void = "no longer applies", "已失效";
+    branch = "Branch", "分支";
+    base = "Base", "基准";
+    commit = "Commit", "提交";
+    merged_as = "Merged as", "合并提交";
+    checkpoint = "Checkpoint", "检查点";
+    rescued = "Rescued work", "找回的改动";
+
+    criteria_field = "Acceptance criteria (one per line)", "验收标准（每行一条）";
+    criteria_hint = "A task without criteria is a to-do: it has no review, and no agent gets it \
+        automatically.", "没有验收标准的任务是待办事项：无需评审，也不会自动分配给智能体。";
+    project_field = "Repository or project", "仓库或项目";
+    assignee_field = "Assignee (empty: anyone)", "负责人（留空：任何人）";
+    approver_field = "Approver (empty: you)", "审批人（留空：你自己）";
+    model_field = "Model (empty: the default)", "模型（留空：默认）";
+    room_field = "Only members of a room", "仅限某房间的成员";
+    depends_on_field = "Depends on (such as 3, 4)", "依赖的任务（如 3, 4）";
+    risk_field = "High risk: a person must approve the start", "高风险：需经人工批准才能开始";
+    more_options = "More options", "更多选项";
+    any = "Any", "不限";
+    result_field = "The result: a link, files or test output", "结果：链接、文件或测试输出";
+    reopen_field = "What is wrong?", "存在什么问题？";
+    reason_field = "Reason (optional)", "原因（可选）";
+    new_token_limit = "New token limit", "新的 Token 上限";
+    needs_criteria = "an approver, project, agent, model, machine, dependency, token limit or high \
+        risk needs acceptance criteria: add at least one",
+        "指定审批人、项目、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
+    edited_meanwhile = "nothing was saved, because the task was edited while this form was open: \
+        copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
+
+    history = "History", "历史";
+    step_created = "created the task", "创建了任务";
+    step_changed = "changed it last", "最后修改了任务";
+    step_assigned = "assigned it", "指派了任务";
+    step_assigned_to(name) = "assigned it to {name}", "将任务指派给 {name}";
+    step_promised(date) = "committed to the due date {date}", "承诺在 {date} 前完成";
+    step_declined = "declined the due date", "拒绝了截止时间";
+    step_missed = "recorded a missed due date", "记录了一次逾期";
+    step_confirmed = "approved the start", "批准了开始";
+    step_released = "released it", "放弃了任务";
+    step_submitted = "submitted it", "提交了任务";
+    step_returned = "requested changes", "要求修改";
+    step_approved = "approved it", "批准了任务";
+    step_cancelled = "cancelled it", "取消了任务";
+    step_reopened = "reopened it", "重新打开了任务";
+    step_commented = "commented", "发表了评论";
+    step_refused = "could not submit the work", "未能提交成果";
+    step_escalated = "asked a person", "请求人工处理";
+    step_edited = "edited it", "编辑了任务";
+    step_prepared = "prepared the workspace", "准备了工作区";
+    step_check_failed = "found that the check fails", "发现检查未通过";
+    step_interrupted = "interrupted it", "中断了任务";
+    step_queued = "added it to the merge queue", "将任务加入合并队列";
+    step_conflicted = "could not merge it", "未能合并";
+    step_landed = "landed it", "完成了合入";
+    step_rescued = "rescued unsaved work", "找回了未保存的改动";
+}

@@ -1,0 +1,193 @@
+//! `/tasks`: a board with a column for each group of stages, or a list.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::tasks::Task;
+use nexus_contract::workers::{WorkerList, WorkerView};
+use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
+
+use super::filters::{self, COLUMNS};
+use super::{cards, dialogs, fresh_value};
+use crate::address::query_link;
+use crate::strings::{tasks as strings, ui as words};
+use crate::ui::{self, Load, Tone, lucide};
+use crate::view::View;
+use crate::visit::Visit;
+
+/// The number of tasks on one page of the list.
+const PAGE_TASKS: usize = 100;
+/// The number of tasks on the page of a project.
+const PROJECT_TASKS: usize = 20;
+
+/// Renders the board or the list. With `before`, the body has only the older rows.
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let (context, filter) = (&visit.node().context, filters::of(visit));
+    if let Some(before) = visit.address.number("before") {
+        let read = context.read(|view| overview::list(view, &filter, Some(before), PAGE_TASKS));
+        let older = rows(visit, &fresh_value(visit, read.await?));
+        let view = View::new(strings::older_tasks(), older).full_width();
+        return Ok(view.parent(strings::tasks(), filters::url(visit, &[])));
+    }
+    if filters::is_list(visit) {
+        let read = context.read(|view| {
+            Ok((overview::list(view, &filter, None, PAGE_TASKS)?, overview::choices(view)?))
+        });
+        let (page, choices) = fresh_value(visit, read.await?);
+        let is_empty = page.tasks.is_empty() && page.next.is_none();
+        let body = if is_empty { empty(visit, &filter) } else { rows(visit, &page) };
+        return Ok(frame(visit, &choices, &page.tasks, &body));
+    }
+    let read = context.read(|view| Ok((overview::board(view, &filter)?, overview::choices(view)?)));
+    let (read, workers) = tokio::try_join!(read, visit.node().agents.worker.settings.list())?;
+    let (board, choices) = fresh_value(visit, read);
+    let body = html! {
+        @if board.tasks.is_empty() && board.more_in.is_empty() { (empty(visit, &filter)) }
+        @else { (columns(visit, &board)) }
+        (footer(&workers))
+    };
+    Ok(frame(visit, &choices, &board.tasks, &body))
+}
+
+/// Renders the latest tasks of a project, if it has any.
+pub(crate) async fn rows_in_project(
+    visit: &Visit<'_>,
+    project: &str,
+) -> Result<Option<Markup>, ApiError> {
+    let filter = Filter { project: Some(project.to_owned()), ..Filter::default() };
+    let read = visit.node().context.read(|view| overview::list(view, &filter, None, PROJECT_TASKS));
+    let page = fresh_value(visit, read.await?);
+    let all = query_link(&["tasks"], &[("project", project), ("view", "list")]);
+    let rows = html! {
+        ul.rows.boxed {
+            @for task in &page.tasks { (cards::row(task)) }
+            @if page.next.is_some() { li.row { a.row-title href=(all) { (strings::show_all()) } } }
+        }
+    };
+    Ok((!page.tasks.is_empty() || page.next.is_some()).then_some(rows))
+}
+
+fn frame(visit: &Visit<'_>, choices: &Choices, tasks: &[Task], body: &Markup) -> View {
+    let back = filters::url(visit, &[]);
+    let body = html! {
+        (quick_add(visit, choices, &back))
+        (body)
+        (dialogs::new_task(choices, visit.address.get("project").unwrap_or_default(), &back))
+    };
+    let actions = html! {
+        button.primary type="button" popovertarget="new-task" {
+            (ui::icon(lucide::LuPlus)) (words::new_task())
+        }
+    };
+    let toolbar = filters::toolbar(visit, choices, tasks);
+    View::new(strings::tasks(), body).actions(actions).toolbar(toolbar).full_width()
+}
+
+/// Renders the form that adds a task from one line.
+fn quick_add(visit: &Visit<'_>, choices: &Choices, back: &str) -> Markup {
+    let current = visit.address.get("project");
+    html! {
+        form.task-add #task-add method="post" action="/tasks" {
+            (ui::hidden("back", back))
+            (ui::icon(lucide::LuPlus))
+            input name="title" required dir="auto" autocomplete="off" data-key="c"
+                aria-label=(strings::add_prompt()) placeholder=(strings::add_prompt());
+            @if !choices.projects.is_empty() {
+                select name="project" aria-label=(strings::project()) {
+                    option value="" { (strings::add_without_agent()) }
+                    @for name in &choices.projects {
+                        option value=(name) selected[current == Some(name.as_str())] {
+                            (strings::add_with_agent(ui::isolated(name)))
+                        }
+                    }
+                }
+            }
+            button name="do" value="add" { (strings::add()) }
+        }
+    }
+}
+
+fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
+    let back = filters::url(visit, &[]);
+    html! {
+        div.board #board {
+            @for column in COLUMNS {
+                @let is_here = |task: &&Task| column.stages.contains(&task.stage());
+                @let own: Vec<&Task> = board.tasks.iter().filter(is_here).collect();
+                @let has_more = board.more_in.iter().any(|stage| column.stages.contains(stage));
+                @let usual = column.stages.first().copied().unwrap_or_default();
+                section.board-column id={ "column-" (column.name) } data-column=(column.name)
+                    aria-label=((column.title)()) {
+                    h2 {
+                        (cards::stage_icon(usual)) ((column.title)()) " "
+                        span.muted { (own.len()) @if has_more { "+" } }
+                    }
+                    ul { @for task in &own { (cards::card(visit, task, usual, &back)) } }
+                    @if has_more {
+                        a.button.quiet href=(filters::url(visit, &[("status", column.name)])) {
+                            (strings::show_all())
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn rows(visit: &Visit<'_>, page: &Page) -> Markup {
+    html! {
+        ul.rows { @for task in &page.tasks { (cards::row(task)) } }
+        @if let Some(next) = page.next {
+            @let url = filters::url(visit, &[("before", next.to_string().as_str())]);
+            (ui::part(&format!("tasks-before-{next}"), &url, strings::older_tasks(), Load::Visible))
+        }
+    }
+}
+
+fn empty(visit: &Visit<'_>, filter: &Filter) -> Markup {
+    if *filter == Filter::default() {
+        let next = html! { button type="button" popovertarget="new-task" { (words::new_task()) } };
+        return ui::empty(lucide::LuSquareKanban, strings::none(), strings::none_hint(), &next);
+    }
+    let all =
+        query_link(&["tasks"], &[("view", if filters::is_list(visit) { "list" } else { "" })]);
+    let next = html! { a.button href=(all) { (strings::clear_filters()) } };
+    ui::empty(lucide::LuListFilter, strings::no_match(), strings::no_match_hint(), &next)
+}
+
+/// Renders the machines that start agents for tasks.
+fn footer(workers: &WorkerList) -> Markup {
+    html! {
+        div.board-footer #board-footer {
+            @for machine in &workers.machines { (worker(machine)) }
+            @if workers.machines.iter().all(|machine| machine.offers.is_empty()) {
+                p {
+                    (strings::no_workers()) " "
+                    a href="/repositories#add" { (words::add_repository()) }
+                }
+            }
+            p.desktop-only { (strings::drag_hint()) }
+        }
+    }
+}
+
+fn worker(worker: &WorkerView) -> Markup {
+    html! {
+        p {
+            (ui::chip(lucide::LuServer, &worker.machine))
+            @for offer in &worker.offers {
+                @let folder = offer.folder.rsplit('/').next().unwrap_or_default();
+                span title=(ui::isolated(&offer.folder)) {
+                    (strings::offer(offer.most, ui::isolated(&offer.agent), ui::isolated(folder)))
+                }
+            }
+            @if let Some(tokens) = worker.tokens_a_day { span { (strings::tokens_a_day(tokens)) } }
+            @if worker.is_over_budget { (ui::badge(Tone::Danger, strings::limit_reached())) }
+            @for pause in &worker.pauses {
+                (ui::badge(Tone::Attention, &strings::paused(ui::isolated(&pause.agent))))
+                span {
+                    (ui::text(&pause.why)) " · " (strings::resumes()) " " (ui::time(&pause.until))
+                }
+            }
+        }
+    }
+}

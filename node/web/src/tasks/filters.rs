@@ -1,0 +1,162 @@
+//! The filters of the board and the list, as they appear in the URL and in the toolbar.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+use nexus_contract::board::Stage;
+use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_node_format::names::shown_name;
+use nexus_node_tools::work::tasks::overview::{Choices, Filter};
+
+use crate::address::query_link;
+use crate::strings::tasks as strings;
+use crate::ui::{self, lucide};
+use crate::visit::Visit;
+
+/// The parameters of the URL that select tasks.
+const NAMES: [&str; 5] = ["view", "status", "project", "assignee", "q"];
+
+/// Stages with one name. The first stage stands for the group.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Group {
+    /// The value of `status` in the URL, and the name of its column.
+    pub(super) name: &'static str,
+    pub(super) title: fn() -> &'static str,
+    pub(super) stages: &'static [Stage],
+    status: TaskStatus,
+}
+
+/// The columns of the board.
+pub(super) const COLUMNS: [Group; 4] = [
+    Group {
+        name: "pending",
+        title: strings::not_started,
+        stages: &[Stage::Ready, Stage::Waiting, Stage::PendingApproval, Stage::Escalated],
+        status: TaskStatus::Pending,
+    },
+    Group {
+        name: "running",
+        title: strings::in_progress,
+        stages: &[Stage::InProgress],
+        status: TaskStatus::Running,
+    },
+    Group {
+        name: "review",
+        title: strings::in_review,
+        stages: &[Stage::Review, Stage::Merging],
+        status: TaskStatus::Running,
+    },
+    Group {
+        name: "completed",
+        title: strings::done,
+        stages: &[Stage::Done],
+        status: TaskStatus::Completed,
+    },
+];
+
+/// The groups that only the list shows.
+const OTHER_GROUPS: [Group; 3] = [
+    Group {
+        name: "attention",
+        title: strings::needs_person,
+        stages: &[Stage::Escalated, Stage::PendingApproval],
+        status: TaskStatus::Pending,
+    },
+    Group {
+        name: "failed",
+        title: strings::failed,
+        stages: &[Stage::Failed],
+        status: TaskStatus::Failed,
+    },
+    Group {
+        name: "cancelled",
+        title: strings::cancelled,
+        stages: &[Stage::Cancelled],
+        status: TaskStatus::Cancelled,
+    },
+];
+
+fn groups() -> impl Iterator<Item = Group> {
+    COLUMNS.into_iter().chain(OTHER_GROUPS)
+}
+
+/// Returns the filter in the URL.
+pub(super) fn of(visit: &Visit<'_>) -> Filter {
+    let get = |name: &str| visit.address.get(name).map(str::to_owned);
+    let group = groups().find(|group| visit.address.get("status") == Some(group.name));
+    Filter {
+        status: group.map(|group| group.status),
+        stages: group.map(|group| group.stages.to_vec()).unwrap_or_default(),
+        project: get("project"),
+        owner: get("assignee"),
+        text: get("q"),
+    }
+}
+
+/// Returns whether the URL asks for the list instead of the board.
+pub(super) fn is_list(visit: &Visit<'_>) -> bool {
+    visit.address.get("view") == Some("list") || of(visit).status.is_some()
+}
+
+/// Returns the page's URL, in which `changes` are set. An empty value is left out.
+pub(super) fn url(visit: &Visit<'_>, changes: &[(&str, &str)]) -> String {
+    let current = NAMES.map(|name| (name, visit.address.get(name).unwrap_or_default()));
+    let mut query: BTreeMap<&str, &str> = BTreeMap::from(current);
+    query.extend(changes.iter().copied());
+    query_link(&["tasks"], &Vec::from_iter(query))
+}
+
+/// Renders the toolbar. The owners and projects of `tasks` are among its choices.
+pub(super) fn toolbar(visit: &Visit<'_>, choices: &Choices, tasks: &[Task]) -> Markup {
+    let get = |name: &str| visit.address.get(name).unwrap_or_default();
+    let views = [
+        ("", url(visit, &[("view", ""), ("status", "")]), strings::board()),
+        ("list", url(visit, &[("view", "list")]), strings::list()),
+    ];
+    let view = if is_list(visit) { "list" } else { "" };
+    let works = || tasks.iter().filter_map(|task| task.board.as_ref());
+    let used = works().filter_map(|work| work.project.as_ref());
+    let projects: BTreeSet<&String> = choices.projects.iter().chain(used).collect();
+    let projects: Vec<_> = projects.into_iter().map(|it| (it.as_str(), it.as_str())).collect();
+    let owners = choices.participants.iter().chain(works().filter_map(|work| work.owner.as_ref()));
+    let owners: BTreeSet<_> =
+        owners.map(|it| (shown_name(&it.id, &it.name), it.id.as_str())).collect();
+    let others = owners.into_iter().filter(|(_, id)| *id != visit.person);
+    let mut owners = vec![(visit.person, strings::me())];
+    owners.extend(others.map(|(name, id)| (id, name)));
+    let stages: Vec<_> = groups().map(|group| (group.name, (group.title)())).collect();
+    html! {
+        (ui::tabs(strings::view(), view, &views))
+        form.task-filters #task-filters method="get" action="/tasks" role="search"
+            aria-label=(strings::filters()) {
+            (ui::hidden("view", view))
+            input type="search" name="q" value=(get("q")) dir="auto" autocomplete="off"
+                aria-label=(strings::filter_text()) placeholder=(strings::filter_text());
+            (picker("status", strings::stage(), get("status"), &stages))
+            (picker("project", strings::project(), get("project"), &projects))
+            (picker("assignee", strings::assignee(), get("assignee"), &owners))
+            button.icon-button aria-label=(strings::apply_filters()) {
+                (ui::icon(lucide::LuListFilter))
+            }
+            @if of(visit) != Filter::default() {
+                a.button.quiet href=(query_link(&["tasks"], &[("view", view)])) {
+                    (strings::clear_filters())
+                }
+            }
+        }
+    }
+}
+
+/// Renders a filter, whose empty choice shows its label.
+fn picker(name: &str, label: &str, current: &str, options: &[(&str, &str)]) -> Markup {
+    let is_unknown = !current.is_empty() && options.iter().all(|(value, _)| *value != current);
+    html! {
+        select name=(name) aria-label=(label) data-submit {
+            option value="" { (label) }
+            @for (value, title) in options {
+                option value=(value) selected[*value == current] { (ui::isolated(title)) }
+            }
+            @if is_unknown { option value=(current) selected { (ui::isolated(current)) } }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The history of a task as a timeline.
+
+use maud::{Markup, html};
+use nexus_contract::board::Step;
+use nexus_contract::tasks::Task;
+use nexus_node_core::caller::display_name;
+use nexus_node_format::tasks::step_text;
+use nexus_node_format::time::local_text;
+
+use super::{code, review_path};
+use crate::strings::tasks as strings;
+use crate::visit::Visit;
+use crate::{markdown, ui};
+
+/// The way in which the text of a step is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Text {
+    /// A person or an agent wrote it.
+    Written,
+    /// The cluster wrote it, in English.
+    Generated,
+    /// The description of the step includes it.
+    Included,
+}
+
+/// Renders the history, oldest first.
+pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
+    let plain = |by: &str, did: &str, at: &str| {
+        let name = display_name(&visit.node().context, by);
+        html! { li { (heading(by, &name, &html! { (did) }, at)) } }
+    };
+    html! {
+        section.section #history {
+            h2 { (strings::history()) }
+            ol.task-history {
+                (plain(&task.created_by, strings::step_created(), &task.created_at))
+                @for step in steps { (entry(task, step)) }
+                @if steps.is_empty() && task.updated_at != task.created_at {
+                    (plain(&task.updated_by, strings::step_changed(), &task.updated_at))
+                }
+            }
+        }
+    }
+}
+
+fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
+    html! {
+        (ui::avatar(id, name))
+        p.task-step { (ui::name(id, name)) " " span.muted { (did) } " " (ui::time(at)) }
+    }
+}
+
+fn entry(task: &Task, step: &Step) -> Markup {
+    let (description, text) = describe(step);
+    let did = html! {
+        (description)
+        @if let Some(file) = &step.file {
+            @let line = step.line.map(|line| format!(":{line}")).unwrap_or_default();
+            " " a href=(review_path(&task.id)) { code { (ui::text(file)) (line) } }
+        }
+    };
+    html! {
+        li {
+            (heading(&step.by.id, &step.by.name, &did, &step.at))
+            @if !step.text.is_empty() {
+                @if text == Text::Written { div.card { (markdown::render(&step.text)) } }
+                @if text == Text::Generated { p.muted.small { (code::sentence(&step.text)) } }
+            }
+        }
+    }
+}
+
+/// Describes a step, without its actor.
+fn describe(step: &Step) -> (String, Text) {
+    let included = |description: String| (description, Text::Included);
+    let (description, text) = match step.did.as_str() {
+        "assigned" => match step.text.strip_prefix("to ") {
+            Some(name) => return included(strings::step_assigned_to(ui::isolated(name))),
+            None => (strings::step_assigned(), Text::Generated),
+        },
+        "promise" => match step.text.strip_prefix("for ") {
+            Some(at) => return included(strings::step_promised(ui::isolated(&local_text(at)))),
+            None if step.text == "declined" => (strings::step_declined(), Text::Included),
+            None => (strings::step_missed(), Text::Included),
+        },
+        "confirmed" => (strings::step_confirmed(), Text::Written),
+        "released" => (strings::step_released(), Text::Written),
+        "handed in" => (strings::step_submitted(), Text::Written),
+        "returned" => (strings::step_returned(), Text::Written),
+        "accepted" => (strings::step_approved(), Text::Written),
+        "cancelled" => (strings::step_cancelled(), Text::Written),
+        "reopened" => (strings::step_reopened(), Text::Written),
+        "commented" => (strings::step_commented(), Text::Written),
+        "was refused" => (strings::step_refused(), Text::Generated),
+        "escalated" => (strings::step_escalated(), Text::Generated),
+        "edited" => (strings::step_edited(), Text::Generated),
+        "prepared" => (strings::step_prepared(), Text::Generated),
+        "check failed" => (strings::step_check_failed(), Text::Generated),
+        "interrupted" => (strings::step_interrupted(), Text::Generated),
+        "queued" => (strings::step_queued(), Text::Included),
+        "conflicted" => (strings::step_conflicted(), Text::Generated),
+        "landed" => (strings::step_landed(), Text::Generated),
+        "rescued" => (strings::step_rescued(), Text::Generated),
+        _ => return included(ui::isolated(&step_text(step))),
+    };
+    (description.to_owned(), text)
+}

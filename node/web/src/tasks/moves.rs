@@ -1,0 +1,137 @@
+//! The actions that a person can take on a task, as buttons and links.
+//!
+//! Dragging a card to a column, or pressing Shift and an arrow key, clicks the control whose
+//! `data-to` names that column.
+
+use maud::{Markup, html};
+use nexus_contract::board::{Action, Stage};
+use nexus_contract::tasks::{Task, TaskStatus};
+
+use super::{path, review_path};
+use crate::strings::tasks as strings;
+use crate::ui;
+
+/// An action on a task.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Move {
+    label: &'static str,
+    pub(super) control: Control,
+    /// The column to which it leads.
+    pub(super) column: Option<&'static str>,
+    /// The key that triggers it as the main action.
+    key: Option<&'static str>,
+}
+
+/// The effect of a click.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Control {
+    /// Posts this value of `do`.
+    Post(&'static str),
+    /// Opens the dialog with this id on the task's page.
+    Dialog(&'static str),
+    /// Opens the review, with this fragment.
+    Review(&'static str),
+}
+
+/// Returns whether a task allows an action to a person. With criteria, only the owner submits or
+/// releases it, and the owner never reviews it.
+pub(crate) fn is_allowed(task: &Task, person: &str, action: Action) -> bool {
+    let is_permitted = task.board.as_ref().is_none_or(|work| {
+        let is_owner = work.owner.as_ref().is_some_and(|owner| owner.id == person);
+        let needs_owner = matches!(action, Action::HandIn | Action::Release);
+        let is_review = matches!(action, Action::Accept | Action::Return);
+        if is_owner { !is_review } else { !needs_owner }
+    });
+    task.allows(action) && is_permitted
+}
+
+/// Returns the label of the button that approves a task, which says if that starts a merge.
+pub(crate) fn approve_label(task: &Task) -> &'static str {
+    let code = task.board.as_ref().and_then(|work| work.code.as_ref());
+    let merges = code.is_some_and(|code| code.target.is_some() && code.has_changes());
+    if merges { strings::approve_and_merge() } else { strings::approve() }
+}
+
+/// Renders the field that ties a form to the assignment that the page shows.
+pub(crate) fn epoch(task: &Task) -> Markup {
+    html! { @if let Some(work) = &task.board { (ui::hidden("epoch", &work.epoch.to_string())) } }
+}
+
+/// Returns the action that a task needs next from a person, if any, and all other actions.
+pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
+    use Control::{Dialog, Post, Review};
+    let can = |action| is_allowed(task, person, action);
+    let (stage, has_criteria) = (task.stage(), task.board.is_some());
+    let plain = |label, control| Move { label, control, column: None, key: None };
+    let to = |column, label, control| Move { column: Some(column), ..plain(label, control) };
+    let confirm =
+        Move { key: Some("a"), ..to("running", strings::approve_start(), Post("confirm")) };
+    let review = Move { key: Some("r"), ..plain(strings::review(), Review("")) };
+    let (submit, reopen) = if has_criteria {
+        (
+            to("review", strings::submit(), Dialog("submit")),
+            to("running", strings::reopen(), Dialog("reopen")),
+        )
+    } else {
+        (
+            to("completed", strings::done(), Post("hand_in")),
+            to("pending", strings::reopen(), Post("reopen")),
+        )
+    };
+    let main = [
+        (stage == Stage::PendingApproval, confirm),
+        (stage == Stage::Escalated, to("running", strings::retry(), Post("assign"))),
+        (can(Action::Accept), review),
+        (can(Action::Claim), to("running", strings::claim(), Post("claim"))),
+        (can(Action::HandIn), submit),
+        (can(Action::Reopen), reopen),
+    ];
+    let assign = Move {
+        column: (stage == Stage::InProgress && !can(Action::Release)).then_some("pending"),
+        ..plain(strings::assign(), Dialog("assign"))
+    };
+    let is_open = matches!(task.status, TaskStatus::Pending | TaskStatus::Running);
+    let request_changes = strings::review::request_changes();
+    let others = [
+        (can(Action::Return), to("running", request_changes, Review("#request-changes"))),
+        (can(Action::Accept), to("completed", approve_label(task), Post("accept"))),
+        (is_open, plain(strings::edit(), Dialog("edit"))),
+        (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
+        (can(Action::Release), to("pending", strings::release(), Post("release"))),
+        (can(Action::Assign), assign),
+        (can(Action::Depend), plain(strings::set_dependencies(), Dialog("depend"))),
+        (can(Action::Cancel), plain(strings::cancel_task(), Dialog("cancel"))),
+    ];
+    let possible = |(is_possible, one): (bool, Move)| is_possible.then_some(one);
+    let mut main = main.into_iter().filter_map(possible);
+    let first = main.next();
+    (first, main.chain(others.into_iter().filter_map(possible)).collect())
+}
+
+impl Move {
+    /// Renders the control with a class, or without one for a menu. `back` is the page that it is
+    /// on, unless that is the task's own.
+    pub(super) fn render(self, task: &Task, class: Option<&str>, back: Option<&str>) -> Markup {
+        let page = path(&task.id);
+        let key = self.key.filter(|_| class.is_some());
+        let label = html! { (self.label) @if let Some(key) = key { (ui::key(key)) } };
+        let link = |url: String| {
+            html! { a class=[class] href=(url) data-to=[self.column] data-key=[key] { (label) } }
+        };
+        match self.control {
+            Control::Post(action) => html! {
+                form method="post" action=(page) {
+                    @if let Some(back) = back { (ui::hidden("back", back)) }
+                    (epoch(task))
+                    button class=[class] name="do" value=(action) data-to=[self.column]
+                        data-key=[key] { (label) }
+                }
+            },
+            Control::Dialog(id) if back.is_none() => html! {
+                button class=[class] type="button" popovertarget=(id) { (label) }
+            },
+            Control::Dialog(id) => link(format!("{page}#{id}")),
+            Control::Review(fragment) => link(format!("{}{fragment}", review_path(&task.id))),
+        }
+    }
+}
