@@ -24,4 +24,5 @@ mod search;
 mod suggestions;
 mod task_code;
 mod task_edits;
+mod task_pages;
 mod tasks;

@@ -13,15 +13,15 @@ use tempfile::TempDir;
 use crate::node::Node;
 
 /// A node that keeps a copy of the repository `shop`, and starts no agents.
-struct Shop {
-    node: Node,
-    clone: PathBuf,
+pub(crate) struct Shop {
+    pub(crate) node: Node,
+    pub(crate) clone: PathBuf,
     replica: PathBuf,
     _folder: TempDir,
 }
 
 impl Shop {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let node = Node::bootstrap("desk").await;
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
         let clone = folder.path().join("shop");
@@ -35,7 +35,7 @@ impl Shop {
     }
 
     /// Commits a file, pushes it as the result of task 1, and returns the commit.
-    async fn push(&self, file: &str, contents: &str) -> String {
+    pub(crate) async fn push(&self, file: &str, contents: &str) -> String {
         std::fs::write(self.clone.join(file), contents).unwrap();
         git(&self.clone, &["add", file]).await;
         git(&self.clone, &["commit", "-m", file]).await;
@@ -49,21 +49,21 @@ impl Shop {
 }
 
 /// Creates a task with these further arguments, as a person.
-async fn add(node: &Node, mut args: Value) -> Value {
+pub(crate) async fn add(node: &Node, mut args: Value) -> Value {
     (args["title"], args["criteria"]) = (json!("Add a cart"), json!(["it sums"]));
     person_call(node, "create_task", args).await
 }
 
-async fn board(node: &Node, action: &str) -> Value {
+pub(crate) async fn board(node: &Node, action: &str) -> Value {
     person_call(node, "board", json!({"action": action, "taskId": "1"})).await
 }
 
 /// Has an agent claim task 1.
-async fn claim(node: &Node) {
+pub(crate) async fn claim(node: &Node) {
     call(node, &codex("owner"), "board", json!({"action": "claim", "taskId": "1"})).await;
 }
 
-async fn submit(node: &Node, diff: &str) {
+pub(crate) async fn submit(node: &Node, diff: &str) {
     let args = json!({"action": "hand_in", "taskId": "1", "output": "12 pass", "diff": diff});
     call(node, &codex("owner"), "board", args).await;
 }

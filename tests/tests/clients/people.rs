@@ -109,7 +109,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     browser.open(of_anna.http().url());
     press(&mut browser, "Claim");
     browser.open(&format!("{}/tasks/1", of_anna.http().url()));
-    says(&mut browser, "in progress");
+    says(&mut browser, "In progress");
     press(&mut browser, "Done");
     let ended = claude.wait(CLIENT_TIMEOUT).await;
     let told = format!("{ended}\n{:#}", json!(model.steps()));

@@ -129,7 +129,7 @@ async fn cards_are_dragged_and_moved_with_keys() {
     one.call("board", json!({"action": "hand_in", "taskId": "1", "files": ["lid.rs"]})).await;
     let card = |column, id| format!("document.querySelector('[data-column={column}] #task-{id}')");
     browser.wait_for(&card("review", 1));
-    browser.run("document.querySelector('#task-1 .title').focus()");
+    browser.run("document.querySelector('#task-1 .row-title').focus()");
     for (key, shift, then) in
         [("Left", false, "pending"), ("Right", true, "running"), ("Left", true, "pending")]
     {

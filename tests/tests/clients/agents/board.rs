@@ -94,22 +94,22 @@ async fn work(new: Program, there: Program) {
         ["A shop", "it has both", "shop", "", "", "2"],
     ] {
         for (name, words) in fields.into_iter().zip(task) {
-            phone.fill(&format!("#new [name={name}]"), words);
+            phone.fill(&format!("#new-task [name={name}]"), words);
         }
-        phone.tap("#new button");
+        phone.tap("#new-task [value=create]");
         phone.shows(task[0]);
     }
     wait_for_marker(folder, "begun", &[&client]).await;
-    phone.shows("in progress · ");
-    phone.shows(" on desk");
+    phone.shows("In progress\n1\n");
+    phone.shows("shop\ndesk");
     leader.kill();
     std::fs::write(folder.join("killed"), "").unwrap();
     wait_for_marker(folder, "second", &[&client]).await;
-    phone.shows("waiting for #2");
+    phone.shows("Waits for #2");
     for id in [2, 3] {
         phone.tap(&format!("[data-column=review] #task-{id} [value=accept]"));
     }
-    phone.shows("Done 3");
+    phone.shows("Done\n3");
 
     let branch = git(&shop, &["branch", "--list", "nexus/task-3-*", "--format=%(refname)"]).await;
     let result = git(&shop, &["show", &format!("{}:shop.txt", branch.trim())]).await;
