@@ -33,8 +33,8 @@ use crate::reply::Reply;
 use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    agents, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
-    reminders, repos, revisions, rooms, system, tasks,
+    agents, bus, chat, cluster, decisions, documents, mail, meetings, notifications, principles,
+    projects, reminders, repos, revisions, rooms, system, tasks,
 };
 
 /// Applies one entry to the state.
@@ -209,6 +209,7 @@ fn run_command(
         Command::Principle(command) => principles::run(context, command),
         Command::Bus(command) => bus::run(context, command),
         Command::Repo(command) => repos::run(context, command),
+        Command::Notification(command) => notifications::run(context, command),
     };
     match done {
         Ok(reply) => {

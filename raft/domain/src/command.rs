@@ -14,6 +14,7 @@ pub mod decisions;
 pub mod documents;
 pub mod mail;
 pub mod meetings;
+pub mod notifications;
 pub mod presence;
 pub mod principles;
 pub mod projects;
@@ -38,6 +39,7 @@ pub use crate::command::decisions::DecisionCommand;
 pub use crate::command::documents::DocumentCommand;
 pub use crate::command::mail::MailCommand;
 pub use crate::command::meetings::MeetingCommand;
+pub use crate::command::notifications::NotificationCommand;
 pub use crate::command::principles::PrincipleCommand;
 pub use crate::command::projects::ProjectCommand;
 pub use crate::command::reminders::ReminderCommand;
@@ -104,6 +106,9 @@ pub enum Command {
     /// Replicated repositories, and the commits of their tasks.
     #[n(17)]
     Repo(#[n(0)] RepoCommand),
+    /// The webhooks of people, and the Inbox items that were seen or sent.
+    #[n(18)]
+    Notification(#[n(0)] NotificationCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -131,6 +136,7 @@ impl Command {
             Self::Agents(command) => command.origin(),
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
+            Self::Notification(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
             | Self::Task(_)
@@ -176,7 +182,8 @@ impl Command {
             | Self::Reminder(_)
             | Self::Principle(_)
             | Self::Bus(_)
-            | Self::Repo(_) => Cow::Borrowed(self),
+            | Self::Repo(_)
+            | Self::Notification(_) => Cow::Borrowed(self),
         }
     }
 
@@ -187,6 +194,7 @@ impl Command {
             Self::Agents(command) if command.needs_temporary_grants_version() => {
                 crate::VERSION_TEMPORARY_GRANTS
             }
+            Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {
                 crate::VERSION_REPOSITORIES
@@ -246,6 +254,7 @@ impl Command {
             Self::Principle(command) => command.kind(),
             Self::Bus(command) => command.kind(),
             Self::Repo(command) => command.kind(),
+            Self::Notification(command) => command.kind(),
         }
     }
 }

@@ -64,7 +64,7 @@ pub enum Event {
         /// The machine.
         node: NodeId,
     },
-    /// Gates, decisions, reminders, principles, or the configuration of worker machines changed.
+    /// Gates, decisions, reminders, principles, webhooks, or the settings of workers changed.
     Team,
     /// A repository's head, settings, merge queue or holders changed, or it was removed.
     Repo {

@@ -8,6 +8,7 @@ mod agents;
 mod board;
 mod inboxes;
 mod meetings;
+mod notifications;
 mod projects;
 mod repos;
 mod tasks;
@@ -50,6 +51,7 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     team::check(state, &mut found)?;
     inboxes::check(state, &mut found)?;
     agents::check(state, &mut found)?;
+    notifications::check(state, &mut found)?;
     Ok(found)
 }
 

@@ -25,7 +25,8 @@
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
 //!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
-//!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories.
+//!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
+//!    and [`notifications`] the webhooks of people.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -95,6 +96,7 @@ pub mod mail;
 pub mod meetings;
 pub mod names;
 pub mod notices;
+pub mod notifications;
 pub mod people;
 pub mod principles;
 pub mod projects;

@@ -5,6 +5,7 @@
 //! `assertions` checks the relations between them.
 
 mod assertions;
+pub mod notifications;
 pub mod repos;
 pub mod team;
 

@@ -32,6 +32,7 @@ use crate::keys::{Key, TEXT_END_BYTES};
 use crate::mail::{Envelope, Inbox, Location, MailTotals, Text};
 use crate::meetings::{Meeting, Member as MeetingMember, Stance, Totals as MeetingTotals};
 use crate::notices::{Notice, NoticeWindow};
+use crate::notifications::{Deliveries, Marks, Target};
 use crate::principles::Lesson;
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::reminders::Reminder;
@@ -251,6 +252,13 @@ pub(crate) const BROADCAST_ORDER: Table<u64, (u64, u64, String)> = Table::new(0x
 pub(crate) const REPOS: Table<String, Repository> = Table::new(0x7b);
 /// The tasks that were assigned in each repository: its id, the group of the task, the task.
 pub(crate) const REPO_TASKS: Table<(String, u8, u64), ()> = Table::new(0x7c);
+
+/// The webhooks of people, by number.
+pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> = Table::new(0x7d);
+/// The Inbox items that were sent to each webhook.
+pub(crate) const SENT_ITEMS: Table<u64, Deliveries> = Table::new(0x7e);
+/// The Inbox items that each person has seen.
+pub(crate) const SEEN_ITEMS: Table<String, Marks> = Table::new(0x7f);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

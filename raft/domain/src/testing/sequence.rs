@@ -2,6 +2,7 @@
 
 mod agents;
 mod meetings;
+mod notifications;
 mod projects;
 mod repos;
 mod team;
@@ -179,6 +180,9 @@ impl Sequence {
             let member = self.some_member();
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
+        }
+        if let Some(proposal) = self.notification_proposal() {
+            return proposal;
         }
         if let Some(proposal) = self.repo_proposal().or_else(|| self.team_proposal()) {
             return proposal;

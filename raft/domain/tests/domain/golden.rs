@@ -84,11 +84,15 @@ fn number(command: &Command) -> usize {
         Command::Repo(command) => {
             COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::number(command)
         }
+        Command::Notification(command) => COMMANDS_BEFORE_10 + logs::notifications::number(command),
     }
 }
 
 /// The number of commands, not counting those of teams.
 const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::v4::COMMANDS;
+/// The number of commands in the families that are older than state version 10.
+const COMMANDS_BEFORE_10: usize =
+    COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::COMMANDS;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -140,7 +144,7 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::COMMANDS,
+        COMMANDS_BEFORE_10 + logs::notifications::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -173,7 +177,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x56..0x5d)
         .chain(0x60..0x65)
         .chain(0x68..0x6f)
-        .chain(0x70..0x7d)
+        .chain(0x70..0x80)
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..19;
 
 /// The commands that must be done in them.
-const DONE: [&str; 100] = [
+const DONE: [&str; 105] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -110,6 +110,11 @@ const DONE: [&str; 100] = [
     "repo_rescued",
     "repo_pause",
     "repo_unpause",
+    "notification_add",
+    "notification_remove",
+    "notification_seen",
+    "notification_claim",
+    "notification_record",
     "decision_open",
     "decision_vote",
     "decision_settle",

@@ -2,6 +2,7 @@
 
 mod agents;
 mod meetings;
+mod notifications;
 mod projects;
 mod repos;
 pub(crate) mod team;

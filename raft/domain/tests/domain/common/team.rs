@@ -42,6 +42,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         1 => reminders.prop_map(Command::Reminder),
         1 => principles.prop_map(Command::Principle),
         2 => super::repos::command().prop_map(Command::Repo),
+        1 => super::notifications::command().prop_map(Command::Notification),
     ]
     .boxed()
 }

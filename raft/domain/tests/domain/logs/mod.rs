@@ -6,6 +6,7 @@
 mod base;
 pub(crate) mod bus;
 pub(crate) mod meetings;
+pub(crate) mod notifications;
 mod projects;
 pub(crate) mod repos;
 mod v10;
@@ -36,7 +37,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 16] {
+pub(crate) fn all() -> [Log; 17] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -55,5 +56,6 @@ pub(crate) fn all() -> [Log; 16] {
         Log { prefix: "v9/repos-", entries: repos::log(), shared: 0 },
         Log { prefix: "v10/", entries: v10::log(), shared: 0 },
         Log { prefix: "v10/repos-", entries: repos::log_v10(), shared: 0 },
+        Log { prefix: "v10/notifications-", entries: notifications::log(), shared: 0 },
     ]
 }

@@ -8,7 +8,10 @@ use nexus_domain::command::{
 };
 use nexus_domain::{MemoryStore, due};
 
-use super::{Result, agents, found, key, meetings, position, projects, repos, team, text, work};
+use super::{
+    Result, agents, found, key, meetings, notifications, position, projects, repos, team, text,
+    work,
+};
 
 /// Parses a command of the state machine; `None` if the word is not one.
 pub(super) fn command(
@@ -33,6 +36,9 @@ pub(super) fn command(
     }
     if let Some(command) = repos::command(state, name, args)? {
         return Ok(Some(Command::Repo(command)));
+    }
+    if let Some(command) = notifications::command(name, args)? {
+        return Ok(Some(Command::Notification(command)));
     }
     if let Some(command) = work::command(name, args)? {
         return Ok(Some(command));

@@ -1,0 +1,29 @@
+//! The invariants of webhooks and seen items.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{count, rows};
+use crate::limits::notifications::MARKS_MAX;
+use crate::store::{Direction, Fault, Read};
+use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
+
+pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    if count(state, &NOTIFICATION_TARGETS)? != count(state, &SENT_ITEMS)? {
+        found.push("the numbers of webhooks and of their deliveries differ".into());
+    }
+    for row in rows!(SENT_ITEMS, state) {
+        let (id, deliveries) = row?;
+        if !NOTIFICATION_TARGETS.has(state, id)? || deliveries.done.keys.len() > MARKS_MAX {
+            found.push(format!("webhook {id} is missing, or has too many sent items"));
+        }
+    }
+    for row in rows!(SEEN_ITEMS, state) {
+        let (person, marks) = row?;
+        if marks.keys.len() > MARKS_MAX {
+            found.push(format!("{person} has too many seen items"));
+        }
+    }
+    Ok(())
+}

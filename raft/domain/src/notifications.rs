@@ -1,0 +1,353 @@
+//! The webhooks of people, and the Inbox items that were seen or sent.
+//!
+//! Nodes derive the items from the state; only their keys are stored here. A node claims items
+//! before each attempt to send them, and records the result afterwards. So an item is sent twice
+//! only if a claim expires because its node could not record a successful attempt.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::command::notifications::{NotificationCommand, Webhook};
+use crate::command::presence::NodeState;
+use crate::context::{CommandError, Context};
+use crate::entry::NodeId;
+use crate::event::Event;
+use crate::limits::notifications as limits;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
+use crate::{cluster, conversations, people, tally, texts};
+
+/// A person's webhook.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Target {
+    /// Its number.
+    #[n(0)]
+    pub id: u64,
+    /// The person's id.
+    #[n(1)]
+    pub person: String,
+    /// The machine on which it was added.
+    #[n(2)]
+    pub node: NodeId,
+    /// Its settings.
+    #[n(3)]
+    pub webhook: Webhook,
+    /// The last attempt to send to it.
+    #[n(4)]
+    pub last_attempt: Option<Attempt>,
+}
+
+/// An attempt to send a notification.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Attempt {
+    /// Its time, in milliseconds since 1970.
+    #[n(0)]
+    pub at: u64,
+    /// The node that made it.
+    #[n(1)]
+    pub node: NodeId,
+    /// The reason why it failed.
+    #[n(2)]
+    pub error: Option<String>,
+}
+
+/// A bounded set of Inbox items. An evicted key raises a floor, so that its item stays included.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Marks {
+    /// The keys with the times at which they were added, oldest first.
+    #[n(0)]
+    pub(crate) keys: Vec<(String, u64)>,
+    /// Every item that began to wait before this time is included.
+    #[n(1)]
+    floor: u64,
+}
+
+impl Marks {
+    /// Returns whether an item is included. `since` is the time at which it began to wait.
+    #[must_use]
+    pub fn includes(&self, key: &str, since: Option<u64>) -> bool {
+        since.is_some_and(|since| since < self.floor) || self.keys.iter().any(|it| it.0 == key)
+    }
+
+    fn add(&mut self, keys: &[String], at: u64) {
+        for key in keys {
+            if !self.includes(key, None) {
+                self.keys.push((key.clone(), at));
+            }
+        }
+        let excess = self.keys.len().saturating_sub(limits::MARKS_MAX);
+        for (_, added) in self.keys.drain(..excess) {
+            self.floor = self.floor.max(added.saturating_add(1));
+        }
+    }
+}
+
+/// The items that were sent to a webhook, or are being sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Deliveries {
+    /// The items that were sent or given up, or are older than the webhook.
+    #[n(0)]
+    pub done: Marks,
+    /// At most one claim of each node.
+    #[n(1)]
+    claims: Vec<Claim>,
+}
+
+/// A node's reservation of items.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct Claim {
+    #[n(0)]
+    node: NodeId,
+    /// The tick at which it expires.
+    #[n(1)]
+    until: u64,
+    #[n(2)]
+    keys: Vec<String>,
+}
+
+impl Deliveries {
+    /// Returns whether a node other than `node` has a claim on an item at `tick`.
+    #[must_use]
+    pub fn is_claimed_by_other(&self, key: &str, node: NodeId, tick: u64) -> bool {
+        let others = self.claims.iter().filter(|claim| claim.node != node && claim.until > tick);
+        others.flat_map(|claim| &claim.keys).any(|claimed| claimed == key)
+    }
+}
+
+/// Returns all webhooks, oldest first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn targets(state: &impl Read) -> Result<Vec<Target>, Fault> {
+    let rows = NOTIFICATION_TARGETS.rows(state, NOTIFICATION_TARGETS.all(), Direction::Forward);
+    rows.map(|row| Ok(row?.1)).collect()
+}
+
+/// Returns a webhook.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn target(state: &impl Read, id: u64) -> Result<Option<Target>, Fault> {
+    NOTIFICATION_TARGETS.get(state, id)
+}
+
+/// Returns the deliveries of a webhook.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn deliveries(state: &impl Read, target: u64) -> Result<Deliveries, Fault> {
+    Ok(SENT_ITEMS.get(state, target)?.unwrap_or_default())
+}
+
+/// Returns the items that a person has seen.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn seen(state: &impl Read, person: &str) -> Result<Marks, Fault> {
+    Ok(SEEN_ITEMS.get(state, person)?.unwrap_or_default())
+}
+
+/// Returns the node that sends the items which all nodes know: the machine on which the webhook was
+/// added, or while that one is away, the oldest member that is up.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn sender(state: &impl Read, target: &Target) -> Result<Option<NodeId>, Fault> {
+    let recorded = conversations::nodes(state)?;
+    let is_up =
+        |node: &NodeId| recorded.iter().all(|row| row.node != *node || row.state == NodeState::Up);
+    let up = cluster::members(state)?.into_iter().map(|member| member.id).filter(is_up);
+    Ok(up.min_by_key(|node| (*node != target.node, *node)))
+}
+
+/// Returns whether a text is the key of an Inbox item.
+#[must_use]
+pub fn is_key(key: &str) -> bool {
+    (1..=limits::KEY_BYTES_MAX).contains(&key.len())
+        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &NotificationCommand,
+) -> Result<Reply, CommandError> {
+    match command {
+        NotificationCommand::Add(webhook) => return add(context, webhook),
+        NotificationCommand::Remove { target } => remove(context, *target)?,
+        NotificationCommand::Seen { person, keys } => mark_seen(context, person, keys)?,
+        NotificationCommand::Claim { target, keys } => claim(context, *target, keys)?,
+        NotificationCommand::Record { target, keys, error, will_retry } => {
+            record(context, *target, keys, error.as_deref(), *will_retry)?;
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn add(context: &mut Context<'_, impl Store>, webhook: &Webhook) -> Result<Reply, CommandError> {
+    let person = people::check_person(context)?;
+    check_url("url", &webhook.url.0)?;
+    check_url("link", &webhook.link)?;
+    let all = targets(context.state)?;
+    let own: Vec<_> = all.iter().filter(|target| target.person == person).collect();
+    let (id, last_attempt) = match own.iter().find(|target| target.webhook.url == webhook.url) {
+        Some(known) => (known.id, known.last_attempt.clone()),
+        None if own.len() >= limits::TARGETS_PER_PERSON_MAX => {
+            let what = "webhooks: you have 8, which is the limit; remove one first";
+            return Err(Rejection::full(what).into());
+        }
+        None if all.len() >= limits::TARGETS_MAX => {
+            let what = "webhooks: the cluster has 64, which is the limit; remove one first";
+            return Err(Rejection::full(what).into());
+        }
+        None => {
+            let id = tally::count(context.state, "webhooks_added")?;
+            let done = Marks { keys: Vec::new(), floor: context.now.at };
+            SENT_ITEMS.put(context.state, id, &Deliveries { done, claims: Vec::new() })?;
+            (id, None)
+        }
+    };
+    let (person, node, webhook) = (person.into(), context.node, webhook.clone());
+    let target = Target { id, person, node, webhook, last_attempt };
+    NOTIFICATION_TARGETS.put(context.state, id, &target)?;
+    context.events.push(Event::Team);
+    Ok(Reply::Numbered { id })
+}
+
+fn remove(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), CommandError> {
+    let person = people::check_person(context)?;
+    if require(context.state, id)?.person != person {
+        let what = format!("webhook {id}: belongs to another person, who alone may remove it");
+        return Err(Rejection::forbidden(what).into());
+    }
+    NOTIFICATION_TARGETS.delete(context.state, id)?;
+    SENT_ITEMS.delete(context.state, id)?;
+    context.events.push(Event::Team);
+    Ok(())
+}
+
+fn mark_seen(
+    context: &mut Context<'_, impl Store>,
+    person: &str,
+    keys: &[String],
+) -> Result<(), CommandError> {
+    conversations::check_id(person)?;
+    if !people::is_person(person) {
+        return Err(Rejection::invalid("person", "must begin with person:").into());
+    }
+    check_keys(keys)?;
+    if !SEEN_ITEMS.has(context.state, person)? {
+        make_room_for_person(context.state)?;
+    }
+    let mut marks = seen(context.state, person)?;
+    marks.add(keys, context.now.at);
+    Ok(SEEN_ITEMS.put(context.state, person, &marks)?)
+}
+
+/// Deletes the marks of the person who has seen nothing for the longest time, if the table is full.
+fn make_room_for_person(state: &mut impl Store) -> Result<(), Fault> {
+    if SEEN_ITEMS.count(state, SEEN_ITEMS.all(), limits::PEOPLE_MAX)? < limits::PEOPLE_MAX {
+        return Ok(());
+    }
+    let mut last_seen = Vec::new();
+    for row in SEEN_ITEMS.rows(state, SEEN_ITEMS.all(), Direction::Forward) {
+        let (person, marks) = row?;
+        last_seen.push((marks.keys.last().map(|(_, at)| *at), person));
+    }
+    last_seen.iter().min().map_or(Ok(()), |(_, person)| SEEN_ITEMS.delete(state, person))
+}
+
+fn claim(
+    context: &mut Context<'_, impl Store>,
+    id: u64,
+    keys: &[String],
+) -> Result<(), CommandError> {
+    check_keys(keys)?;
+    let seen = seen(context.state, &require(context.state, id)?.person)?;
+    let mut row = deliveries(context.state, id)?;
+    let (node, tick) = (context.node, context.now.tick);
+    for key in keys {
+        let why = if seen.includes(key, None) {
+            "was seen"
+        } else if row.done.includes(key, None) {
+            "was sent"
+        } else if row.is_claimed_by_other(key, node, tick) {
+            "is being sent by another node"
+        } else {
+            continue;
+        };
+        return Err(Rejection::conflict(format!("item {key}: {why}")).into());
+    }
+    row.claims.retain(|claim| claim.node != node && claim.until > tick);
+    let until = tick.saturating_add(limits::CLAIM_TICKS);
+    row.claims.push(Claim { node, until, keys: keys.to_vec() });
+    Ok(SENT_ITEMS.put(context.state, id, &row)?)
+}
+
+fn record(
+    context: &mut Context<'_, impl Store>,
+    id: u64,
+    keys: &[String],
+    error: Option<&str>,
+    will_retry: bool,
+) -> Result<(), CommandError> {
+    check_keys(keys)?;
+    if let Some(error) = error {
+        texts::check_line("error", error, limits::ERROR_CHARS_MAX)?;
+    }
+    let mut target = require(context.state, id)?;
+    let (node, at) = (context.node, context.now.at);
+    let mut row = deliveries(context.state, id)?;
+    row.claims.retain(|claim| claim.node != node || claim.keys != keys);
+    if !will_retry {
+        row.done.add(keys, at);
+    }
+    SENT_ITEMS.put(context.state, id, &row)?;
+    target.last_attempt = Some(Attempt { at, node, error: error.map(String::from) });
+    NOTIFICATION_TARGETS.put(context.state, id, &target)?;
+    context.events.push(Event::Team);
+    Ok(())
+}
+
+fn require(state: &impl Read, id: u64) -> Result<Target, CommandError> {
+    let missing = || Rejection::NotFound { id: id.to_string(), thing: None };
+    Ok(target(state, id)?.ok_or_else(missing)?)
+}
+
+/// Checks a URL. The refusal does not repeat it, since it may be a secret.
+fn check_url(field: &str, url: &str) -> Result<(), Rejection> {
+    let is_http = url.starts_with("https://") || url.starts_with("http://");
+    let is_ascii = url.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_http && is_ascii && url.len() <= limits::URL_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Rejection::invalid(field, "must be an http or https URL of at most 2,048 ASCII characters"))
+}
+
+fn check_keys(keys: &[String]) -> Result<(), Rejection> {
+    if keys.len() <= limits::KEYS_MAX && keys.iter().all(|key| is_key(key)) {
+        return Ok(());
+    }
+    let rule = "must be at most 100, each of 1 to 80 ASCII letters, digits and dashes";
+    Err(Rejection::invalid("keys", rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn evicted_item_stays_included_by_its_time() {
+        let mut marks = Marks::default();
+        for (number, at) in (0..=limits::MARKS_MAX).zip(100..) {
+            marks.add(&[format!("item-{number}")], at);
+        }
+        assert_eq!(marks.keys.len(), limits::MARKS_MAX);
+        assert!(!marks.includes("item-0", None) && marks.includes("item-0", Some(100)));
+        assert!(marks.includes("item-1", None) && !marks.includes("new", Some(101)));
+    }
+}

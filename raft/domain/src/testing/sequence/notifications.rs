@@ -1,0 +1,44 @@
+//! Notification commands in a generated log.
+
+use alloc::{format, vec};
+
+use super::Sequence;
+use crate::command::notifications::{Format, SecretUrl, Webhook};
+use crate::command::{Command, NotificationCommand};
+use crate::entry::{Actor, NodeId, Proposal};
+use crate::{VERSION_NOTIFICATIONS, notifications, system};
+
+impl Sequence {
+    /// Makes a few proposals in a hundred, once the state version allows it.
+    pub(super) fn notification_proposal(&mut self) -> Option<(NodeId, Proposal)> {
+        let version = system::state_version(&self.state).ok()?;
+        if version < VERSION_NOTIFICATIONS || !self.random.chance(3) {
+            return None;
+        }
+        let targets = notifications::targets(&self.state).ok()?;
+        let keys = vec![format!("item-{}", self.random.below(8))];
+        let step = self.random.below(6);
+        let Some(known) = self.random.one(&targets).filter(|_| step > 0) else {
+            let add = NotificationCommand::Add(Webhook {
+                url: SecretUrl(format!("https://hooks.example/{}", self.random.below(3))),
+                format: Format::Json,
+                link: "http://127.0.0.1:5688".into(),
+                omits_text: false,
+            });
+            let by = format!("person:{}", self.random.below(3));
+            return self.as_teammate(by, Command::Notification(add));
+        };
+        let (target, person) = (known.id, known.person.clone());
+        let command = match step {
+            1 => {
+                let remove = NotificationCommand::Remove { target };
+                return self.as_teammate(person, Command::Notification(remove));
+            }
+            2 => NotificationCommand::Seen { person, keys },
+            3 | 4 => NotificationCommand::Claim { target, keys },
+            _ => NotificationCommand::Record { target, keys, error: None, will_retry: false },
+        };
+        let member = self.some_member();
+        Some(self.wrap(member, Actor::Node, Command::Notification(command)))
+    }
+}
