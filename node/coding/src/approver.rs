@@ -56,6 +56,11 @@ impl Approver {
         self.control.pending_requests()
     }
 
+    /// Returns a channel that signals changes of those requests, which are not in the log.
+    pub fn access_request_changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.control.requests.changes()
+    }
+
     /// Denies an access request, and suppresses repeats of it for a limited time.
     pub fn deny_access_request(&self, request: &AccessRequestView) {
         self.control.deny_request(request);

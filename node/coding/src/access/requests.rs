@@ -7,6 +7,7 @@ use std::time::Duration;
 use nexus_contract::rights::Access;
 use nexus_domain::NodeId;
 use nexus_domain::command::agents::Grantee;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The time for which a request stays pending after its last repeat.
@@ -18,7 +19,10 @@ const REQUESTS_MAX: usize = 50;
 
 /// Pending and denied access requests.
 #[derive(Debug, Default)]
-pub(crate) struct AccessRequests(Mutex<BTreeMap<AccessRequest, RequestState>>);
+pub(crate) struct AccessRequests {
+    states: Mutex<BTreeMap<AccessRequest, RequestState>>,
+    changes: watch::Sender<()>,
+}
 
 /// A caller's request for one permission.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +42,7 @@ struct RequestState {
 impl AccessRequests {
     /// Returns whether a request was denied. If not, raises or renews it if `may_raise` is set.
     pub(crate) fn is_denied_or_raise(&self, request: &AccessRequest, may_raise: bool) -> bool {
-        let mut requests = nexus_rt::lock(&self.0);
+        let mut requests = nexus_rt::lock(&self.states);
         let now = Instant::now();
         requests.retain(|_, state| state.until > now);
         if let Some(state) = requests.get_mut(request) {
@@ -52,21 +56,28 @@ impl AccessRequests {
                 request.clone(),
                 RequestState { is_denied: false, until: now + PENDING_TTL },
             );
+            self.changes.send_replace(());
         }
         false
     }
 
+    /// Returns a channel that signals when a request is raised, denied or granted.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
     /// Returns the pending requests.
     pub(crate) fn pending(&self) -> Vec<AccessRequest> {
-        let (requests, now) = (nexus_rt::lock(&self.0), Instant::now());
+        let (requests, now) = (nexus_rt::lock(&self.states), Instant::now());
         let pending = requests.iter().filter(|(_, state)| !state.is_denied && state.until > now);
         pending.map(|(request, _)| request.clone()).collect()
     }
 
     /// Denies a request for a limited time.
     pub(crate) fn deny(&self, request: AccessRequest) {
-        nexus_rt::lock(&self.0)
+        nexus_rt::lock(&self.states)
             .insert(request, RequestState { is_denied: true, until: Instant::now() + DENIAL_TTL });
+        self.changes.send_replace(());
     }
 
     /// Removes the requests of a grantee whose permissions have changed.
@@ -78,7 +89,8 @@ impl AccessRequests {
                 who.includes(request.node, Some(&request.by))
             }
         };
-        nexus_rt::lock(&self.0).retain(|request, _| !concerns(request));
+        nexus_rt::lock(&self.states).retain(|request, _| !concerns(request));
+        self.changes.send_replace(());
     }
 }
 
