@@ -384,6 +384,8 @@ impl Node {
         command
             .args(arguments)
             .env("NEXUS_ROOT", &self.data)
+            // Keeps notifications off the developer's desktop.
+            .env("NEXUS_DESKTOP", "off")
             .env_remove("NEXUS_ENDPOINT")
             .env_remove("NEXUS_TOKEN")
             .env_remove("NEXUS_INSTANCE_ID")

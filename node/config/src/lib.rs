@@ -1,5 +1,6 @@
 //! A node's configuration: flags, settings, environment and the data folder.
 
+mod desktop;
 pub mod folder;
 pub mod predecessor;
 mod settings;
@@ -9,6 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use desktop::Desktop;
 pub use folder::Folder;
 pub use folder::FolderError;
 pub use folder::Holder;
@@ -248,6 +250,8 @@ pub struct Config {
     pub agents: AgentRules,
     /// The places where coding agents are looked for.
     pub agent_paths: AgentPaths,
+    /// The desktop for notifications, if there is one.
+    pub desktop: Option<Desktop>,
     /// Addresses at which to look for members.
     pub seeds: Vec<GivenSeed>,
     /// The invite code to join with.
@@ -336,6 +340,7 @@ impl Config {
             bus: settings.bus,
             agents: settings.agents,
             agent_paths: AgentPaths::from_environment(),
+            desktop: Desktop::from_environment(),
             seeds,
             join,
             new: flags.new,

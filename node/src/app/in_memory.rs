@@ -2,8 +2,8 @@
 //!
 //! It is assembled like the node of `nexus up`, and serves HTTP on a loopback port. It leaves out
 //! what belongs to a whole process or machine: signals, sleep notifications, multicast DNS, the
-//! user's coding agents, and the metrics recorder, so `/metrics` is empty. The scratch folder of
-//! git is process-wide, so a test that makes nodes run git needs real processes.
+//! user's coding agents and desktop, and the metrics recorder, so `/metrics` is empty. The scratch
+//! folder of git is process-wide, so a test that makes nodes run git needs real processes.
 
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -97,5 +97,5 @@ fn load_config(name: &str, data: &Path, home: &Path) -> anyhow::Result<Config> {
         home: home.to_owned(),
         search_path: OsString::new(),
     };
-    Ok(Config { agent_paths, portable: false, ..config })
+    Ok(Config { agent_paths, desktop: None, portable: false, ..config })
 }

@@ -10,19 +10,29 @@ use super::{markdown_table, source, source_paths};
 const KEYS_PATH: &str = "node/config/src/settings/keys.rs";
 
 /// The environment variables for users.
-const VARIABLES: [(&str, &str); 8] = [
+const VARIABLES: [(&str, &str); 9] = [
     ("NEXUS_ROOT", "The [data folder](README.md#data-folder), unless `--data` is given"),
     ("NEXUS_ENDPOINT", "The URL of another node to use, unless `--endpoint` is given"),
     ("NEXUS_TOKEN", "The token of that node"),
     ("NEXUS_INSTANCE_ID", "The id under which a client calls tools"),
     ("NEXUS_LOG", "The log filter, such as `info` or `nexus_raft=debug`"),
+    ("NEXUS_DESKTOP", "With `off`, the node never connects to a desktop for notifications"),
     ("NEXUS_CODEX_COMMAND", "The Codex binary that hooks run to wake Codex"),
     ("CLAUDE_CONFIG_DIR", "The configuration folder of Claude Code"),
     ("CODEX_HOME", "The configuration folder of Codex"),
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 3] = ["NEXUS_AGENTS_HOME", "NEXUS_RELAY_TOKEN", "NEXUS_RUN"];
+const INTERNAL_VARIABLES: [&str; 8] = [
+    "NEXUS_NOTIFY_FROM",
+    "NEXUS_NOTIFY_KIND",
+    "NEXUS_NOTIFY_LINK",
+    "NEXUS_NOTIFY_TEXT",
+    "NEXUS_NOTIFY_TITLE",
+    "NEXUS_AGENTS_HOME",
+    "NEXUS_RELAY_TOKEN",
+    "NEXUS_RUN",
+];
 
 struct Setting {
     key: String,

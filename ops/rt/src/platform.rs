@@ -25,6 +25,8 @@ pub const HAS_LAUNCHD: bool = system::HAS_LAUNCHD;
 pub const HAS_BUILT_IN_SANDBOX: bool = system::HAS_BUILT_IN_SANDBOX;
 /// True if graphical programs need `DISPLAY` or `WAYLAND_DISPLAY`.
 pub const NEEDS_DISPLAY_VARIABLE: bool = system::NEEDS_DISPLAY_VARIABLE;
+/// True if desktop notifications go to the Notification Center, and not to a D-Bus service.
+pub const HAS_NOTIFICATION_CENTER: bool = system::HAS_NOTIFICATION_CENTER;
 /// The folder that exposes the files and environments of other processes, if there is one.
 pub const PROCESS_FOLDER: Option<&str> = system::PROCESS_FOLDER;
 /// The factor by which the system overstates the size of a socket buffer.
