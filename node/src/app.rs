@@ -212,6 +212,7 @@ impl App {
         let Self { listener, bus, url, shared, web, config, mut lock, jobs, clock, started_at } =
             self;
         let node = Arc::clone(&shared.node);
+        node.notifier.start(shared.guard.url());
         let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
         served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));

@@ -66,6 +66,15 @@ pub enum EndpointError {
     Probe(String),
 }
 
+/// Builds an HTTP client for a URL outside the cluster, with the proxy and the certificates that
+/// the environment names. It follows no redirects. This may block, because it reads files.
+///
+/// # Errors
+/// The reason why the proxy or the certificates cannot be used.
+pub fn outbound_client(url: &str) -> Result<reqwest::Client, String> {
+    client::build(url, &client::process_variable).map_err(|error| error.to_string())
+}
+
 impl Endpoint {
     /// Validates the request, and sends a short prompt to detect the API of the endpoint.
     ///

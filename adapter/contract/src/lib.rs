@@ -70,6 +70,7 @@ pub mod marks;
 pub mod meetings;
 pub mod moving;
 pub mod newer_agents;
+pub mod notifications;
 pub mod principles;
 pub mod projects;
 pub mod receipts;

@@ -8,12 +8,13 @@ use nexus_rt::state_file::damaged_in;
 const FOLDERS: [&str; 5] = ["", "coding", "coding/copies", "local", "local/outbox"];
 
 /// The consequence of losing a file, by the start of its name, if the user has to act.
-const CONSEQUENCES: [(&str, &str); 6] = [
+const CONSEQUENCES: [(&str, &str); 7] = [
     ("own-machines.json", "machines that join with --mine elsewhere get no permission here"),
     ("lent.json", "any grant that it may have limited was revoked: check `nexus agents`"),
     ("endpoints.json", "the models and API keys in it are not in use: add them again"),
     ("copies.json", "session copies are no longer updated: set them up again"),
     ("browsers.json", "browsers have to sign in again"),
+    ("notifications.json", "notification commands have to be added again"),
     ("arrivals.json", "sessions that were moved here may show their previous folder"),
 ];
 

@@ -13,6 +13,7 @@ use nexus_node_config::Config;
 use nexus_node_core::Context;
 use nexus_node_core::presence::Presence;
 use nexus_node_format::to_u64;
+use nexus_node_notify::Notifier;
 use nexus_node_tools::dispatch::Tools;
 use nexus_node_tools::messaging::delivery::Delivery;
 use nexus_node_tools::messaging::gates;
@@ -42,6 +43,8 @@ pub struct Node {
     pub agents: Arc<Agents>,
     /// The people who have the web UI open.
     pub visitors: Visitors,
+    /// Notifies people of new items in their Inbox.
+    pub notifier: Notifier,
     /// The status of this machine's conversations.
     pub presence: Arc<Presence>,
     /// Announces news to those conversations.
@@ -83,6 +86,7 @@ impl Node {
         Self {
             tools: Tools::new(context.clone(), &agents),
             visitors: Visitors::new(context.clone()),
+            notifier: Notifier::new(&context, &agents, config),
             delivery: Arc::new(Delivery::new(
                 context.cluster.clone(),
                 Arc::clone(&context.presence),

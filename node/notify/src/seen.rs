@@ -1,0 +1,112 @@
+//! The Inbox items that people have seen on this machine, and their replication to the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use nexus_domain::command::NotificationCommand;
+use nexus_domain::limits::notifications::KEYS_MAX;
+use nexus_domain::{
+    Actor, Command, Fault, Read, VERSION_NOTIFICATIONS, cluster, notifications, system,
+};
+use nexus_raft::{Cluster, Request};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// The number of marks in memory. Beyond it, the older half is dropped.
+const MARKS_MAX: usize = 8_192;
+
+/// The marks that were made on this machine.
+#[derive(Debug, Default)]
+pub(crate) struct SeenItems {
+    marks: Mutex<Marks>,
+    has_new: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Marks {
+    /// The time at which each item was last shown, by person and key.
+    shown_at: BTreeMap<(String, String), Instant>,
+    /// The new keys of each person, which have not been offered to the log.
+    new: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl SeenItems {
+    /// Records that a person sees items.
+    pub(crate) fn mark(&self, person: &str, keys: Vec<String>) {
+        let (mut marks, now) = (nexus_rt::lock(&self.marks), Instant::now());
+        if marks.shown_at.len() > MARKS_MAX {
+            let mut times: Vec<Instant> = marks.shown_at.values().copied().collect();
+            let (_, median, _) = times.select_nth_unstable(MARKS_MAX / 2);
+            marks.shown_at.retain(|_, at| *at > *median);
+        }
+        for key in keys.into_iter().filter(|key| notifications::is_key(key)) {
+            if marks.shown_at.insert((person.to_owned(), key.clone()), now).is_none() {
+                let new = marks.new.entry(person.to_owned()).or_default();
+                if new.len() < MARKS_MAX {
+                    new.insert(key);
+                }
+                self.has_new.notify_one();
+            }
+        }
+    }
+
+    /// Returns the time since a person last saw an item on this machine.
+    pub(crate) fn age(&self, person: &str, key: &str) -> Option<Duration> {
+        let id = (person.to_owned(), key.to_owned());
+        nexus_rt::lock(&self.marks).shown_at.get(&id).map(Instant::elapsed)
+    }
+
+    /// Writes new marks to the log. One that is lost costs a needless notification at most.
+    pub(crate) async fn replicate(&self, cluster: &Cluster) {
+        loop {
+            self.has_new.notified().await;
+            let new = std::mem::take(&mut nexus_rt::lock(&self.marks).new);
+            for (person, keys) in new {
+                let keys = cluster.read_local(|view| needed_in_log(view, &person, keys));
+                for keys in keys.unwrap_or_default().chunks(KEYS_MAX) {
+                    let (person, keys) = (person.clone(), keys.to_vec());
+                    let command = Command::Notification(NotificationCommand::Seen { person, keys });
+                    let request = Request { actor: Actor::Node, id: None, command };
+                    if let Err(error) = cluster.propose(request).await {
+                        tracing::debug!(%error, "seen Inbox items are not replicated");
+                        break;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns the keys that the log lacks, if another machine or a webhook could need them.
+fn needed_in_log(
+    state: &impl Read,
+    person: &str,
+    keys: BTreeSet<String>,
+) -> Result<Vec<String>, Fault> {
+    let is_needed = system::state_version(state)? >= VERSION_NOTIFICATIONS
+        && (cluster::members(state)?.len() > 1
+            || notifications::targets(state)?.iter().any(|target| target.person == person));
+    if !is_needed {
+        return Ok(Vec::new());
+    }
+    let known = notifications::seen(state, person)?;
+    Ok(keys.into_iter().filter(|key| !known.includes(key, None)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn marks_are_bounded_and_the_newest_stay() {
+        let seen = SeenItems::default();
+        for number in 0..3 * MARKS_MAX {
+            seen.mark("person:ann", vec![format!("item-{number}"), "shown".to_owned()]);
+            tokio::time::advance(Duration::from_millis(1)).await;
+        }
+        assert!(nexus_rt::lock(&seen.marks).shown_at.len() <= MARKS_MAX + 2);
+        assert!(seen.age("person:ann", "shown").is_some());
+        assert_eq!([seen.age("person:ann", "item-0"), seen.age("person:bob", "shown")], [None; 2]);
+    }
+}
