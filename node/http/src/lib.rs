@@ -18,7 +18,7 @@ mod invites;
 mod limit;
 mod mcp;
 pub mod node;
-mod query;
+pub mod query;
 mod quota;
 mod ranges;
 mod receipts;

@@ -14,7 +14,7 @@ use crate::respond::ErrorResponse;
 const NAME_CHARS_MAX: usize = 64;
 
 /// The parameters of a query.
-pub(super) trait QueryParams: Default + Send {
+pub trait QueryParams: Default + Send {
     /// The usage hint for error messages, such as `give wait=INDEX`.
     const USAGE: &str;
 
@@ -22,10 +22,11 @@ pub(super) trait QueryParams: Default + Send {
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>>;
 }
 
-/// The query of a deletion: the person who requests it.
+/// The query that names the person who makes a request.
 #[derive(Debug, Default)]
-pub(super) struct ByPerson {
-    pub(super) by: String,
+pub struct ByPerson {
+    /// The id, as it was given.
+    pub by: String,
 }
 
 impl QueryParams for ByPerson {
@@ -40,7 +41,8 @@ impl QueryParams for ByPerson {
 }
 
 /// A parsed query.
-pub(super) struct Query<T>(pub(super) T);
+#[derive(Debug)]
+pub struct Query<T>(pub T);
 
 impl<T: QueryParams, S: Sync> FromRequestParts<S> for Query<T> {
     type Rejection = ErrorResponse;

@@ -11,7 +11,7 @@ use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, Uri};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_request};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{delete, get};
+use axum::routing::{delete, get, post};
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::board::PATH_TASKS;
@@ -25,6 +25,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
+use nexus_contract::notifications::{PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
@@ -33,6 +34,7 @@ use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::socket::ClientConnection;
 use tower_http::catch_panic::CatchPanicLayer;
 
+use crate::notifications::api as notifications;
 use crate::strings::Language;
 use crate::{WebUi, logins};
 
@@ -48,6 +50,15 @@ pub fn router(web: Arc<WebUi>) -> Router {
         .route(PATH_BROWSERS, get(logins::list).post(logins::create))
         // DELETE: Revoke a browser's access (internal)
         .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::revoke))
+        // GET: List a person's notification targets (`by=person:NAME`)
+        // POST: Add a webhook or a command as a notification target
+        .route(PATH_NOTIFICATIONS, get(notifications::list).post(notifications::add))
+        // DELETE: Remove a notification target (`by=person:NAME`)
+        .route(&format!("{PATH_NOTIFICATIONS}/{{id}}"), delete(notifications::remove))
+        // POST: Send a test notification
+        .route(PATH_NOTIFICATION_TEST, post(notifications::test))
+        // POST: Turn this machine's desktop notifications on or off
+        .route(PATH_DESKTOP, post(notifications::set_desktop))
         .merge(crate::routes())
         .fallback(fallback)
         .method_not_allowed_fallback(wrong_method)
@@ -179,6 +190,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_SOCKET,
         PATH_TASKS,
         PATH_WORKERS,
+        PATH_NOTIFICATIONS,
     ]
     .into_iter()
     .find(|known| path == *known || path.strip_prefix(known).is_some_and(|r| r.starts_with('/')))
