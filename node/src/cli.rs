@@ -17,9 +17,9 @@ use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
-    hook, inbox, install, invite, lan, mcp, meeting, move_session, node, open, peers, principles,
-    quota, receipts, remind, repo, report, restart, room, runs, search, send, service, sessions,
-    setup, status, task, upgrade, usage, version,
+    hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
+    principles, quota, receipts, remind, repo, report, restart, room, runs, search, send, service,
+    sessions, setup, status, task, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -64,6 +64,8 @@ enum Verb {
     Inbox(inbox::InboxArgs),
     /// Search tasks, chat, documents and sessions
     Search(search::SearchArgs),
+    /// Get notified on your phone, in a chat tool or on the desktop
+    Notify(notify::NotifyArgs),
     /// Read or post in the global chat or a room
     Chat(chat::ChatArgs),
     /// Create, assign and review tasks
@@ -269,6 +271,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Send(args) => send::run(args, out).await,
         Verb::Inbox(args) => inbox::run(args, out).await,
         Verb::Search(args) => search::run(args, out).await,
+        Verb::Notify(args) => notify::run(args, out).await,
         Verb::Chat(args) => chat::run(args, out).await,
         Verb::Task(args) => task::run(args, out).await,
         Verb::Repo(args) => repo::run(args, out).await,
@@ -331,6 +334,7 @@ impl Verb {
             Self::Send(args) => args.json,
             Self::Inbox(args) => args.json,
             Self::Search(args) => args.json,
+            Self::Notify(args) => args.caller.json,
             Self::Chat(args) => args.json,
             Self::Task(args) => args.caller.json,
             Self::Repo(args) => args.caller.json,

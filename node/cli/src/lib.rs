@@ -30,6 +30,7 @@ pub mod mcp;
 pub mod meeting;
 pub mod move_session;
 pub mod node;
+pub mod notify;
 pub mod open;
 pub mod out;
 pub mod peers;

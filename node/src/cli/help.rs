@@ -24,7 +24,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Work with agents and people",
         everyday: &["inbox", "peers", "send", "chat", "meeting", "task", "repo", "search"],
-        rare: &["room", "doc", "decide", "remind", "principles", "receipts"],
+        rare: &["room", "doc", "decide", "remind", "principles", "receipts", "notify"],
     },
     Group {
         heading: "Control coding agents",
