@@ -18,6 +18,7 @@ mod maintenance;
 mod mcp_http;
 mod meetings;
 mod node;
+mod notifications;
 mod projects;
 mod rate_limits;
 mod search;

@@ -12,6 +12,8 @@ pub mod api;
 pub mod browser;
 pub mod call;
 pub mod command;
+#[cfg(target_os = "linux")]
+pub mod desktop;
 pub mod disk;
 #[cfg(target_os = "linux")]
 mod logind;
@@ -26,6 +28,7 @@ pub mod terminal;
 pub mod udp_proxy;
 pub mod wait;
 pub mod web;
+pub mod webhook;
 
 #[cfg(target_os = "linux")]
 pub use logind::SystemBus;

@@ -52,25 +52,27 @@ impl Drop for SystemBus {
     }
 }
 
+/// Starts a private bus in a folder, and returns its address; `None` without `dbus-daemon`.
+pub(crate) async fn start_daemon(folder: &Path) -> Option<(Child, String)> {
+    let (socket, config) = (folder.join("bus"), folder.join("bus.conf"));
+    let address = format!("unix:path={}", socket.display());
+    let text = format!(
+        "<busconfig><type>session</type><listen>{address}</listen><policy context=\"default\">\
+             <allow user=\"*\"/><allow own=\"*\"/><allow send_destination=\"*\"/>\
+             <allow receive_sender=\"*\"/></policy></busconfig>"
+    );
+    std::fs::write(&config, text).unwrap();
+    let option = format!("--config-file={}", config.display());
+    let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
+    wait::until("the bus", TIMEOUT, async || if socket.exists() { Ok(()) } else { Err("none") })
+        .await;
+    Some((daemon, address))
+}
+
 impl SystemBus {
     /// Starts one; `None` where there is no D-SystemBus.
     pub async fn start(folder: &Path) -> Option<Self> {
-        let (socket, config) = (folder.join("bus"), folder.join("bus.conf"));
-        let address = format!("unix:path={}", socket.display());
-        let text = format!(
-            "<busconfig><type>session</type><listen>{address}</listen><policy context=\"default\">\
-             <allow user=\"*\"/><allow own=\"*\"/><allow send_destination=\"*\"/>\
-             <allow receive_sender=\"*\"/></policy></busconfig>"
-        );
-        std::fs::write(&config, text).unwrap();
-        let option = format!("--config-file={}", config.display());
-        let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
-        wait::until(
-            "the bus",
-            TIMEOUT,
-            async || if socket.exists() { Ok(()) } else { Err("none") },
-        )
-        .await;
+        let (daemon, address) = start_daemon(folder).await?;
         let logind = Logind::default();
         let held = Arc::clone(&logind.held);
         let builder = zbus::connection::Builder::address(address.as_str());

@@ -7,6 +7,7 @@ mod interfaces;
 mod lists;
 mod measure;
 mod moves;
+mod notifications;
 mod own_machines;
 mod pages;
 mod permissions;

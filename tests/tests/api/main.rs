@@ -7,6 +7,7 @@ mod bad_input;
 mod bus;
 mod load;
 mod mcp_processes;
+mod notifications;
 mod people;
 mod projects;
 mod repo_speed;

@@ -1,0 +1,28 @@
+//! Notifications about approvals and access requests, which the agents' own machine sends.
+
+use nexus_tests::process::wait_upgraded;
+use nexus_tests::webhook::Webhook;
+
+use crate::agents::{Desk, sofa};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approval_is_sent_without_its_command_to_those_who_may_answer() {
+    let desk = Desk::start().await;
+    let sofa = sofa(&desk.node).await;
+    wait_upgraded(&desk.node).await;
+    wait_upgraded(&sofa).await;
+    let (anna, ben) = (Webhook::start(&[]).await, Webhook::start(&[]).await);
+    let _added = desk.node.nexus(&["notify", "add", &anna.url, "--as", "anna"]).await.success();
+    let _added = sofa.nexus(&["notify", "add", &ben.url, "--as", "ben"]).await.success();
+    let folder = desk.home.path().to_str().unwrap();
+    let start = ["runs", "start", "claude", "ask", "--detach", "--folder", folder, "--as", "anna"];
+    let _started = desk.node.nexus(&start).await.success();
+    let sent = anna.wait_for(1).await[0].json();
+    assert!(sent["kind"] == "approval" && sent["urgent"] == true, "{sent}");
+    assert!(!sent.to_string().contains("make"), "{sent}");
+
+    let _refused = sofa.nexus(&["sessions", "--on", "desk", "--as", "ben"]).await;
+    assert_eq!(anna.wait_for(2).await[1].json()["kind"], "access_request");
+    let _sent = desk.node.nexus(&["send", "ben", "hello", "--as", "anna"]).await.success();
+    assert_eq!(ben.texts(1).await, ["hello"]);
+}
