@@ -74,6 +74,16 @@ async fn item_that_was_seen_on_another_machine_is_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn own_action_is_not_sent() {
+    let (node, webhook) = (Node::bootstrap("sole").await, Webhook::start(&[]).await);
+    add(&node, &webhook, json!({})).await;
+    let task = json!({"title": "Drop the table", "criteria": ["it is gone"], "risk": "high"});
+    as_pat(&node, "create_task", task).await;
+    tell_pat(&node, "later").await;
+    assert_eq!(webhook.texts(1).await, ["later"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failure_is_shown_and_retried_unless_the_item_is_settled() {
     let node = Node::bootstrap("sole").await;
     let webhook = Webhook::start(&[503, 503, 503]).await;

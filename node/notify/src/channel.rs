@@ -8,12 +8,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
+use nexus_contract::decisions::State;
 use nexus_contract::inbox::{Item, ItemKind};
 use nexus_domain::command::NotificationCommand;
 use nexus_domain::command::agents::Level;
 use nexus_domain::notifications::{self, Deliveries, Marks};
-use nexus_domain::{Event, Fault, NodeId, Read, agents};
+use nexus_domain::{Event, Fault, NodeId, Read, agents, decisions};
 use nexus_node_core::errors;
+use nexus_node_format::inbox::{Subject, entries};
 use nexus_node_format::time;
 use nexus_node_repos::wait_for_event;
 use nexus_node_tools::inbox::{Inbox, approval_key};
@@ -31,8 +33,6 @@ const LOAD_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval between checks of what changes without an event: a claim, an access request, or the
 /// quorum.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// The time for which an access request counts as seen. A later one may have the same key.
-const REQUEST_SEEN_FOR: Duration = Duration::from_secs(60);
 /// The number of attempts to record a result, which together outlast the claim.
 const RECORD_ATTEMPTS_MAX: u32 = 30;
 
@@ -53,6 +53,8 @@ pub(crate) struct Channel<'a> {
 #[derive(Debug)]
 struct Facts {
     seen: Marks,
+    /// The keys of the items that the person has caused.
+    own_items: BTreeSet<String>,
     deliveries: Deliveries,
     is_sender: bool,
     /// The keys of the approvals that this node sends.
@@ -120,10 +122,11 @@ impl<'a> Channel<'a> {
     /// unless only a change can make one necessary.
     async fn step(&mut self) -> Result<Option<Instant>, ApiError> {
         let Notifier { context, agents, .. } = self.notifier;
-        let mut items = Inbox::load(context, &agents.approver, self.person).await?.items();
+        let inbox = Inbox::load(context, &agents.approver, self.person).await?;
+        let mut items = inbox.items();
         let mut targets = self.notifier.all_targets()?.into_iter();
         let Some(target) = targets.find(|target| target.id() == self.id) else { return Ok(None) };
-        let facts = context.cluster.read_local(|view| self.facts(view, &target));
+        let facts = context.cluster.read_local(|view| self.facts(view, &target, &inbox));
         let facts = facts.map_err(errors::read_failed)?;
         self.is_sender = facts.is_sender;
         let now = Instant::now();
@@ -146,14 +149,16 @@ impl<'a> Channel<'a> {
         })
     }
 
-    fn facts(&self, state: &impl Read, target: &Target) -> Result<Facts, Fault> {
+    fn facts(&self, state: &impl Read, target: &Target, inbox: &Inbox) -> Result<Facts, Fault> {
         let own = self.notifier.context.cluster.node();
         let seen = notifications::seen(state, self.person)?;
+        let own_items = own_items(state, inbox)?;
         let Target::Webhook(webhook) = target else {
             let approvals = approval_keys(state, None)?;
             let deliveries = Deliveries::default();
             return Ok(Facts {
                 seen,
+                own_items,
                 deliveries,
                 is_sender: true,
                 approvals,
@@ -166,6 +171,7 @@ impl<'a> Channel<'a> {
         let may_answer = is_owner || level == Some(Level::Steer);
         Ok(Facts {
             seen,
+            own_items,
             deliveries: notifications::deliveries(state, webhook.id)?,
             is_sender: notifications::sender(state, webhook)? == Some(own),
             approvals: if may_answer { approval_keys(state, Some(own))? } else { BTreeSet::new() },
@@ -181,16 +187,11 @@ impl<'a> Channel<'a> {
             TargetId::Webhook(_) => since.is_none(),
             TargetId::Command(_) | TargetId::Desktop => since.is_none_or(|since| since < start),
         });
-        let age = self.notifier.local.seen.age(self.person, &item.key);
-        let is_known = if is_request(item) {
-            age.is_some_and(|age| age < REQUEST_SEEN_FOR)
-        } else {
-            age.is_some()
-                || facts.seen.includes(&item.key, since)
-                || facts.deliveries.done.includes(&item.key, since)
-        };
+        let is_known = self.notifier.local.seen.includes(self.person, &item.key)
+            || facts.seen.includes(&item.key, since)
+            || facts.deliveries.done.includes(&item.key, since);
         let is_in_browser = self.id == TargetId::Desktop && self.notifier.has_browser(self.person);
-        let is_own = item.from_id == self.person;
+        let is_own = item.from_id == self.person || facts.own_items.contains(&item.key);
         is_backlog || is_known || is_in_browser || is_own || !notifications::is_key(&item.key)
     }
 
@@ -254,6 +255,29 @@ impl Facts {
 
 fn is_request(item: &Item) -> bool {
     item.kind == ItemKind::AccessRequest
+}
+
+/// Returns the keys of the votes that the person has opened, and of the tasks that they have just
+/// added or assigned.
+fn own_items(state: &impl Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault> {
+    let mut keys = BTreeSet::new();
+    for (item, subject) in entries(&inbox.pending, &inbox.person) {
+        let is_own = match subject {
+            Subject::Task(task) => {
+                matches!(item.kind, ItemKind::Confirmation | ItemKind::Assignment)
+                    && task.updated_by == inbox.person
+            }
+            Subject::Vote(vote) => {
+                vote.state == State::Voting
+                    && decisions::decision(state, vote.id)?.is_some_and(|it| it.by == inbox.person)
+            }
+            Subject::Approval(_) | Subject::AccessRequest(_) | Subject::Draft(_) => false,
+        };
+        if is_own {
+            keys.insert(item.key);
+        }
+    }
+    Ok(keys)
 }
 
 /// Returns the keys of the pending approvals of one machine, or of all.

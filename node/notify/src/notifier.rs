@@ -105,7 +105,7 @@ impl Notifier {
     /// Returns whether a person has seen an Inbox item, on any machine.
     pub fn is_seen(&self, person: &str, key: &str) -> bool {
         let in_log = || self.context.cluster.read_local(|view| notifications::seen(view, person));
-        self.local.seen.age(person, key).is_some()
+        self.local.seen.includes(person, key)
             || in_log().is_ok_and(|marks| marks.includes(key, None))
     }
 

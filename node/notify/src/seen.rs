@@ -15,6 +15,8 @@ use tokio::time::Instant;
 
 /// The number of marks in memory. Beyond it, the older half is dropped.
 const MARKS_MAX: usize = 8_192;
+/// The time for which an access request counts as seen.
+const REQUEST_SEEN_FOR: Duration = Duration::from_secs(60);
 
 /// The marks that were made on this machine.
 #[derive(Debug, Default)]
@@ -41,7 +43,9 @@ impl SeenItems {
             marks.shown_at.retain(|_, at| *at > *median);
         }
         for key in keys.into_iter().filter(|key| notifications::is_key(key)) {
-            if marks.shown_at.insert((person.to_owned(), key.clone()), now).is_none() {
+            if marks.shown_at.insert((person.to_owned(), key.clone()), now).is_none()
+                && !is_request_key(&key)
+            {
                 let new = marks.new.entry(person.to_owned()).or_default();
                 if new.len() < MARKS_MAX {
                     new.insert(key);
@@ -51,10 +55,11 @@ impl SeenItems {
         }
     }
 
-    /// Returns the time since a person last saw an item on this machine.
-    pub(crate) fn age(&self, person: &str, key: &str) -> Option<Duration> {
+    /// Returns whether a person has seen an item on this machine.
+    pub(crate) fn includes(&self, person: &str, key: &str) -> bool {
         let id = (person.to_owned(), key.to_owned());
-        nexus_rt::lock(&self.marks).shown_at.get(&id).map(Instant::elapsed)
+        let age = nexus_rt::lock(&self.marks).shown_at.get(&id).map(Instant::elapsed);
+        age.is_some_and(|age| age < REQUEST_SEEN_FOR || !is_request_key(key))
     }
 
     /// Writes new marks to the log. One that is lost costs a needless notification at most.
@@ -78,6 +83,12 @@ impl SeenItems {
     }
 }
 
+/// Returns whether a key is that of an access request. It exists on one machine only, and a later
+/// request for the same access has the same key.
+fn is_request_key(key: &str) -> bool {
+    key.starts_with("access-")
+}
+
 /// Returns the keys that the log lacks, if another machine or a webhook could need them.
 fn needed_in_log(
     state: &impl Read,
@@ -96,6 +107,10 @@ fn needed_in_log(
 
 #[cfg(test)]
 mod tests {
+    use nexus_contract::inbox::Pending;
+    use nexus_contract::rights::{Access, AccessRequestView};
+    use nexus_node_format::inbox::entries;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -106,7 +121,20 @@ mod tests {
             tokio::time::advance(Duration::from_millis(1)).await;
         }
         assert!(nexus_rt::lock(&seen.marks).shown_at.len() <= MARKS_MAX + 2);
-        assert!(seen.age("person:ann", "shown").is_some());
-        assert_eq!([seen.age("person:ann", "item-0"), seen.age("person:bob", "shown")], [None; 2]);
+        assert!(seen.includes("person:ann", "shown"));
+        assert!(!seen.includes("person:ann", "item-0") && !seen.includes("person:bob", "shown"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeated_access_request_is_new_again() {
+        let (machine, by) = ("sofa".to_owned(), "person:bob".to_owned());
+        let access_requests = vec![AccessRequestView { machine, by, access: Access::Read }];
+        let pending = Pending { access_requests, ..Pending::default() };
+        let key = entries(&pending, "person:ann").remove(0).0.key;
+        let seen = SeenItems::default();
+        seen.mark("person:ann", vec![key.clone()]);
+        assert!(seen.includes("person:ann", &key) && nexus_rt::lock(&seen.marks).new.is_empty());
+        tokio::time::advance(REQUEST_SEEN_FOR).await;
+        assert!(!seen.includes("person:ann", &key));
     }
 }
