@@ -1,5 +1,7 @@
 //! Headless Chromium, driven over the Chrome developer tools protocol.
 
+mod input;
+
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -30,6 +32,12 @@ const ARGUMENTS: [&str; 11] = [
     "about:blank",
 ];
 
+/// Reports each notification to the test, and keeps it as `lastNotification` for a click. The
+/// protocol has no event for notifications.
+const NOTIFICATION_REPORTER: &str = "window.Notification &&= class extends Notification { \
+    constructor(...all) { super(...all); window.lastNotification = this; \
+    reportNotification(JSON.stringify({title: this.title, body: this.body, tag: this.tag})); } }";
+
 /// The browser's process, killed on drop.
 #[derive(Debug)]
 struct Running(Child);
@@ -41,15 +49,25 @@ impl Drop for Running {
     }
 }
 
-/// A browser with one page.
+/// A tab of a [`Browser`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tab {
+    target: String,
+    session: String,
+}
+
+/// A browser with one window. Its methods act on the current tab.
 #[derive(Debug)]
 pub struct Browser {
     _child: Running,
     _folder: TempDir,
     socket: WebSocket<TcpStream>,
-    session: String,
+    current: Tab,
+    /// The commands that configure each new tab.
+    settings: Vec<(&'static str, Value)>,
     sent: u64,
     errors: Vec<String>,
+    notifications: Vec<Value>,
 }
 
 impl Browser {
@@ -70,22 +88,88 @@ impl Browser {
         let child = ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(start);
         let child = Running(child.ok_or("Chromium is missing (package chromium)")?);
         let socket = connect(&folder.path().join("DevToolsActivePort")).await;
+        let domains = ["Page.enable", "Runtime.enable", "Log.enable"];
         let mut browser = Self {
             _child: child,
             _folder: folder,
             socket,
-            session: String::new(),
+            current: Tab::default(),
+            settings: Vec::from(domains.map(|domain| (domain, json!({})))),
             sent: 0,
             errors: Vec::new(),
+            notifications: Vec::new(),
         };
-        let made = browser.send_command("Target.createTarget", json!({"url": "about:blank"}));
-        let attach = json!({"targetId": made["targetId"], "flatten": true});
-        let attached = browser.send_command("Target.attachToTarget", attach);
-        browser.session = attached["sessionId"].as_str().expect("a session").to_owned();
-        for domain in ["Page.enable", "Runtime.enable", "Log.enable"] {
-            browser.send_command(domain, json!({}));
-        }
+        browser.new_tab();
         Ok(browser)
+    }
+
+    /// Opens an empty tab in front, which hides all others, and makes it the current one.
+    ///
+    /// # Panics
+    /// When Chromium refuses.
+    pub fn new_tab(&mut self) -> Tab {
+        let made = self.send_to("", "Target.createTarget", json!({"url": "about:blank"}));
+        let target = made["targetId"].as_str().expect("a target").to_owned();
+        let attach = json!({"targetId": target, "flatten": true});
+        let attached = self.send_to("", "Target.attachToTarget", attach);
+        let session = attached["sessionId"].as_str().expect("a session").to_owned();
+        self.current = Tab { target, session };
+        for (method, params) in self.settings.clone() {
+            self.send_command(method, params);
+        }
+        self.current_tab()
+    }
+
+    /// Returns the current tab.
+    pub fn current_tab(&self) -> Tab {
+        self.current.clone()
+    }
+
+    /// Makes a tab the current one, and leaves it hidden if it is.
+    pub fn use_tab(&mut self, tab: &Tab) {
+        self.current.clone_from(tab);
+    }
+
+    /// Brings a tab to the front, which hides all others, and makes it the current one.
+    pub fn show_tab(&mut self, tab: &Tab) {
+        self.use_tab(tab);
+        self.send_command("Page.bringToFront", json!({}));
+        self.wait_for("!document.hidden && document.hasFocus()");
+    }
+
+    /// Closes a tab. If it is the current one, another must be chosen next.
+    pub fn close_tab(&mut self, tab: &Tab) {
+        self.send_to("", "Target.closeTarget", json!({"targetId": tab.target}));
+    }
+
+    /// Runs a script before the scripts of each page that this tab or a new one loads.
+    pub fn run_on_load(&mut self, script: &str) {
+        self.configure("Page.addScriptToEvaluateOnNewDocument", json!({"source": script}));
+    }
+
+    /// Sets the `Accept-Language` of this tab and new ones.
+    pub fn set_language(&mut self, languages: &str) {
+        self.configure("Network.enable", json!({}));
+        let headers = json!({"headers": {"Accept-Language": languages}});
+        self.configure("Network.setExtraHTTPHeaders", headers);
+    }
+
+    /// Permits notifications, and records those of pages that this tab or a new one loads later.
+    pub fn allow_notifications(&mut self) {
+        self.send_to("", "Browser.grantPermissions", json!({"permissions": ["notifications"]}));
+        self.configure("Runtime.addBinding", json!({"name": "reportNotification"}));
+        self.run_on_load(NOTIFICATION_REPORTER);
+    }
+
+    /// Returns the notifications of all tabs so far, each with `title`, `body` and `tag`.
+    pub fn notifications(&mut self) -> Vec<Value> {
+        self.run("0");
+        self.notifications.clone()
+    }
+
+    /// Clicks the last notification of the current tab.
+    pub fn click_notification(&mut self) {
+        self.run("lastNotification.dispatchEvent(new Event('click'))");
     }
 
     /// Opens an address, and waits until the page is loaded.
@@ -104,17 +188,17 @@ impl Browser {
 
     /// Accepts self-signed certificates, as a user who clicks through the warning does.
     pub fn ignore_certificate_errors(&mut self) {
-        self.send_command("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
+        self.configure("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
     }
 
-    /// Sets the viewport size in pixels, and the preferred colour scheme.
+    /// Sets the viewport size in pixels and the preferred colour scheme, for this tab and new ones.
     pub fn set_viewport(&mut self, (width, height): (u32, u32), is_dark: bool) {
         let size =
             json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
-        self.send_command("Emulation.setDeviceMetricsOverride", size);
+        self.configure("Emulation.setDeviceMetricsOverride", size);
         let scheme = if is_dark { "dark" } else { "light" };
         let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
-        self.send_command("Emulation.setEmulatedMedia", json!({"features": features}));
+        self.configure("Emulation.setEmulatedMedia", json!({"features": features}));
     }
 
     /// Evaluates a script on the page. Returns null if the page navigates meanwhile.
@@ -151,6 +235,15 @@ impl Browser {
         }
     }
 
+    /// Waits until the first element that matches a selector shows these words.
+    ///
+    /// # Panics
+    /// On timeout, with the text of the page.
+    pub fn wait_for_text(&mut self, selector: &str, words: &str) {
+        let (selector, words) = (json!(selector), json!(words));
+        self.wait_for(&format!("document.querySelector({selector}).innerText.includes({words})"));
+    }
+
     /// Saves a screenshot of the page.
     ///
     /// # Panics
@@ -170,15 +263,32 @@ impl Browser {
         std::mem::take(&mut self.errors)
     }
 
-    /// Sends a command, and returns its answer.
+    /// Sends a command to the current tab, and repeats it for each new one.
+    fn configure(&mut self, method: &'static str, params: Value) {
+        self.settings.push((method, params.clone()));
+        self.send_command(method, params);
+    }
+
+    /// Sends a command to the current tab, and returns its answer.
     fn send_command(&mut self, method: &str, params: Value) -> Value {
+        let session = self.current.session.clone();
+        self.send_to(&session, method, params)
+    }
+
+    /// Sends a command to a tab's session, or to the browser if that is empty. Returns its id.
+    fn post(&mut self, session: &str, method: &str, params: Value) -> u64 {
         self.sent += 1;
-        let id = self.sent;
-        let mut command = json!({"id": id, "method": method, "params": params});
-        if !self.session.is_empty() {
-            command["sessionId"] = self.session.as_str().into();
+        let mut command = json!({"id": self.sent, "method": method, "params": params});
+        if !session.is_empty() {
+            command["sessionId"] = session.into();
         }
         self.socket.send(Message::text(command.to_string())).expect("Chromium listens");
+        self.sent
+    }
+
+    /// As [`Self::post`], and returns the answer.
+    fn send_to(&mut self, session: &str, method: &str, params: Value) -> Value {
+        let id = self.post(session, method, params);
         loop {
             let message = self.socket.read().unwrap_or_else(|error| panic!("{method}: {error}"));
             let Message::Text(text) = message else { continue };
@@ -189,7 +299,25 @@ impl Browser {
                 assert!(error.is_empty() || is_gone, "{method}: {message}");
                 return message["result"].clone();
             }
-            self.record_error(&message);
+            self.on_event(&message);
+        }
+    }
+
+    fn on_event(&mut self, event: &Value) {
+        match event["method"].as_str().unwrap_or_default() {
+            "Runtime.bindingCalled" => {
+                let payload = event["params"]["payload"].as_str().unwrap_or_default();
+                self.notifications.push(serde_json::from_str(payload).expect("JSON"));
+            }
+            // A question such as `confirm()` blocks its page until it is answered.
+            "Page.javascriptDialogOpening" => {
+                if event["params"]["type"] == "alert" {
+                    self.errors.push(event["params"].to_string());
+                }
+                let session = event["sessionId"].as_str().unwrap_or_default();
+                self.post(session, "Page.handleJavaScriptDialog", json!({"accept": true}));
+            }
+            _ => self.record_error(event),
         }
     }
 
