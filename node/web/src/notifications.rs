@@ -77,6 +77,15 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     Ok(Outcome::Redirect(PATH.to_owned()))
 }
 
+/// Returns the label of the control for a field of the request.
+pub(crate) fn field_label(field: &str) -> Option<&'static str> {
+    match field {
+        "url" => Some(strings::url()),
+        "link" => Some(strings::link()),
+        _ => None,
+    }
+}
+
 /// Renders the three states of the browser's permission, of which the script shows one.
 fn browser() -> Markup {
     html! {

@@ -77,6 +77,7 @@ pub(crate) fn field_label(address: &Address, field: &str) -> Option<&'static str
         ["tasks", rest @ ..] => tasks::field_label(rest, field),
         ["chat", rest @ ..] => chat::field_label(rest, field),
         ["documents", ..] => documents::field_label(field),
+        ["notifications"] => notifications::field_label(field),
         parts => more::field_label(parts, field),
     }
 }
