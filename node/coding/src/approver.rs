@@ -16,7 +16,7 @@ use nexus_domain::{Command, Fault, Read};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, errors};
-use nexus_node_format::time;
+use nexus_node_format::{time, to_u64};
 use nexus_raft::MemberState;
 use serde_json::Value;
 
@@ -202,7 +202,7 @@ fn check_options(verdict: Verdict, for_session: bool, reason: Option<&str>) -> R
         return Err(ApiError::invalid("only a denial has a reason").with_field("reason"));
     }
     let max = limits::REMARK_CHARS_MAX;
-    if reason.chars().count() > max {
+    if to_u64(reason.chars().count()) > u64::from(max) {
         return Err(ApiError::invalid(format!("has more than {max} characters")).with_field("reason"));
     }
     Ok(())
