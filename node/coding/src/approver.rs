@@ -176,8 +176,11 @@ impl Approver {
         let stored = self.router.ask::<Value>(by, Some(&approval.device), request).await?;
         if has_options && stored.is_null() {
             let machine = approval.device.clone();
-            let text = format!("{machine} runs an older nexus: allow once, or deny without a reason");
-            return Err(ApiError::because(Reason::NotSupported, text).with_hint(Hint::Upgrade { machine }));
+            let text =
+                format!("{machine} runs an older nexus: allow once, or deny without a reason");
+            return Err(
+                ApiError::because(Reason::NotSupported, text).with_hint(Hint::Upgrade { machine })
+            );
         }
         let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
@@ -192,7 +195,11 @@ impl Approver {
 }
 
 /// Checks that the options of an answer fit its verdict.
-fn check_options(verdict: Verdict, for_session: bool, reason: Option<&str>) -> Result<(), ApiError> {
+fn check_options(
+    verdict: Verdict,
+    for_session: bool,
+    reason: Option<&str>,
+) -> Result<(), ApiError> {
     if for_session && verdict != Verdict::Allow {
         let text = "only the use of a tool can be allowed for a session";
         return Err(ApiError::invalid(text).with_field("for_session"));
@@ -203,7 +210,9 @@ fn check_options(verdict: Verdict, for_session: bool, reason: Option<&str>) -> R
     }
     let max = limits::REMARK_CHARS_MAX;
     if to_u64(reason.chars().count()) > u64::from(max) {
-        return Err(ApiError::invalid(format!("has more than {max} characters")).with_field("reason"));
+        return Err(
+            ApiError::invalid(format!("has more than {max} characters")).with_field("reason")
+        );
     }
     Ok(())
 }

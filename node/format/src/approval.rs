@@ -62,7 +62,8 @@ pub fn looks_destructive(approval: &ApprovalView) -> bool {
     let command = approval.input.get("command").and_then(Value::as_str).unwrap_or_default();
     let command = command.to_ascii_lowercase();
     let is_destructive = |step: &str| {
-        let words: Vec<_> = step.split([' ', '\t', '\'', '"']).filter(|it| !it.is_empty()).collect();
+        let words: Vec<_> =
+            step.split([' ', '\t', '\'', '"']).filter(|it| !it.is_empty()).collect();
         let has = |word: &str| words.iter().any(|it| it.rsplit('/').next() == Some(word));
         let has_flag = |letter: char, long: &str| {
             let is_short = |it: &str| it.starts_with('-') && !it.starts_with("--");
@@ -75,7 +76,8 @@ pub fn looks_destructive(approval: &ApprovalView) -> bool {
             || (has("git") && has("reset") && has("--hard"))
             || (has("drop") && (has("table") || has("database")))
     };
-    let steps: Vec<_> = command.split([';', '&', '|', '\n', '(', ')', '`']).map(str::trim).collect();
+    let steps: Vec<_> =
+        command.split([';', '&', '|', '\n', '(', ')', '`']).map(str::trim).collect();
     let runs_download = (command.contains("curl ") || command.contains("wget "))
         && steps.iter().any(|step| matches!(step.trim_end_matches(['\'', '"']), "sh" | "bash"));
     runs_download || steps.into_iter().any(is_destructive)

@@ -44,7 +44,8 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let tasks =
         pending.tasks.iter().filter_map(|it| Some((task_item(it, person)?, Subject::Task(it))));
     let votes = pending.decisions.iter().map(|it| (vote_item(it), Subject::Vote(it)));
-    let mut all: Vec<_> = approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).collect();
+    let mut all: Vec<_> =
+        approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).collect();
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
 }
@@ -82,7 +83,11 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
 /// Returns the key of an item. An id that does not fit into a key is replaced by its hash.
 pub fn key(prefix: &str, id: &str) -> String {
     let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    if is_plain && id.len() <= 60 { format!("{prefix}-{id}") } else { format!("{prefix}-{}", hash(id)) }
+    if is_plain && id.len() <= 60 {
+        format!("{prefix}-{id}")
+    } else {
+        format!("{prefix}-{}", hash(id))
+    }
 }
 
 /// Returns the path of a page of the web UI.
@@ -143,8 +148,11 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     });
     let key = key(prefix, &format!("{}-{}", task.id, hash(&round.unwrap_or_default())));
     let owner = work.and_then(|work| work.owner.as_ref()).filter(|owner| owner.id != person);
-    let page: &[&str] =
-        if kind == ItemKind::Review { &["tasks", &task.id, "review"] } else { &["tasks", &task.id] };
+    let page: &[&str] = if kind == ItemKind::Review {
+        &["tasks", &task.id, "review"]
+    } else {
+        &["tasks", &task.id]
+    };
     Some(Item {
         is_risky: work.is_some_and(|work| work.risk == Risk::High),
         from_id: owner.map(|owner| owner.id.clone()).unwrap_or_default(),
@@ -210,7 +218,10 @@ mod tests {
         let items: Vec<_> = entries(&pending, "person:ann").into_iter().map(|it| it.0).collect();
         let links: Vec<_> = items.iter().map(|item| item.link.as_str()).collect();
         let approval = format!("/#approval-{}", hash("a/b"));
-        assert_eq!(links, ["/tasks/5", &approval, "/tasks/3/review", "/tasks/4/review", "/tasks/1"]);
+        assert_eq!(
+            links,
+            ["/tasks/5", &approval, "/tasks/3/review", "/tasks/4/review", "/tasks/1"]
+        );
         assert_eq!(headline(&items[0]), "High risk: A task needs confirmation");
         assert_eq!(items[0].title, "A b");
     }

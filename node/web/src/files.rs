@@ -90,7 +90,8 @@ pub(crate) fn address(name: &str) -> String {
 /// `GET /page/{build}/{name}`, or without the build.
 pub(crate) async fn get(Path(path): Path<String>) -> Response {
     let name = path.split_once('/').map_or(path.as_str(), |(_build, name)| name);
-    let headers = |kind| [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
+    let headers =
+        |kind| [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
     if let Some((_, kind, text)) = ALL.iter().find(|(known, _, _)| *known == name) {
         return (headers(kind), *text).into_response();
     }

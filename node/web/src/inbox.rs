@@ -126,7 +126,8 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
     let preview = match content {
         Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
             let subject = nexus_node_format::approval::subject(request);
-            subject.map_or_else(|| item.title.clone(), |it| it.chars().take(PREVIEW_CHARS).collect())
+            subject
+                .map_or_else(|| item.title.clone(), |it| it.chars().take(PREVIEW_CHARS).collect())
         }
         Content::Pending(Subject::Task(task)) => format!("#{} {}", task.id, item.title),
         Content::Pending(_) => item.title.clone(),

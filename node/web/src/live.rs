@@ -174,9 +174,7 @@ fn respond(
 async fn inbox_state(visit: &Visit<'_>) -> String {
     let items = visit.inbox().await.items();
     let unseen = items.iter().filter(|it| !visit.node().notifier.is_seen(visit.person, &it.key));
-    let alert = |item: &Item| {
-        json!({"key": item.key, "title": inbox::headline(item), "body": item.title, "link": item.link})
-    };
+    let alert = |item: &Item| json!({"key": item.key, "title": inbox::headline(item), "body": item.title, "link": item.link});
     let keys: Vec<_> = items.iter().map(|item| &item.key).collect();
     json!({"keys": keys, "unseen": unseen.map(alert).collect::<Vec<_>>()}).to_string()
 }

@@ -146,7 +146,9 @@ mod tests {
 
     #[test]
     fn known_language_with_the_highest_weight_is_chosen() {
-        for header in ["zh-CN,zh;q=0.9,en;q=0.8", "ZH", "de, zh-Hans ; q=0.5", "en;q=0.1,zh", "zh,en"] {
+        for header in
+            ["zh-CN,zh;q=0.9,en;q=0.8", "ZH", "de, zh-Hans ; q=0.5", "en;q=0.1,zh", "zh,en"]
+        {
             assert_eq!(parse(header), Language::Chinese, "{header}");
         }
         for header in ["", "de-DE", "en-US,zh;q=0.9", "zh;q=0", "zh;q=x", "*", ",;,", "en,zh"] {

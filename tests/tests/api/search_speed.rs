@@ -6,7 +6,6 @@
 //!
 //! A sample is the wall time of a request, or of `grep`, with all files in the page cache. The
 //! figures are printed with their target, and never checked.
-#![expect(clippy::print_stderr, reason = "all of this module is a measurement")]
 
 use std::fs::{self, File};
 use std::io::Write as _;

@@ -272,8 +272,10 @@ impl Approvals {
     fn is_allowed_for_session(&self, call: &AskCall) -> bool {
         let Some(Author { person, node }) = self.dialogs.rules.author(call) else { return false };
         let (own, now) = (self.context.cluster.node(), self.context.clock.wall_millis());
-        let level =
-            self.context.cluster.read_local(|view| agents::level_at(view, own, node, Some(&person), now));
+        let level = self
+            .context
+            .cluster
+            .read_local(|view| agents::level_at(view, own, node, Some(&person), now));
         level.is_ok_and(|level| level == Some(Level::Steer))
             && self.terminals.block_reason(call.agent, &call.session_id).is_none()
     }

@@ -51,7 +51,9 @@ impl ApprovalHandler for PromptForwarder {
                 let answer = approvals.wait_for_answer(call.clone()).await;
                 if let Some(output) = answer.output {
                     return match permission::read(&output) {
-                        Err(reason) if answer.explained => Decision::DenyWithReason(reason.to_owned()),
+                        Err(reason) if answer.explained => {
+                            Decision::DenyWithReason(reason.to_owned())
+                        }
                         Ok(_) | Err(_) => decision(&output, input),
                     };
                 }

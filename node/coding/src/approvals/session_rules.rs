@@ -47,7 +47,8 @@ impl Scope {
         for change in changes.and_then(Value::as_array_mut).into_iter().flatten() {
             change.as_object_mut().and_then(|fields| fields.remove("diff"));
         }
-        let (session, folder, tool) = (call.session_id.clone(), call.cwd.clone(), call.tool.clone());
+        let (session, folder, tool) =
+            (call.session_id.clone(), call.cwd.clone(), call.tool.clone());
         Self { agent: call.agent, session, folder, tool, input }
     }
 }

@@ -11,8 +11,8 @@ use crate::visit::Visit;
 /// Renders the empty Inbox.
 pub(super) fn render(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let cluster = &visit.node().cluster;
-    let has_tasks =
-        cluster.read_local(|view| Ok(!nexus_domain::tasks::list(view, None, None, 1)?.tasks.is_empty()));
+    let has_tasks = cluster
+        .read_local(|view| Ok(!nexus_domain::tasks::list(view, None, None, 1)?.tasks.is_empty()));
     if !has_tasks.map_err(errors::read_failed)? {
         return Ok(welcome());
     }

@@ -86,6 +86,7 @@ fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
         freedom: PermissionMode::Full,
         text: "x",
         is_shared: false,
+        is_fork: false,
         model: None,
         confinement: None,
         gate: Some(r#"cat "$GATE""#),
