@@ -74,6 +74,20 @@ async fn item_that_was_seen_on_another_machine_is_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn vote_has_a_time_that_tells_it_from_the_backlog() {
+    let (node, ada) = (Node::bootstrap("sole").await, codex("ada"));
+    let join = json!({"action": "join", "name": "team"});
+    call(&node, &ada, "room", join.clone()).await;
+    as_pat(&node, "room", join).await;
+    let open =
+        json!({"action": "open", "room": "team", "question": "Which?", "options": ["a", "b"]});
+    call(&node, &ada, "decide", open).await;
+    let inbox = node.http().get(&format!("/api/inbox?by={PAT}")).await.unwrap();
+    let vote = inbox["items"].as_array().unwrap().iter().find(|item| item["kind"] == "vote");
+    assert!(text(&vote.unwrap()["at"]).ends_with('Z'), "{inbox}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn own_action_is_not_sent() {
     let (node, webhook) = (Node::bootstrap("sole").await, Webhook::start(&[]).await);
     add(&node, &webhook, json!({})).await;

@@ -1,11 +1,16 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
+use std::collections::BTreeMap;
+
 use nexus_contract::ApiError;
 use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_domain::command::Room;
+use nexus_domain::{Fault, Read, chat};
 use nexus_node_coding::Approver;
-use nexus_node_core::Context;
-use nexus_node_format::inbox::{self, link};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
+use nexus_node_format::time;
 use nexus_rt::terminal::plain;
 
 use crate::people::{self, DirectMessageView};
@@ -21,6 +26,8 @@ pub struct Inbox {
     pub pending: Pending,
     /// The unread direct messages and mentions, oldest first.
     pub messages: Vec<DirectMessageView>,
+    /// The times since which votes and drafts wait, by their items' keys. `pending` lacks them.
+    times: BTreeMap<String, u64>,
 }
 
 impl Inbox {
@@ -49,13 +56,20 @@ impl Inbox {
             review_notifications: people::review_notifications(context, person)?,
             items: Vec::new(),
         };
-        Ok(Self { person: person.to_owned(), pending, messages })
+        let times = context.cluster.read_local(|view| load_times(view, &pending, person));
+        let times = times.map_err(errors::read_failed)?;
+        Ok(Self { person: person.to_owned(), pending, messages, times })
     }
 
     /// Returns all items, worst first.
     pub fn items(&self) -> Vec<Item> {
         let pending = inbox::entries(&self.pending, &self.person).into_iter().map(|(item, _)| item);
         let mut items: Vec<_> = pending.chain(self.messages.iter().map(message_item)).collect();
+        for item in &mut items {
+            if let Some(at) = self.times.get(&item.key) {
+                item.at = time::text(*at);
+            }
+        }
         items.sort_by(|one, other| inbox::rank(one).cmp(&inbox::rank(other)));
         items
     }
@@ -64,6 +78,36 @@ impl Inbox {
     pub fn count(&self) -> usize {
         inbox::entries(&self.pending, &self.person).len() + self.messages.len()
     }
+}
+
+/// Returns the start of each vote's phase, and the time of each draft's message.
+fn load_times(
+    state: &impl Read,
+    pending: &Pending,
+    person: &str,
+) -> Result<BTreeMap<String, u64>, Fault> {
+    let mut times = BTreeMap::new();
+    if pending.decisions.is_empty() && pending.drafts.is_empty() {
+        return Ok(times);
+    }
+    for (item, subject) in inbox::entries(pending, person) {
+        let at = match subject {
+            Subject::Vote(vote) => {
+                nexus_domain::decisions::decision(state, vote.id)?.map(|it| it.at)
+            }
+            Subject::Draft(meeting) => {
+                let Some(draft) = &meeting.proposal else { continue };
+                let (room, id) = (Room::Meeting(meeting.id.clone()), draft.message_id);
+                let found = chat::after(state, &room, id.saturating_sub(1), 1)?;
+                found.first().filter(|message| message.id == id).map(|message| message.at)
+            }
+            Subject::Approval(_) | Subject::AccessRequest(_) | Subject::Task(_) => None,
+        };
+        if let Some(at) = at {
+            times.insert(item.key, at);
+        }
+    }
+    Ok(times)
 }
 
 /// Returns the key of an approval's item.
