@@ -2,6 +2,14 @@
 //!
 //! None of this comes from the model's arguments: the conversation is in the request's `_meta`,
 //! which the client writes, and the instance follows from the process that the client started.
+//!
+//! # Rationale (decision 19)
+//!
+//! A model must not choose its own identity. Codex names its conversation in each call; Claude Code
+//! names a tool use, which a hook has bound to a conversation. Any other caller is an instance,
+//! named after its host, folder and client so that it survives restarts. An instance id has no
+//! colon, so it cannot pass for a conversation. Two windows of such a client in one folder share
+//! one read position.
 
 use std::net::IpAddr;
 use std::path::Path;

@@ -15,6 +15,12 @@
 //! [`crate::endpoint`] says how they are recognised.
 //!
 //! Nothing here needs a runtime, since hooks have no time to start one (decision 74).
+//!
+//! # Rationale (decision 74)
+//!
+//! The proof is an HMAC of the nonce and the node's address, keyed by the token. Hooks skip it when
+//! the data folder's lock already shows that the node serves that address. Anyone who reaches the
+//! port can test guesses of the token offline, so tokens have 256 random bits.
 
 mod challenge;
 

@@ -7,6 +7,15 @@
 //! ```
 //!
 //! At most two snapshot folders exist: the newest, and one that is still being read.
+//!
+//! # Rationale (decision 4)
+//!
+//! openraft's defaults would take several snapshots a second under load, and restart a broken
+//! transfer from zero, so a laptop that is online briefly would never catch up. nexus takes a
+//! RocksDB checkpoint after 64 MiB of log, and keeps the log for the slowest member, up to 512 MiB
+//! and seven days. Transfers resume, and send only the files that the receiver lacks. RocksDB's
+//! table format is thus a wire format: its options are pinned, and change only with the state
+//! version.
 
 pub(crate) mod build;
 pub(crate) mod manifest;

@@ -12,6 +12,13 @@
 //! Everything depends on this order (decision 15): an entry is readable when `append` returns,
 //! durable when its flush number is reached, and only then applied to `state/`. So `state/` is
 //! never ahead of the log on disk, whatever is killed at whatever time.
+//!
+//! # Rationale (decision 13)
+//!
+//! The log is synced before an answer. The state may lose its tail, which the log replays, and a
+//! snapshot replaces it entirely. One database would sync every state write, and could not swap the
+//! state without the log. A third, `local/`, has this machine's own data, which no snapshot can
+//! spread or overwrite. The price is two write-ahead logs that must stay in order (decision 15).
 
 pub(crate) mod database_guard;
 pub(crate) mod failpoint;

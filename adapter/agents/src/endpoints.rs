@@ -6,6 +6,14 @@
 //! 2. `call`: one request to an endpoint, with its timeouts and errors.
 //! 3. `chat`: translation between the Responses API, which Codex uses, and chat completions.
 //! 4. `relay`: the local server that Codex uses as its model provider during a run.
+//!
+//! # Rationale (decision 136)
+//!
+//! Codex has the tools, sandbox, approvals and compaction that an agent of our own would need, but
+//! does not speak chat completions, and can repeat an API key in an error. Each run therefore gets
+//! a relay on loopback that holds the key, enforces timeouts and translates the API. A session
+//! resumes only with the endpoint that started it, so its history never reaches another model, and
+//! it cannot continue with that model in a terminal.
 
 mod call;
 mod chat;

@@ -10,6 +10,13 @@
 //!
 //! Everything here blocks on files and on git. Changed files are copied byte for byte; unchanged
 //! ones look as git checks them out on the target.
+//!
+//! # Rationale (decision 131)
+//!
+//! The target needs the history and uncommitted files. The archive is a tar with a manifest, the
+//! session's files, and a git bundle whose commit has `HEAD` and the index as parents, like a
+//! stash. That commit is made in a separate git directory, so the user's refs, index and hooks are
+//! untouched, and the target prepares everything beside its destination before it moves anything.
 
 mod archive;
 mod destinations;

@@ -3,6 +3,13 @@
 //! Each message is a file in `local/outbox/`, written before the sender is told that it is queued.
 //! It is sent under its original request id, so it arrives exactly once (decision 107). The outcome
 //! is kept for a while, for receipts and for the sender.
+//!
+//! # Rationale (decision 86)
+//!
+//! A message is still useful an hour later, when a task or document may be someone else's. So only
+//! messages go to the sender's outbox. They are sent in order, under their original request ids,
+//! and `apply` refuses them after 24 hours. The recipient is resolved when the message is queued,
+//! because a name can pass to another agent.
 
 mod message;
 

@@ -5,6 +5,12 @@
 //! at most one entry a second, skipping reports that change nothing. A conversation is offline
 //! after 30 minutes of silence, by a clock that keeps running while the machine sleeps. The mapping
 //! of tool uses to conversations stays on this node.
+//!
+//! # Rationale (decision 57)
+//!
+//! A busy machine has several hook events a second, and idle agents must not keep every disk awake.
+//! The price is that `peers` may be a second behind, a crash loses at most that second, and other
+//! machines may miss a very short turn.
 
 mod bindings;
 mod file;

@@ -1,4 +1,11 @@
 //! `/mcp`: MCP over Streamable HTTP, served by the node itself.
+//!
+//! # Rationale (decision 56)
+//!
+//! Clients lose an MCP session whenever the server restarts, and many do not notice. Without
+//! sessions, any request may go to any node, and the caller comes from `_meta`, the URL or the
+//! client's address. Nothing can be pushed to a client there, and the conformance tests that need a
+//! session are expected to fail (`tests/clients/conformance-*.yaml`).
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;

@@ -5,6 +5,12 @@
 //! while lists and long texts are spread over the parts. `next` explains how to get the rest.
 //!
 //! Unread messages are not paginated: only as many are taken as fit ([`fitting`]).
+//!
+//! # Rationale (decision 70)
+//!
+//! If a client truncated a result, messages that the model never saw would count as read. Cutting
+//! in the MCP server would come too late for the read cursor, and keeping the rest would tie the
+//! client to one node. `lastUpdated` reveals a document that changed between two parts.
 
 use nexus_contract::ToolSpec;
 use nexus_contract::chat::ReadMessages;

@@ -4,6 +4,13 @@
 //! leader with a wrong wall clock makes nothing expire early. The displayed time follows the
 //! leader's wall clock, but gains or loses at most a tenth of the ticks that have passed; a larger
 //! correction is an entry of its own.
+//!
+//! # Rationale (decision 104)
+//!
+//! With timers on a wall clock, one leader with a wrong clock could expire everything at once. The
+//! leader advances ticks by a monotonic clock that counts sleep. Most members' clocks must agree to
+//! a large correction of the displayed time. Ticks stop while all machines are off, so reminders
+//! and promises use the displayed time instead.
 
 use minicbor::{Decode, Encode};
 

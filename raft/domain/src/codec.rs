@@ -7,6 +7,13 @@
 //!
 //! An entry is the version byte, the stamp, and the proposal as it was received. So a leader can
 //! stamp the bytes that a member sent without encoding them again.
+//!
+//! # Rationale (decision 14)
+//!
+//! Entries, stored values and frames are CBOR (minicbor), with numbered fields and a leading
+//! version byte. A command that changes when it is encoded again stops the node with "too old for
+//! the cluster". Commands have no `Option` of an enum, because minicbor reads an unknown variant
+//! there as `None`.
 
 use alloc::vec::Vec;
 

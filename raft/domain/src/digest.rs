@@ -7,6 +7,13 @@
 //! rows of the Raft layer (table `00`) and the digests themselves are in neither. The record of a
 //! refusal counts by its code and not by its text, which two versions of the binary may word
 //! differently.
+//!
+//! # Rationale (decision 122)
+//!
+//! A digest on demand would scan the whole state, and busy nodes are never at the same index. The
+//! sums are therefore kept at every 64th index. Every minute, a member that differs from the
+//! majority stops. The sums do not show where two states differ, or damage to a row that nothing
+//! has changed since.
 
 use alloc::vec::Vec;
 

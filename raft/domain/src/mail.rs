@@ -11,6 +11,13 @@
 //! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand
 //! newer messages were read. An unread message is deleted after 30 days, and its sender is
 //! notified.
+//!
+//! # Rationale (decision 45)
+//!
+//! A status on each message would make one hook change a thousand rows. Instead, an inbox numbers
+//! its messages without gaps, and one row records how far they got. Messages taken by a process
+//! that died are offered again, so reading is a write. The price is that messages are read only in
+//! order, and a receipt has no time for each step.
 
 mod commands;
 mod expiry;

@@ -43,6 +43,12 @@
 //!   `node/tools/src/content/uploads/ids.rs`;
 //!   `long_document_retried_on_any_node_is_written_once`,
 //!   `upload_with_one_request_id_is_stored_once`
+//!
+//! # Rationale (decision 107)
+//!
+//! An unanswered call is resent under the same id, so its answer is recorded, in at most 256 bytes.
+//! An id is never derived from the content, because a second "ok" may be intended. Evicting an id
+//! could run a call twice, so a write beyond the limit is refused instead.
 
 use alloc::format;
 use alloc::string::{String, ToString};

@@ -3,6 +3,12 @@
 //! It is a `BTreeMap` in tests and simulation, and RocksDB in a node. Every method can fail with a
 //! [`Fault`]: a store that cannot be read stops the node, and never answers "not found"
 //! (decision 10).
+//!
+//! # Rationale (decision 9)
+//!
+//! Messages and documents only grow, so a state in memory would make every start slower, and a
+//! cache could drift from the disk. Each command writes to an overlay that a refusal discards. A
+//! batch of entries is one write, so results must never depend on where it ends.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;

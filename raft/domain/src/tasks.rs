@@ -26,6 +26,14 @@
 //! A task of a repository also has commits, in `code`. `reports` applies what its worker reports,
 //! `failover` moves it when that machine is away, `result_checks` handles its check, and `queue`
 //! lands it. `machines` chooses a worker for any task, and `waiting` explains why there is none.
+//!
+//! # Rationale (decision 152)
+//!
+//! The tools of n2n-nexus have five statuses and allow any change between them, while tasks with
+//! acceptance criteria have more stages and strict rules. Existing logs contain both kinds, so one
+//! stored form would need a state version and still keep the old commands. A task without criteria
+//! stores its stage as its status, and `board` changes it by compare-and-set. It stores no owner or
+//! history.
 
 mod activity;
 mod card;

@@ -25,6 +25,11 @@
 //! Reading what is *unread* moves the reader's cursor, so it is a write: `read_unread` looks first,
 //! as above, and proposes `ChatCommand::Take` only if there is something. The log answers with
 //! numbers; `load_taken` loads the texts.
+//!
+//! # Rationale (decision 3)
+//!
+//! With a lease, a leader that wakes would serve reads after another was elected. The price of
+//! ReadIndex is that a read on a follower costs two round trips.
 
 use std::future::Future;
 use std::time::Duration;

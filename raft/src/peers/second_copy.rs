@@ -4,6 +4,12 @@
 //! Replies, repeated ids, reads and wake-ups all follow from the applied state, so one rule covers
 //! them. The leader waits only for members that keep up: a silent member is excluded after a
 //! moment, and is included again once it has answered steadily for a while.
+//!
+//! # Rationale (decision 105)
+//!
+//! With one voter, a single disk is the majority, and acknowledged writes would be lost with it. If
+//! only the reply waited, a read or retry would reveal the entry. `nexus status` warns if no member
+//! keeps up.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

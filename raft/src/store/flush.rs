@@ -4,6 +4,12 @@
 //! is on disk. A caller that must not get ahead of the disk waits for the number of the append that
 //! wrote its entry (decision 15), not for the newest number: that would be a second flush in
 //! series.
+//!
+//! # Rationale (decision 15)
+//!
+//! openraft hands entries to `apply` before they are flushed, so a crash could leave the state
+//! ahead of the log, and the node unable to start. So `apply` waits for the flush of its batch. A
+//! leader whose disk hangs can therefore answer nobody, and transfers its leadership.
 
 use std::collections::VecDeque;
 use std::io;

@@ -25,6 +25,13 @@
 //! 5. The job tries the direct route every second, and goes back to it as soon as it answers
 //!    (`resume_direct`). A circuit that ends, or through which nothing comes (`record_relayed`), is
 //!    replaced by one through another relay, if there is one.
+//!
+//! # Rationale (decision 34)
+//!
+//! The relay carries QUIC packets in a stream, so the handshake, mutual TLS and limits are those of
+//! a direct connection, and Raft does not notice. Relaying single messages would need a signature
+//! on each, and would still let the relay read them. A relay can only drop or delay packets. It
+//! must reach the far end directly, which rules out loops and also paths over two relays.
 
 mod circuits;
 mod relay;

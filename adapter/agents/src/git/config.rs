@@ -3,6 +3,17 @@
 //! This is an allowlist: a setting that is not named here has no effect, whichever file it comes
 //! from. Commands pass only as filters and merge drivers from the user's global or system config,
 //! and as the standard commands of Git LFS and git-crypt.
+//!
+//! # Rationale (decision 146)
+//!
+//! An agent can write a repository's config, attributes and hooks, and nexus runs git there outside
+//! any sandbox. So git gets a private `GIT_COMMON_DIR`, whose config has only known harmless
+//! settings. A denylist would miss the keys of future git versions, and edits made while git runs.
+//! Work that needs a filter defined only by the repository is refused, because skipping the filter
+//! could commit plain text in place of encrypted content.
+//!
+//! The exception is an added clone, whose config is copied to a private git directory beside each
+//! workspace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

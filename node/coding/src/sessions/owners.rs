@@ -1,4 +1,12 @@
 //! Ownership of sessions that have moved: only the owner may write (decision 133).
+//!
+//! # Rationale (decision 133)
+//!
+//! After a move, two machines have the session's files, and both agents could continue it. The
+//! owner changes by compare-and-set before anything is packed, so only one of two moves wins, and
+//! it changes back if the archive does not arrive. Other machines block prompts to that session
+//! through a hook, and start no run in it. A disconnected machine, or a client without the hooks,
+//! is not blocked.
 
 use std::path::PathBuf;
 use std::sync::Arc;

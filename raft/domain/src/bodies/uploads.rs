@@ -3,6 +3,13 @@
 //! An upload has the number of its body. Its bytes are hashed as they arrive, so checking them at
 //! the end is free. It belongs to the caller that began it, and ends when it is used or abandoned,
 //! or by itself an hour after it began.
+//!
+//! # Rationale (decision 41)
+//!
+//! Every node must verify an upload, but no entry may read a whole 256 MiB file. The upload's row
+//! therefore holds SHA-256's intermediate value as FIPS 180-4 defines it, not a library's internal
+//! form, and each chunk advances it. The sender states the length and hash first, and a mismatch is
+//! found only at the end. The chunk size is part of the stored format.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
