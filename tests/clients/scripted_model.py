@@ -11,6 +11,8 @@ it "says" comes from a file with a JSON list of steps, one for each request that
   {"error": 400}                                                      refuses, with this HTTP status
 
 Any step may also have
+  "text": "WORDS"          beside tool calls: said before them (not in a chat completion)
+  "usage": [IN, OUT]       the tokens that the answer reports, instead of one each (likewise)
   "finish": "length"       the finish reason of a chat completion
   "expect": "REGEX"        the newest tool result must match, or the step is not taken and the
                            script is over: the model says so, and the log has "mismatch"
@@ -211,15 +213,18 @@ def anthropic_message(request, step):
         }
         for call in calls
     ]
+    if "text" in step:
+        blocks.insert(0, {"type": "text", "text": step["text"]})
+    tokens_in, tokens_out = step.get("usage", (1, 1))
     return {
         "id": Ids.make("msg"),
         "type": "message",
         "role": "assistant",
         "model": request.get("model", "scripted"),
-        "content": blocks or [{"type": "text", "text": step["text"]}],
+        "content": blocks,
         "stop_reason": "tool_use" if calls else "end_turn",
         "stop_sequence": None,
-        "usage": {"input_tokens": 1, "output_tokens": 1},
+        "usage": {"input_tokens": tokens_in, "output_tokens": tokens_out},
     }
 
 
@@ -257,7 +262,7 @@ def openai_items(step):
         if "namespace" in call:
             item["namespace"] = call["namespace"]
         items.append(item)
-    if not items:
+    if "text" in step:
         part = {"type": "output_text", "text": step["text"], "annotations": []}
         item = {
             "type": "message",
@@ -266,7 +271,7 @@ def openai_items(step):
             "content": [part],
             "status": "completed",
         }
-        items.append(item)
+        items.insert(0, item)
     return items
 
 
@@ -281,12 +286,13 @@ def openai_events(request, step):
         "status": "in_progress",
         "output": [],
     }
+    tokens_in, tokens_out = step.get("usage", (1, 1))
     usage = {
-        "input_tokens": 1,
+        "input_tokens": tokens_in,
         "input_tokens_details": {"cached_tokens": 0},
-        "output_tokens": 1,
+        "output_tokens": tokens_out,
         "output_tokens_details": {"reasoning_tokens": 0},
-        "total_tokens": 2,
+        "total_tokens": tokens_in + tokens_out,
     }
     done = dict(response, status="completed", output=items, usage=usage)
     yield {"type": "response.created", "response": response}

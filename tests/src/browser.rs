@@ -201,6 +201,12 @@ impl Browser {
         self.configure("Emulation.setEmulatedMedia", json!({"features": features}));
     }
 
+    /// Emulates a touch screen, whose scroll bars take no space, in this tab and new ones.
+    pub fn set_touch(&mut self, is_on: bool) {
+        self.configure("Emulation.setTouchEmulationEnabled", json!({"enabled": is_on}));
+        self.configure("Emulation.setScrollbarsHidden", json!({"hidden": is_on}));
+    }
+
     /// Evaluates a script on the page. Returns null if the page navigates meanwhile.
     ///
     /// # Panics
@@ -249,7 +255,16 @@ impl Browser {
     /// # Panics
     /// When the file cannot be written.
     pub fn screenshot(&mut self, path: &Path) {
-        let params = json!({"format": "png", "captureBeyondViewport": true});
+        self.capture(path, true);
+    }
+
+    /// As [`Self::screenshot`], of only the part of the page that is on the screen.
+    pub fn screenshot_viewport(&mut self, path: &Path) {
+        self.capture(path, false);
+    }
+
+    fn capture(&mut self, path: &Path, is_whole_page: bool) {
+        let params = json!({"format": "png", "captureBeyondViewport": is_whole_page});
         let answer = self.send_command("Page.captureScreenshot", params);
         let data = answer["data"].as_str().expect("a picture").as_bytes();
         let picture = data_encoding::BASE64.decode(data).expect("base64");
