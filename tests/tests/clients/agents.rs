@@ -4,7 +4,7 @@
 //! Their models answer only to what they are told, so a step that is taken shows what woke it.
 //! Skipped, with a line that says why, where the clients or tmux are not installed.
 
-mod approvals;
+pub(crate) mod approvals;
 mod away;
 mod background;
 mod board;
@@ -22,7 +22,7 @@ mod repos;
 mod resumed;
 mod rewound;
 mod sandbox;
-mod terminal_client;
+pub(crate) mod terminal_client;
 mod tutorial;
 
 use std::path::Path;

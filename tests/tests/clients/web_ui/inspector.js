@@ -1,0 +1,101 @@
+// The part of inspector.rs that runs in the page. Each function returns a list of findings.
+window.inspector = (() => {
+  /** The time for which an element may take to appear, in milliseconds. */
+  const PATIENCE = 10_000;
+  /** The number of elements that one finding quotes. */
+  const QUOTED_MAX = 3;
+  const DIALOG = ".dialog:popover-open, dialog[open]";
+
+  const all = (selector) => [...document.querySelectorAll(selector)];
+  const pause = (millis) => new Promise((done) => setTimeout(done, millis));
+  const quote = (element) => element.outerHTML.slice(0, 160);
+
+  /** Returns whether a condition becomes true in time. */
+  async function becomes(isTrue) {
+    const end = Date.now() + PATIENCE;
+    while (!isTrue() && Date.now() < end) await pause(20);
+    return Boolean(isTrue());
+  }
+
+  /** Opens `details` elements and those around them. The Inbox has one open row at a time. */
+  function unfold(folds) {
+    for (const row of all("[data-opens] > details")) row.open = false;
+    for (let fold of folds) {
+      for (; fold; fold = fold.parentElement.closest("details")) fold.open = true;
+    }
+  }
+
+  /** Waits for the parts that are loading, and ends all transitions. */
+  async function settle() {
+    await pause(60);
+    const isLoaded = await becomes(() => all("[data-part][aria-busy=true]").length === 0);
+    for (const animation of document.getAnimations()) {
+      if (Number.isFinite(animation.effect.getComputedTiming().endTime)) animation.finish();
+    }
+    return isLoaded ? [] : ["a part never finishes loading"];
+  }
+
+  /** Brings the page into the state that a stop describes. */
+  async function prepare({ opens, typed, shows }) {
+    for (const selector of opens) {
+      if (!(await becomes(() => all(selector)[0]))) return [`nothing matches ${selector}`];
+      const found = all(selector);
+      if (found[0].matches("details")) unfold(found);
+      else found[0].click();
+    }
+    if (typed) {
+      document.activeElement.value = typed;
+      document.activeElement.dispatchEvent(new Event("input", { bubbles: true }));
+    }
+    const shown = () => all(shows).find((it) => it.checkVisibility());
+    if (!(await becomes(shown))) {
+      const text = document.querySelector("main")?.innerText.slice(0, 200);
+      return [`${shows} is not visible; the page shows ${JSON.stringify(text)}`];
+    }
+    const findings = await settle();
+    const box = shown()?.getBoundingClientRect();
+    const isOffScreen = box && (box.top < 0 || box.top > innerHeight * 0.75);
+    if (isOffScreen) shown().scrollIntoView({ block: "center", behavior: "instant" });
+    return findings;
+  }
+
+  /** Finds sideways scrolling, and names the outermost elements that stick out. */
+  function overflow() {
+    const { scrollWidth, clientWidth } = document.documentElement;
+    const dialog = all(DIALOG)[0];
+    if (dialog && dialog.scrollWidth > dialog.clientWidth) return ["the dialog scrolls sideways"];
+    if (scrollWidth <= clientWidth) return [];
+    const sticksOut = (it) => it.getBoundingClientRect().right > clientWidth + 1;
+    const outermost = all("body *").filter((it) => sticksOut(it) && !sticksOut(it.parentElement));
+    const quoted = outermost.slice(0, QUOTED_MAX).map(quote).join(" ");
+    return [`the page scrolls sideways (${scrollWidth} px): ${quoted}`];
+  }
+
+  /** Finds text of users that has become markup, or reverses the text after it. */
+  function injections() {
+    const found = all("body script, [onerror], a[href^='javascript:' i]").map(quote);
+    const text = `${document.title}\n${document.body.innerText}`;
+    const at = text.indexOf("\u202e");
+    if (at >= 0) found.push(`a bidirectional override after ${text.slice(0, at).slice(-80)}`);
+    return found.map((it) => `not escaped: ${it}`);
+  }
+
+  /** Runs axe on the open dialog, or else on the page. */
+  async function accessibility(options) {
+    const context = all(DIALOG)[0] ?? document;
+    const { violations } = await axe.run(context, { ...options, resultTypes: ["violations"] });
+    const serious = violations.filter((it) => ["serious", "critical"].includes(it.impact));
+    return serious.flatMap(({ id, nodes }) =>
+      nodes.slice(0, QUOTED_MAX).map(({ html, failureSummary }) => {
+        const reason = failureSummary.split("\n").slice(1).join(";").trim();
+        return `axe ${id}: ${html.slice(0, 160)} (${reason})`;
+      }),
+    );
+  }
+
+  async function inspect(axeOptions) {
+    return [...overflow(), ...injections(), ...(await accessibility(axeOptions))];
+  }
+
+  return { inspect, prepare, settle };
+})();
