@@ -134,6 +134,22 @@ function replaceRemovedRow() {
   else mark(null);
 }
 
+/** Makes the open row the current one if there is none, as when the first item arrives in an empty Inbox. */
+function adoptOpenRow() {
+  const [row] = all("[data-opens]:has(> [open])");
+  if (current || !row) return;
+  mark(row);
+  settledAt = Date.now() + SETTLE_DURATION;
+}
+
+/**
+ * Ignores the second click of a double click, which would answer the row that has taken the first one's place.
+ * @param {MouseEvent} event
+ */
+function ignoreSecondClick(event) {
+  if (event.detail > 1 && closest(event, ":is([data-opens], .approval) button")) event.preventDefault();
+}
+
 /** Starts the shortcuts. */
 export function startKeys() {
   // On the window, so that the handlers of a page come first.
@@ -143,6 +159,8 @@ export function startKeys() {
     if (row) mark(row);
   });
   document.addEventListener("page:updated", replaceRemovedRow);
+  document.addEventListener("page:updated", adoptOpenRow);
+  document.addEventListener("click", ignoreSecondClick);
   addEventListener("hashchange", selectLinkedRow);
   mark(document.querySelector("[data-opens]:has(> [open])"));
   selectLinkedRow();
