@@ -128,7 +128,10 @@ function nextOfKind(from, child) {
  */
 function remove(node) {
   if (isKept(node)) return;
-  const typed = (node instanceof Element ? typedFields(node) : []).map((field) => field.value.trim()).filter(Boolean);
+  // The update that a form causes can arrive before its response.
+  const isUnsent = (/** @type {HTMLElement} */ field) => !field.closest("[data-local-sending]");
+  const fields = node instanceof Element ? typedFields(node).filter(isUnsent) : [];
+  const typed = fields.map((field) => field.value.trim()).filter(Boolean);
   node.remove();
   if (typed.length > 0) say(strings.formGone, typed.join("\n\n"));
 }
