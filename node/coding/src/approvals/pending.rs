@@ -270,13 +270,15 @@ impl Approvals {
 
     /// Returns whether a person who may still steer has allowed such a call for its session.
     fn is_allowed_for_session(&self, call: &AskCall) -> bool {
-        let Some(Author { person, node }) = self.dialogs.rules.author(call) else { return false };
-        let (own, now) = (self.context.cluster.node(), self.context.clock.wall_millis());
-        let level = self
-            .context
-            .cluster
-            .read_local(|view| agents::level_at(view, own, node, Some(&person), now));
-        level.is_ok_and(|level| level == Some(Level::Steer))
+        let cluster = &self.context.cluster;
+        let (own, now) = (cluster.node(), self.context.clock.wall_millis());
+        let may_steer = |author: &Author| {
+            let person = Some(author.person.as_str());
+            let level =
+                cluster.read_local(|view| agents::level_at(view, own, author.node, person, now));
+            level.is_ok_and(|level| level == Some(Level::Steer))
+        };
+        self.dialogs.rules.covers(call, may_steer)
             && self.terminals.block_reason(call.agent, &call.session_id).is_none()
     }
 

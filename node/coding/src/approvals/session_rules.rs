@@ -65,11 +65,13 @@ impl SessionRules {
         rules.truncate(RULES_MAX);
     }
 
-    /// Returns the author of the rule that covers a call.
-    pub(super) fn author(&self, call: &AskCall) -> Option<Author> {
+    /// Returns whether a rule covers a call. It first removes those for the call whose author may
+    /// not steer, so that a later grant does not revive them.
+    pub(super) fn covers(&self, call: &AskCall, may_steer: impl Fn(&Author) -> bool) -> bool {
         let scope = Scope::of(call);
-        let rules = nexus_rt::lock(&self.0);
-        rules.iter().find(|(known, _)| *known == scope).map(|(_, author)| author.clone())
+        let mut rules = nexus_rt::lock(&self.0);
+        rules.retain(|(known, author)| *known != scope || may_steer(author));
+        rules.iter().any(|(known, _)| *known == scope)
     }
 
     /// Removes the rules of a session that has ended.
@@ -94,9 +96,9 @@ mod tests {
     fn covers(first: &AskCall, second: &AskCall) -> bool {
         let rules = SessionRules::default();
         rules.add(first, Author { person: "person:ann".to_owned(), node: 1 });
-        let is_covered = rules.author(second).is_some();
+        let is_covered = rules.covers(second, |_| true);
         rules.end_session("s");
-        assert_eq!(rules.author(first), None);
+        assert!(!rules.covers(first, |_| true));
         is_covered
     }
 
@@ -113,6 +115,17 @@ mod tests {
         ] {
             assert!(!covers(&make, &other), "{other:?}");
         }
+    }
+
+    #[test]
+    fn rule_ends_with_the_permission_of_its_own_author() {
+        let (rules, make) = (SessionRules::default(), call("Bash", json!({"command": "make"})));
+        for node in [1, 2] {
+            rules.add(&make, Author { person: "person:ann".to_owned(), node });
+        }
+        assert!(rules.covers(&make, |author| author.node == 1));
+        assert!(!rules.covers(&make, |author| author.node == 2));
+        assert!(!rules.covers(&make, |_| true));
     }
 
     #[test]
