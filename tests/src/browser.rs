@@ -38,6 +38,10 @@ const NOTIFICATION_REPORTER: &str = "window.Notification &&= class extends Notif
     constructor(...all) { super(...all); window.lastNotification = this; \
     reportNotification(JSON.stringify({title: this.title, body: this.body, tag: this.tag})); } }";
 
+/// Keeps the event streams of a page in `streams`.
+const STREAM_RECORDER: &str = "window.streams = []; EventSource = class extends EventSource { \
+    constructor(...all) { super(...all); streams.push(this); } }";
+
 /// The browser's process, killed on drop.
 #[derive(Debug)]
 struct Running(Child);
@@ -147,6 +151,12 @@ impl Browser {
         self.configure("Page.addScriptToEvaluateOnNewDocument", json!({"source": script}));
     }
 
+    /// Gives the pages that this tab or a new one loads later the array `streams`, with each event
+    /// stream that they have opened.
+    pub fn record_streams(&mut self) {
+        self.run_on_load(STREAM_RECORDER);
+    }
+
     /// Sets the `Accept-Language` of this tab and new ones.
     pub fn set_language(&mut self, languages: &str) {
         self.configure("Network.enable", json!({}));
@@ -248,6 +258,23 @@ impl Browser {
     pub fn wait_for_text(&mut self, selector: &str, words: &str) {
         let (selector, words) = (json!(selector), json!(words));
         self.wait_for(&format!("document.querySelector({selector}).innerText.includes({words})"));
+    }
+
+    /// Waits until a click or a key has led to a page, and its scripts have started.
+    ///
+    /// # Panics
+    /// On timeout, with the text of the page.
+    pub fn wait_for_page(&mut self, path: &str) {
+        let is_there = format!("location.pathname === {}", json!(path));
+        self.wait_for(&format!("{is_there} && document.readyState === 'complete'"));
+    }
+
+    /// Waits until the browser has received the Inbox once, after which new items are notified.
+    ///
+    /// # Panics
+    /// On timeout, with the text of the page.
+    pub fn wait_until_live(&mut self) {
+        self.wait_for("Object.keys(localStorage).some((it) => it.startsWith('nexus-known-items'))");
     }
 
     /// Saves a screenshot of the page.

@@ -256,8 +256,8 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     let link = text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]);
     browser.open(&link);
     browser.open(&format!("{}/agents", sofa.http().url()));
-    browser.wait_for("document.querySelector('#agents-desk form button')");
-    browser.run("document.querySelector('#agents-desk form button').click()");
+    browser.click("#agents-foot a[href='/permissions']");
+    browser.click("#access-desk button[value=ask]");
     // The desk's owner approves the access request.
     let link = text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]);
     wait::until("the question", TIMEOUT, async || {
@@ -266,9 +266,8 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     })
     .await;
     browser.open(&link);
-    browser.wait_for("document.querySelector('#to-let-in button[value=once]')");
-    browser.run("document.querySelector('#to-let-in button[value=once]').click()");
-    browser.wait_for("!document.querySelector('#to-let-in')");
+    browser.click("#inbox > [id^=access-] button[value=once]");
+    browser.wait_for("!document.querySelector('#inbox > [id^=access-]')");
     let grants = desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["grants"].take();
     assert!(grants[0]["until"].is_string() && grants[0]["access"] == "read", "{grants}");
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();

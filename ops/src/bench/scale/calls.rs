@@ -19,7 +19,7 @@ const TOPOLOGY_MICROS_MAX: u64 = 20;
 /// The maximum latency of a web UI page.
 const PAGE_MICROS_MAX: u64 = 100_000;
 /// The largest pages of the web UI.
-const PAGES: [&str; 6] = ["/", "/chat", "/meetings", "/tasks", "/documents", "/projects"];
+const PAGES: [&str; 6] = ["/", "/chat", "/chat?view=meetings", "/tasks", "/documents", "/projects"];
 /// The id of the caller that only reads.
 const READER: &str = "bench-reader";
 

@@ -75,11 +75,10 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     assert!(!own.status.success(), "{own}");
     assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "not_allowed");
     browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
-    browser.open(&format!("{}/agents", sofa.http().url()));
-    browser
-        .wait_for("document.querySelector('#agents-desk form')?.innerText.includes('ben at lap')");
-    browser.run("document.querySelector('#agents-desk button[value=once]').click()");
-    browser.wait_for("!document.querySelector('#agents-desk form')");
+    browser.open(&format!("{}/permissions", sofa.http().url()));
+    browser.wait_for_text("#requests form", "ben at lap");
+    browser.click("#requests button[value=once]");
+    browser.wait_for("!document.querySelector('#requests')");
     assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "ok");
     let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
     assert!(grant["who"] == "lap" && grant["until"].is_string(), "{grant}");
@@ -145,10 +144,8 @@ async fn owner_grants_or_denies_access_in_the_web_ui() {
     wait_upgraded(&desk.node).await;
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
     let mut press = |button: &str| {
-        let button = format!("document.querySelector('#to-let-in button[value={button}]')");
-        browser.wait_for(&button);
-        browser.run(&format!("{button}.click()"));
-        browser.wait_for("!document.querySelector('#to-let-in')");
+        browser.click(&format!("#inbox > [id^=access-] button[value={button}]"));
+        browser.wait_for("!document.querySelector('#inbox > [id^=access-]')");
     };
     assert!(!can_read(&sofa).await);
     press("always");

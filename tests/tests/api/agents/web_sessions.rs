@@ -62,13 +62,14 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
     browser.open(&plain);
     browser.wait_for("document.querySelector('main h1').innerText === 'Tasks'");
     assert_eq!(browser.run("location.href"), json!(plain));
-    browser.run("document.querySelector('nav a[href=\"/more\"]').click()");
-    browser.wait_for("location.pathname === '/more' && source.readyState === 1");
+    browser.record_streams();
+    browser.click("nav a[href='/more']");
+    browser.wait_for("location.pathname === '/more' && streams.at(-1).readyState === 1");
     assert_eq!(browser.errors(), Vec::<String>::new());
 
     let id = text(&get(&node, "/api/browsers").await["browsers"][0]["id"]);
     let _revoked = node.nexus(&["open", "revoke", &id]).await.success();
-    browser.wait_for("document.querySelector('.stranger')");
+    browser.wait_for("document.querySelector('main.signed-out')");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -118,9 +118,9 @@ async fn cards_are_dragged_and_moved_with_keys() {
     let question =
         json!({"action": "open", "question": "Which?", "options": ["a", "b"], "within": "2s"});
     one.call("decide", question).await;
-    browser.wait_for("document.querySelector('#to-settle [value=settle]')");
-    browser.run("document.querySelector('#to-settle [value=b]').click()");
-    browser.wait_for("!document.querySelector('#to-settle')");
+    browser.wait_for("document.querySelector('#inbox > [id^=settle-] [value=settle]')");
+    browser.run("document.querySelector('#inbox > [id^=settle-] [value=b]').click()");
+    browser.wait_for("!document.querySelector('#inbox > [id^=settle-]')");
     assert_has(&one.messages().await.concat(), "was settled by anna: b");
 
     browser.open(&format!("{}/tasks", node.http().url()));

@@ -16,7 +16,9 @@ async fn pages_are_named_after_what_they_list() {
     let node = desk().await;
     let session = sign_in(&node).await;
     assert_has(&session.get("/agents").await.1, "<h1><bdi>Agents</bdi></h1>");
-    assert_has(&session.get("/").await.1, "start a session here");
+    let inbox = session.get("/").await.1;
+    let (_, welcome) = inbox.split_once("id=\"welcome\"").unwrap();
+    assert_has(welcome.split_once("nexus setup").unwrap().0, "href=\"/agents#start\"");
 }
 
 #[tokio::test(flavor = "multi_thread")]

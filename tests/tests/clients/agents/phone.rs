@@ -40,6 +40,16 @@ impl Phone {
         assert_eq!(self.browser.errors(), Vec::<String>::new());
     }
 
+    /// Waits until the Inbox names this outcome and person for the last approval, and unfolds it.
+    pub(crate) fn shows_last_answer(&mut self, outcome: &str, person: &str) {
+        self.browser.wait_for(&format!(
+            "{}.every((it) => document.querySelector('#settled li').textContent.includes(it))",
+            json!([outcome, person])
+        ));
+        self.browser.run("document.querySelector('#settled').open = true");
+        self.shows(outcome);
+    }
+
     /// Taps something as soon as it is there.
     pub(crate) fn tap(&mut self, selector: &str) {
         let element = format!("document.querySelector({})", json!(selector));

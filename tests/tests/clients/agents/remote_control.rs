@@ -90,9 +90,12 @@ async fn answer_approvals(
         client.type_until(line, || client.terminal.screen().contains(dialog)).await;
         assert_eq!(asked(sofa, tool).await["device"], "desk");
         phone.shows("mkdir");
-        phone.tap(&format!("#to-approve button[value={button}]"));
+        if button == "deny" {
+            phone.tap("#inbox .approval button[data-key=d]");
+        }
+        phone.tap(&format!("#inbox .approval button[value={button}]"));
         wait_for_marker(folder, point, &[client]).await;
-        phone.shows(&format!("{line}, {} on desk, by anna", program.name()));
+        phone.shows_last_answer(&format!("{line}, {} on desk", program.name()), "anna");
         client.terminal.shows(&format!("done: {point}")).await;
     }
     assert!(folder.join("allowed").exists() && !folder.join("denied").exists());
@@ -124,7 +127,7 @@ async fn check_remote_control(program: Program) {
 
     // What it asks now is answered at the keyboard, and the page says so while the command runs.
     client.type_until(WORK, || folder.join("busy").exists()).await;
-    phone.shows("answered at the keyboard");
+    phone.shows_last_answer("answered at the keyboard", "");
     let id = text(&session(sofa, "desk", true).await["id"]);
     phone.open("/agents");
     phone.shows("Working");
