@@ -157,13 +157,10 @@ impl Approver {
             let text = "the agent asked a question: choose an option, or type an answer";
             return Err(ApiError::invalid(text).with_field("answers"));
         }
+        let mut is_unseen = false;
         if request.allow {
             let shown = self.with_details(by, vec![approval.clone()]).await;
-            if shown.iter().any(|shown| shown.input.is_null()) {
-                let text = "cannot approve a request whose details are too large or unavailable: \
-                            try again, answer in the agent's own terminal, or deny it";
-                return Err(ApiError::new(ErrorCode::Conflict, text));
-            }
+            is_unseen = shown.iter().any(|shown| shown.input.is_null());
         }
         // Only its machine knows whether the agent still waits.
         let has_options = request.for_session || reason.is_some();
@@ -174,6 +171,12 @@ impl Approver {
             answers: request.answers,
         };
         let stored = self.router.ask::<Value>(by, Some(&approval.device), request).await?;
+        // This check comes second, because a request that was just answered has no details either.
+        if is_unseen {
+            let text = "cannot approve a request whose details are too large or unavailable: \
+                        try again, answer in the agent's own terminal, or deny it";
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
         if has_options && stored.is_null() {
             let machine = approval.device.clone();
             let text =
