@@ -9,6 +9,7 @@
 
 pub mod agent;
 pub mod api;
+pub mod approval;
 pub mod browser;
 pub mod call;
 pub mod command;

@@ -1,6 +1,7 @@
 //! Coding agents across machines: permissions, runs, crash recovery and the web UI. The agent is a
 //! script that imitates Claude Code.
 
+mod answers;
 mod approvals;
 mod inbox;
 mod interfaces;
