@@ -16,3 +16,4 @@ mod restarts;
 mod search_speed;
 mod status;
 mod team;
+mod web_speed;
