@@ -1,13 +1,17 @@
 //! The web UI, with and without a real browser: content, actions and access control.
 //!
 //! `tour` visits all pages with the data of `day`, and `hostile` with dangerous text. Both use
-//! `inspector` and `crawl`. `demo` keeps the day running.
+//! `inspector` and `crawl`. `demo` keeps the day running. `scenario` takes one task from its first
+//! approval to its merge, and `tabs` and `keys` cover the scripts.
 
 mod crawl;
 mod day;
 mod demo;
 mod hostile;
 mod inspector;
+mod keys;
+mod scenario;
+mod tabs;
 mod tour;
 
 use nexus_tests::api::{call, codex};
