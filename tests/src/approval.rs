@@ -62,7 +62,8 @@ impl Dialog {
     /// # Panics
     /// On timeout, or if the dialog ends without one.
     pub async fn decision(&self) -> Value {
-        let response = wait::until(&format!("the answer to {}", self.id), TIMEOUT, async || {
+        let what = format!("the answer to {}", self.id);
+        let response = wait::until(&what, TIMEOUT, async || {
             let response = self.response.borrow().clone();
             if response.is_null() { Err("none") } else { Ok(response) }
         });
