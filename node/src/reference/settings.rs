@@ -23,7 +23,8 @@ const VARIABLES: [(&str, &str); 9] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 8] = [
+const INTERNAL_VARIABLES: [&str; 9] = [
+    "NEXUS_GATE",
     "NEXUS_NOTIFY_FROM",
     "NEXUS_NOTIFY_KIND",
     "NEXUS_NOTIFY_LINK",
