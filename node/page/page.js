@@ -16,6 +16,30 @@ function scrollToEnd() {
 }
 
 /**
+ * Copies into `next` the turns of a transcript that its latest page has left behind, if the person has loaded earlier
+ * turns or has scrolled up. The morph then leaves those turns in place.
+ * @param {Element} element
+ * @param {Element} next
+ * @param {boolean} isFollowing
+ */
+function keepEarlierTurns(element, next, isFollowing) {
+  const shown = element.querySelector("#transcript[role=log]");
+  const link = next.querySelector("#transcript[role=log] > [id^=before-]");
+  if (!shown || !link?.parentElement) return;
+  if (isFollowing && !shown.querySelector(":scope > [data-local-loaded]")) return;
+  const [turns, latest] = [[...shown.children], [...link.parentElement.children]];
+  const first = latest.find((turn) => turn.matches("[id^=entry-]:not(.turn-speaker)"));
+  const end = turns.findIndex((turn) => turn.id === first?.id);
+  // Without an entry in common, the turns between the two pages would be missing.
+  if (end < 0 || turns[0].id === link.id) return;
+  const ids = new Set(latest.map((turn) => turn.id));
+  const earlier = turns.slice(0, end).filter((turn) => !ids.has(turn.id));
+  // The morph ignores the contents of a loaded part, and keeps elements with `data-keep` by itself.
+  link.replaceWith(...earlier.map((turn) => turn.cloneNode(!turn.hasAttribute("data-local-loaded"))));
+  next.querySelectorAll("#transcript [data-keep]").forEach((copy) => copy.remove());
+}
+
+/**
  * Replaces the children of an element with those of `next`.
  * @param {Element} element
  * @param {Element} next
@@ -24,6 +48,7 @@ export function update(element, next) {
   const isFollowing = root.scrollHeight - root.clientHeight - root.scrollTop < FOLLOW_DISTANCE;
   const height = root.scrollHeight;
   localiseTimes(next);
+  keepEarlierTurns(element, next, isFollowing);
   morphChildren(element, next);
   document.dispatchEvent(new Event("page:updated"));
   if (isFollowing && root.scrollHeight !== height && document.querySelector("[role=log]")) scrollToEnd();
