@@ -37,13 +37,15 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
     };
     let toolbar = html! { (facts) (ui::chip(lucide::LuMonitor, &place.machine)) };
     let view = View::new(strings::changes(), html! { div.agent-changes { (body) } });
-    Ok(view.parent(strings::back_to_agent(), place.link()).toolbar(toolbar).full_width())
+    Ok(view.parent(strings::agent(), place.link()).toolbar(toolbar).full_width())
 }
 
 fn facts(found: &Changes) -> Markup {
     html! {
-        span.small title=(ui::isolated(&found.folder)) {
-            (strings::changed_files(found.files.len()))
+        @if !found.files.is_empty() {
+            span.small title=(ui::isolated(&found.folder)) {
+                (strings::changed_files(found.files.len()))
+            }
         }
         @if let Some(branch) = &found.branch { (ui::chip(lucide::LuGitBranch, branch)) }
     }

@@ -57,7 +57,7 @@ pub(super) fn stop(path: &str, run: Option<&Run>) -> Markup {
         form #stop method="post" action=(path) {
             @if let Some(run) = run { (ui::hidden("run", &run.id)) }
             button name="do" value=(if run.is_some() { "stop" } else { "interrupt" }) {
-                (ui::icon(lucide::LuCircleStop))
+                (ui::icon(lucide::LuSquare))
                 span.agent-stop-label { (strings::stop()) }
             }
         }
@@ -83,6 +83,7 @@ pub(super) fn dialogs(page: &Page<'_>) -> Markup {
             (ui::dialog("move", strings::move_title(), &html! {
                 form.stack method="post" action=(path) {
                     p.muted { (strings::move_help()) }
+                    p.muted { (strings::copy_help()) }
                     (ui::select_field("machine", strings::machine(), "", &machines))
                     (ui::line_field("folder", strings::move_folder(), "", false))
                     div.actions.end {

@@ -159,7 +159,7 @@ fn row(agent: &Agent, with_state: bool) -> Markup {
             a.row-title href=(agent.link) { (ui::text(&agent.name)) }
             span.row-detail {
                 @if !agent.title.is_empty() { span.agent-title { (ui::text(&agent.title)) } " " }
-                @if !last_line.is_empty() { (ui::text(&last_line)) }
+                @if !last_line.is_empty() { span.agent-last-line { (ui::text(&last_line)) } }
             }
             span.row-meta {
                 @if with_state { (ui::badge(agent.state.tone(), agent.state.label())) }

@@ -77,7 +77,7 @@ fn render(visit: &Visit<'_>, run: &Run, written: Option<&[Entry]>, path: &str) -
             @match run.status {
                 RunStatus::Queued | RunStatus::Done => {}
                 RunStatus::Running => {
-                    p.turn-status { span.dot.active {} (strings::run_in_progress()) }
+                    p.turn-status.turn-running { span.dot.active {} (strings::run_in_progress()) }
                 }
                 RunStatus::Stopped => {
                     p.turn-status {
@@ -110,11 +110,20 @@ fn steps(run: &Run, is_open: bool) -> Markup {
 fn tokens(usage: Usage) -> Markup {
     html! {
         p.turn-status #usage {
-            span { (strings::tokens(usage.input_tokens, usage.output_tokens)) }
+            span { (strings::tokens(rounded(usage.input_tokens), rounded(usage.output_tokens))) }
             @if let Some(dollars) = usage.session_cost_usd {
                 span { (strings::cost(format!("{dollars:.2}"))) }
             }
         }
+    }
+}
+
+/// Formats a number of tokens, such as `974`, `53k` or `1.2M`.
+fn rounded(count: u64) -> String {
+    match count {
+        0..10_000 => count.to_string(),
+        10_000..1_000_000 => format!("{}k", count / 1_000),
+        _ => format!("{}.{}M", count / 1_000_000, count / 100_000 % 10),
     }
 }
 

@@ -9,8 +9,8 @@ use crate::strings::agents as strings;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::{markdown, review};
 
-/// The maximum length of the output line that a failed call shows without being expanded.
-const ERROR_CHARS_MAX: usize = 200;
+/// The maximum length of a message or an output line that a call shows without being expanded.
+const LINE_CHARS_MAX: usize = 200;
 
 /// Renders a call. `url` has its details, and `state` is that of its agent if the call belongs to
 /// the turn in progress.
@@ -24,10 +24,13 @@ pub(super) fn render(
     let has_failed = call.status == ToolStatus::Failed;
     let (symbol, label) = heading(call);
     let is_prose = matches!(call.kind, ToolKind::Message | ToolKind::Post);
+    let plain = is_prose.then(|| markdown::plain(&call.summary, LINE_CHARS_MAX));
     let line = html! {
         (ui::icon(symbol))
         span.tool-label { (label) } " "
-        span.tool-summary.tool-code[!is_prose] { (ui::text(&call.summary)) }
+        span.tool-summary.tool-code[!is_prose] {
+            (ui::text(plain.as_deref().unwrap_or(call.summary.as_str())))
+        }
         @if has_failed {
             @match call.exit_code {
                 Some(code) => { (ui::badge(Tone::Danger, &strings::exit_code(code))) }
@@ -61,9 +64,9 @@ pub(super) fn render(
 /// Renders the input, edits, output and exit code of a call.
 pub(super) fn details(id: &str, call: &ToolUse) -> Markup {
     let is_prose = matches!(call.kind, ToolKind::Message | ToolKind::Post);
+    let has_failed = call.status == ToolStatus::Failed;
     // The result of a message or an edit only confirms it.
-    let has_output =
-        call.status == ToolStatus::Failed || !(is_prose || call.kind == ToolKind::Edit);
+    let has_output = has_failed || !(is_prose || call.kind == ToolKind::Edit);
     html! {
         div.tool-details {
             @if is_prose { (markdown::render(&call.input)) }
@@ -77,7 +80,8 @@ pub(super) fn details(id: &str, call: &ToolUse) -> Markup {
             } @else if has_output && call.status != ToolStatus::Unknown {
                 span.tool-caption { (strings::no_output()) }
             }
-            @if let Some(code) = call.exit_code.filter(|_| has_output) {
+            // The line of a failed call has its exit code.
+            @if let Some(code) = call.exit_code.filter(|_| has_output && !has_failed) {
                 span.tool-caption { (strings::exit_code(code)) }
             }
             @if call.is_partial { span.tool-caption { (strings::shortened()) } }
@@ -116,6 +120,8 @@ fn heading(call: &ToolUse) -> (icondata_core::Icon, String) {
                 "read" => strings::read_mail().to_owned(),
                 "read_messages" => strings::read_chat().to_owned(),
                 "peers" => strings::listed_agents().to_owned(),
+                "set_profile" => strings::updated_profile().to_owned(),
+                "room" => strings::used_room().to_owned(),
                 "board" => strings::used_board().to_owned(),
                 _ => strings::nexus_tool(name),
             };
@@ -128,7 +134,7 @@ fn heading(call: &ToolUse) -> (icondata_core::Icon, String) {
 /// Returns the last line of an output, where programs sum up a failure.
 fn last_line(output: &str) -> Option<String> {
     let plain = anstream::adapter::strip_str(output).to_string();
-    plain.lines().rfind(|line| !line.trim().is_empty()).map(|it| one_line(it, ERROR_CHARS_MAX))
+    plain.lines().rfind(|line| !line.trim().is_empty()).map(|it| one_line(it, LINE_CHARS_MAX))
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@ use crate::{markdown, pages};
 
 /// The size of the part of a message that a page shows.
 const MESSAGE_BYTES_MAX: usize = 16_000;
+/// The size above which a prompt folds after its first paragraphs.
+const UNFOLDED_BYTES_MAX: usize = 400;
 
 /// Renders a page of entries. `notes` are the person's direct messages to the agent, oldest first.
 pub(super) fn render(page: &Page<'_>, notes: &[DirectMessageView]) -> Markup {
@@ -78,12 +80,26 @@ pub(super) async fn whole_entry(page: &Page<'_>) -> Result<Markup, ApiError> {
 
 /// Renders a prompt or a note. `caption` stands below it.
 pub(super) fn bubble(id: &str, text: &str, caption: &Markup) -> Markup {
+    let (start, rest) = split_prompt(truncate_bytes(text, MESSAGE_BYTES_MAX));
     html! {
         article.turn-own id=(id) {
-            div.turn-bubble dir="auto" { (ui::text(truncate_bytes(text, MESSAGE_BYTES_MAX))) }
+            div.turn-bubble dir="auto" {
+                (ui::text(start))
+                @if !rest.is_empty() {
+                    details.turn-rest { summary { (strings::rest_of_prompt()) } (ui::text(rest)) }
+                }
+            }
             div.turn-caption { (caption) }
         }
     }
+}
+
+/// Splits a long prompt between paragraphs, into a visible and a folded part.
+fn split_prompt(text: &str) -> (&str, &str) {
+    let start = truncate_bytes(text, UNFOLDED_BYTES_MAX);
+    let end = start.rfind("\n\n").filter(|_| text.len() > UNFOLDED_BYTES_MAX);
+    let (start, rest) = end.and_then(|end| text.split_at_checked(end)).unwrap_or((text, ""));
+    (start, rest.trim())
 }
 
 /// Renders the time of an entry, if it has one.
@@ -191,4 +207,17 @@ fn note(note: &DirectMessageView) -> Markup {
         (ui::time(&note.at))
     };
     bubble(&format!("note-{}", note.id), note.text.as_deref().unwrap_or_default(), &caption)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_prompt_folds_between_paragraphs() {
+        let long = "é".repeat(UNFOLDED_BYTES_MAX);
+        assert_eq!(split_prompt("a\n\nb"), ("a\n\nb", ""));
+        assert_eq!(split_prompt(&long), (long.as_str(), ""));
+        assert_eq!(split_prompt(&format!("a\n\nb\n\n{long}")), ("a\n\nb", long.as_str()));
+    }
 }

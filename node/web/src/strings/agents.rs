@@ -8,7 +8,7 @@ catalogue! {
     idle = "Idle", "空闲";
     ended = "Ended", "已结束";
     task(id) = "Task {id}", "任务 {id}";
-    filter = "Filter agents", "筛选智能体";
+    filter = "Filter", "筛选";
     kind = "Kind of agent", "智能体类型";
     all_kinds = "All kinds", "全部类型";
     machine = "Machine", "机器";
@@ -66,6 +66,7 @@ catalogue! {
     later = "Show later turns", "显示之后的内容";
     latest = "Go to the latest turn", "跳到最新内容";
     whole_message = "Show the whole message", "显示完整消息";
+    rest_of_prompt = "Rest of the message", "消息的其余部分";
     note_sent = "Note, not read yet", "留言，未读";
     note_read = "Note, read", "留言，已读";
     note_failed = "Not delivered", "未送达";
@@ -101,6 +102,8 @@ catalogue! {
     read_chat = "Read the chat", "读取了聊天消息";
     listed_agents = "Listed the agents", "查看了智能体列表";
     used_board = "Task board", "任务看板";
+    used_room = "Chat room", "聊天房间";
+    updated_profile = "Updated its profile", "更新了自己的资料";
     nexus_tool(name) = "nexus: {name}", "nexus：{name}";
     failed = "Failed", "失败";
     exit_code(code) = "Exit code {code}", "退出码 {code}";
@@ -119,12 +122,12 @@ catalogue! {
         "此智能体已在终端中打开，只接受终端里的指令。";
     note_help = "The agent reads it as information, not as an instruction.",
         "智能体会把它当作信息，而不是指令。";
-    take_over = "Close the terminal session and instruct it from here", "关闭终端会话，改从这里下达指令";
+    take_over = "Take over from the terminal", "从终端接管";
     closes_terminal = "Sending closes the agent in its terminal.", "发送后将关闭终端中的智能体。";
     not_resumable = "This session cannot be resumed, so a new one starts with its last messages.",
         "此会话无法继续，将带上最后几条消息开始新的会话。";
     without_approvals = "Skip approvals", "跳过审批";
-    after_this_run = "Wait for the current run", "等当前运行结束";
+    after_this_run = "Send after this run", "本次运行结束后发送";
     expect_reply = "Expect a reply", "需要回复";
     direct_messages = "Direct messages", "私信";
     stop = "Stop", "停止";
@@ -132,9 +135,11 @@ catalogue! {
     fork_help = "A new agent starts with a copy of this history, and this one is not changed. Both \
         work in the same folder.", "新的智能体会带着这段历史的副本启动，原智能体不受影响。两者使用同一个文件夹。";
     move_title = "Move to another machine", "迁移到其他机器";
-    move_help = "The session moves with its branch and uncommitted changes, and becomes read-only \
-        here. A copy is updated after each turn, so that you can resume it if this machine fails.",
-        "会话将连同分支和未提交的更改一起迁移，原处变为只读。副本在每轮之后更新，机器故障时可以从副本继续。";
+    move_help = "The session moves with its branch and uncommitted changes. The original becomes \
+        read-only.", "会话将连同分支和未提交的更改一起迁移，原会话变为只读。";
+    copy_help = "Or keep a copy there as a backup. The copy is updated after each turn, and you \
+        can resume from it if the agent's machine fails.",
+        "也可以在那里保留副本作为备份。副本在每轮之后更新，智能体所在的机器故障时可以从副本继续。";
     move_folder = "Folder (empty for the same path)", "文件夹（留空则使用相同路径）";
     move_button = "Move", "迁移";
     keep_copy = "Keep a copy there", "在那里保留副本";
