@@ -191,9 +191,11 @@ async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let toolbar = html! {
         (tabs(""))
-        form #find.document-find method="get" action="/documents" role="search" {
-            input type="search" name="q" value=(words) dir="auto" aria-label=(strings::find())
-                placeholder=(strings::find());
+        @if !found.is_empty() || !words.is_empty() {
+            form #find.document-find method="get" action="/documents" role="search" {
+                input type="search" name="q" value=(words) dir="auto" aria-label=(strings::find())
+                    placeholder=(strings::find());
+            }
         }
     };
     let actions = html! {
@@ -211,9 +213,8 @@ fn row(visit: &Visit<'_>, document: &DocumentEntry) -> Markup {
             a.row-title href=(link(&["documents", &document.doc_id])) {
                 (ui::text(&document.title))
             }
-            span.row-detail { (ui::text(&document.doc_id)) }
             span.row-meta {
-                span.desktop-only { (visit.name_of(&document.updated_by)) }
+                span.truncate.document-author { (visit.name_of(&document.updated_by)) }
                 (ui::time(&document.last_updated))
             }
         }

@@ -25,9 +25,10 @@ catalogue! {
         "要为所有人删除此文档及其历史记录吗？";
     title = "Title", "标题";
     text = "Text (Markdown)", "正文（Markdown）";
-    id = "Id (optional)", "标识（可选）";
-    id_hint = "Agents find the document by its id, which cannot be changed. Use a-z 0-9 . _ -",
-        "智能体通过标识查找文档，创建后不可更改。可使用 a-z 0-9 . _ -";
+    id = "ID (optional)", "标识（可选）";
+    id_hint = "Agents find the document by this permanent ID, such as “release-plan”. Leave it \
+        empty to derive it from the title.",
+        "智能体通过此标识查找文档，例如“release-plan”，创建后不可更改。留空则根据标题生成。";
     id_taken(id, title) = "the id {id} belongs to the document “{title}”: choose another id",
         "标识 {id} 已被文档“{title}”使用：请换一个标识";
     conflict = "Someone changed this while you were editing, so nothing was saved.",
@@ -38,8 +39,8 @@ catalogue! {
     your_changes = "Changes that saving would make", "保存后将产生的更改";
 
     history = "History", "历史记录";
-    revision = "Revision:", "修订：";
-    known_as(id) = "Agents know this document as {id}.", "智能体通过 {id} 访问此文档。";
+    revision = "Edited by", "编辑者：";
+    known_as(id) = "ID for agents: {id}", "供智能体使用的标识：{id}";
     not_kept = "the text of this revision is not kept", "此修订的文本未保留";
     show_current = "Show the current text", "查看当前文本";
     restore_revision = "Restore…", "恢复…";
