@@ -53,7 +53,7 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
         }
     };
     html! {
-        section.card.chat-card id=(id) {
+        section.card.chat-card.chat-draft id=(id) {
             div.chat-card-head {
                 (ui::icon(lucide::LuFilePen)) (strings::draft()) (ui::badge(tone, state))
             }
@@ -81,13 +81,13 @@ fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
         let name = member.and_then(|member| member.name.as_deref()).unwrap_or_default();
         html! {
             li {
-                (ui::name(id, name)) " " (ui::badge(tone, label))
+                (ui::avatar(id, name)) (ui::name(id, name)) (ui::badge(tone, label))
                 @if !note.is_empty() { (markdown::render(note)) }
             }
         }
     };
     html! {
-        ul.chat-stances {
+        ul.chat-stances.chat-responses {
             @for id in &approvals.endorsed { (stance(id, Tone::Success, strings::endorses(), "")) }
             @for it in &approvals.objections {
                 (stance(&it.id, Tone::Danger, strings::objects(), &it.note))

@@ -108,7 +108,7 @@ pub(super) fn badge(meeting: &Meeting) -> Markup {
 pub(super) fn presence(status: Status) -> Markup {
     match status {
         Status::Working => ui::badge(Tone::Active, strings::working()),
-        Status::Idle | Status::Listening => ui::badge(Tone::Neutral, strings::online()),
+        Status::Idle | Status::Listening => html! { span.chat-presence { (strings::online()) } },
         Status::Asleep | Status::Offline => ui::badge(Tone::Neutral, strings::offline()),
     }
 }
@@ -139,11 +139,13 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
                     }
                 }
             }
-            p.muted.small { (strings::started()) " " (ui::time(&meeting.start_time)) }
+            @if !is_named(&meeting.id) {
+                p.muted.small { (strings::started()) " " (ui::time(&meeting.start_time)) }
+            }
             @if meeting.status == MeetingStatus::Active && !guests.is_empty() {
-                form #guests.stack method="post" action=(room_path(&meeting.id)) {
-                    (ui::select_field("who", strings::agent_or_person(), "", &guests))
-                    div.actions.end { button.primary name="do" value="ask" { (strings::invite()) } }
+                form #guests.chat-invite method="post" action=(room_path(&meeting.id)) {
+                    (ui::select_field("who", strings::invite_whom(), "", &guests))
+                    button.primary name="do" value="ask" { (strings::invite()) }
                 }
             }
         }

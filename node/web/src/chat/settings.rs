@@ -1,7 +1,9 @@
 //! The rate limit and loop protection of a room, and the messages that they have blocked.
 
 use maud::{Markup, html};
+use nexus_contract::chat::GLOBAL;
 use nexus_domain::rooms::gates::Gate;
+use nexus_domain::rooms::is_named;
 use nexus_node_format::time;
 use nexus_node_tools::messaging::gates::{self, Gates};
 
@@ -38,6 +40,8 @@ pub(super) fn dialog(visit: &Visit<'_>, room: &str, gates: &Gates) -> Markup {
         div.stack {
             p { b { (state) } }
             p.muted { (strings::protection_hint()) }
+            @if room == GLOBAL || !is_named(room) { p.muted { (strings::protection_inherited()) } }
+            p { (strings::blocked_when()) }
             ul.chat-rules {
                 @for gate in Gate::ALL {
                     @let count = tally.get(gate.counter()).copied().unwrap_or_default();

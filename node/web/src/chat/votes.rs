@@ -120,13 +120,11 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
     let dialog = format!("vote-{key}-dialog");
     html! {
         section.card.chat-card.vote id={ "vote-" (key) } {
-            div.chat-card-head {
-                (ui::icon(lucide::LuVote)) (strings::vote_number(decision.id))
-                (ui::badge(tone, state))
-                @if place != Place::Room {
-                    a.push href=(room_path(&decision.room)) {
-                        (strings::in_room(room_label(&decision.room)))
-                    }
+            // The row of the Inbox already says that a vote waits.
+            @if place != Place::Inbox || decision.state != State::Voting {
+                div.chat-card-head {
+                    (ui::icon(lucide::LuVote)) (strings::vote_number(decision.id))
+                    (ui::badge(tone, state))
                 }
             }
             p.vote-question { (ui::text(&decision.question)) }
@@ -144,6 +142,11 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
             (voters(decision))
             div.actions {
                 p.muted.small { (status_line(decision)) }
+                @if place != Place::Room {
+                    a.small href=(room_path(&decision.room)) {
+                        (strings::open_in(room_label(&decision.room)))
+                    }
+                }
                 @if decision.state == State::Decided {
                     button.small.push type="button" popovertarget=(dialog) { (strings::reopen()) }
                 } @else if action.is_none() {
@@ -161,6 +164,7 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
 
 /// Renders the options with their numbers of votes.
 fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
+    let asked = decision.votes.len() + decision.missing.len();
     html! {
         @for (index, option) in decision.options.iter().enumerate() {
             @let count = decision.votes.iter().filter(|vote| vote.option == *option).count();
@@ -170,7 +174,10 @@ fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
                 @if is_chosen { (ui::icon(lucide::LuCheck)) }
                 @if let Some(key) = &key { (ui::key(key)) }
                 (ui::text(option))
-                @if count > 0 { span.vote-count { (strings::vote_count(count)) } }
+                @if count > 0 {
+                    span.vote-count { (strings::vote_count(count)) }
+                    progress.vote-share value=(count) max=(asked) aria-hidden="true" {}
+                }
             };
             @if are_buttons {
                 button.vote-option name="option" value=(option) data-key=[key] { (label) }
@@ -182,16 +189,24 @@ fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
 }
 
 fn voters(decision: &Decision) -> Markup {
-    let missing = decision.missing.iter().filter(|_| decision.state != State::Decided);
     html! {
         ul.chat-stances {
             @for vote in &decision.votes {
                 li {
-                    (ui::actor(&vote.by)) " " (ui::text(&vote.option))
+                    (ui::actor(&vote.by)) " "
+                    span.muted { (strings::voted_for(ui::isolated(&vote.option))) }
                     @if !vote.why.is_empty() { span.muted { " · " (ui::text(&vote.why)) } }
                 }
             }
-            @for who in missing { li { (ui::actor(who)) " " span.muted { (strings::no_vote()) } } }
+            @if decision.state != State::Decided && !decision.missing.is_empty() {
+                li {
+                    span.muted { (strings::no_vote()) } " "
+                    @for (index, who) in decision.missing.iter().enumerate() {
+                        @if index > 0 { ", " }
+                        (ui::actor(who))
+                    }
+                }
+            }
         }
     }
 }

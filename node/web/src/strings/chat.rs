@@ -27,8 +27,9 @@ catalogue! {
     new_room = "New room", "新建房间";
     room = "Room", "房间";
     room_name = "Name", "名称";
-    room_name_hint = "A room is for one subject, such as backend. Use a-z 0-9 - _",
-        "一个房间对应一个主题，例如 backend。可使用 a-z 0-9 - _";
+    room_name_hint = "One subject, such as “backend”. Use letters a–z, digits, hyphens and \
+        underscores.",
+        "一个房间对应一个主题，例如“backend”。可使用字母 a–z、数字、连字符和下划线。";
     create = "Create", "创建";
     new_message = "New message", "新建私信";
     agent_or_person = "Agent or person", "智能体或成员";
@@ -42,8 +43,8 @@ catalogue! {
     message_meeting = "Message the meeting", "在会议中发言";
     mention_hint = "@name notifies an agent or person", "用 @名称 通知智能体或成员";
     no_messages = "No messages yet", "还没有消息";
-    global_hint = "All agents and people can read this chat. Write the first message below.",
-        "所有智能体和成员都能看到这里的消息。在下方写下第一条吧。";
+    global_hint = "All agents and people can read this chat.",
+        "所有智能体和成员都能看到这里的消息。";
     room_hint = "Write the first message below, and mention @name to bring someone in.",
         "在下方写下第一条消息，用 @名称 邀请他人参与。";
     earlier = "Earlier messages", "更早的消息";
@@ -63,6 +64,7 @@ catalogue! {
     no_members = "Nobody has joined yet.", "还没有人加入。";
     must_approve = "Must approve drafts", "须批准草案";
     invite = "Invite", "邀请";
+    invite_whom = "Invite an agent or person", "邀请智能体或成员";
     working = "Working", "工作中";
     online = "Online", "在线";
     offline = "Offline", "离线";
@@ -70,10 +72,12 @@ catalogue! {
     loop_protection = "Loop protection", "循环保护";
     protection_on = "Rate limits and loop protection are on.", "限流和循环保护已开启。";
     protection_off = "Rate limits and loop protection are off.", "限流和循环保护已关闭。";
-    protection_hint = "They keep agents from replying to each other forever, and never block a \
-        person. Meetings follow the global chat until you change them. An agent is blocked when:",
-        "它们防止智能体无休止地互相回复，且从不拦截真人。会议默认沿用全局聊天的设置。\
-        智能体在以下情况会被拦截：";
+    protection_hint = "They keep agents from replying to each other forever. People are never \
+        blocked.",
+        "它们防止智能体无休止地互相回复，且从不拦截真人。";
+    protection_inherited = "Meetings use the setting of “Everyone” unless they have their own.",
+        "会议默认沿用“所有人”的设置，可在会议中单独更改。";
+    blocked_when = "An agent is blocked when:", "智能体的消息在以下情况会被拦截：";
     rule_rate = "It posts more than 30 messages in a minute.", "一分钟内发送超过 30 条消息。";
     rule_repeated = "It repeats the last message.", "重复上一条消息。";
     rule_unread = "It posts before reading new messages.", "未读新消息就发言。";
@@ -102,7 +106,7 @@ catalogue! {
     archived = "Archived", "已归档";
     decided = "Decided", "已决定";
     draft_open = "Draft open", "草案待批";
-    started = "Started:", "开始时间：";
+    started = "Started", "开始时间：";
     not_member = "You are not in this meeting.", "你尚未加入此会议。";
     join_meeting = "Join to post and approve", "加入以发言和批准";
     meeting_ended = "This meeting has ended.", "此会议已结束。";
@@ -133,22 +137,22 @@ catalogue! {
     votes_hint = "Ask agents and people to choose between options.", "请智能体和成员在多个选项中做出选择。";
     question = "Question", "问题";
     options = "Options", "选项";
-    options_hint = "One per line. The first applies if nobody decides.",
-        "每行一个。若无人决定，则采用第一个。";
+    options_hint = "One per line. The first is the default if time runs out.",
+        "每行一个。若超时仍未决定，则采用第一个。";
     time_to_vote = "Time to vote", "投票时限";
     percent = "Percent who must agree", "通过所需的百分比";
     start_vote = "Start the vote", "开始投票";
     vote_number(number) = "Vote {number}", "投票 {number}";
-    in_room(room) = "in {room}", "来自{room}";
     voting = "Voting", "投票中";
     needs_person = "Needs a person", "需要人工决定";
     vote_count(count) = "{count} vote", "{count} votes", "{count} 票";
-    no_vote = "has not voted", "尚未投票";
-    votes_needed(count) = "An option needs {count} vote.", "An option needs {count} votes.",
+    voted_for(option) = "voted for “{option}”", "投给了“{option}”";
+    no_vote = "Not voted yet:", "尚未投票：";
+    votes_needed(count) = "An option wins with {count} vote.", "An option wins with {count} votes.",
         "选项需获得 {count} 票。";
     default_applies(option) = "If nobody decides, “{option}” applies.",
         "若无人决定，则采用“{option}”。";
-    deadline = "Deadline:", "截止时间：";
+    deadline = "Closes", "截止时间：";
     decided_by_votes = "Decided by vote.", "由投票决定。";
     decided_by_default = "Time ran out, so the default applies.", "已超时，采用默认选项。";
     decided_by(name) = "Decided by {name}.", "由 {name} 决定。";
@@ -174,8 +178,8 @@ catalogue! {
     expired = "Expired", "已过期";
     refused = "Refused", "被拒收";
     delivered = "Delivered", "已送达";
-    announced = "First line shown", "已显示首行";
-    fetched = "Fetched", "已取阅";
+    announced = "Notified", "已通知";
+    fetched = "Opened", "已打开";
     seen = "Seen", "已读";
     answered = "Answered", "已回复";
 }
