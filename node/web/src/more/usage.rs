@@ -57,7 +57,8 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
     } else {
         vec![strings::input(), strings::output(), strings::cached(), strings::time()]
     };
-    let most = report.rows.iter().filter_map(|row| row.cost.tokens()).max().unwrap_or(0).max(1);
+    let tokens = report.rows.iter().filter_map(|row| row.cost.tokens());
+    let total = tokens.fold(0, u64::saturating_add).max(1);
     html! {
         div.table.usage-table tabindex="0" role="region" aria-label=(layout::usage()) {
             table {
@@ -74,7 +75,7 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
                             th scope="row" title=(ui::isolated(&row.name)) { (name(row, per)) }
                             (cells(&row.cost, per))
                             td.desktop-only {
-                                progress max=(most) value=(row.cost.tokens().unwrap_or(0))
+                                progress max=(total) value=(row.cost.tokens().unwrap_or(0))
                                     aria-label=(strings::share()) {}
                             }
                         }
@@ -93,8 +94,8 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
 }
 
 fn name(row: &UsageRow, per: Grouping) -> Markup {
-    let title =
-        ui::text(&super::clipped(if row.title.is_empty() { &row.name } else { &row.title }));
+    let title = if row.title.is_empty() { &row.name } else { &row.title };
+    let title = ui::text(&super::clipped(task_heading(title).unwrap_or(title.as_str())));
     let to = match per {
         Grouping::Conversation if row.name.contains(':') => Some(ui::profile_link(&row.name)),
         Grouping::Conversation => return html! { (strings::other_sessions()) },
@@ -102,6 +103,14 @@ fn name(row: &UsageRow, per: Grouping) -> Markup {
         Grouping::Machine | Grouping::Day => None,
     };
     html! { @if let Some(to) = to { a.name href=(to) { (title) } } @else { (title) } }
+}
+
+/// Returns the heading of a task's prompt, from a session title that continues with the attempt.
+fn task_heading(title: &str) -> Option<&str> {
+    let (heading, rest) = title.split_once(" Attempt ")?;
+    let is_prompt =
+        heading.starts_with("Task ") && rest.starts_with(|it: char| it.is_ascii_digit());
+    is_prompt.then_some(heading)
 }
 
 /// Renders the cells of a cost. `Cost::cells` has the same columns, in English for the terminal.
@@ -149,6 +158,12 @@ fn heading(per: Grouping) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_task_session_is_named_by_its_heading() {
+        assert_eq!(task_heading("Task 3: Add codes Attempt 1 Accept"), Some("Task 3: Add codes"));
+        assert_eq!(task_heading("Explain Attempt 1"), None);
+    }
 
     #[test]
     fn thousands_are_separated() {
