@@ -288,7 +288,9 @@ fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
         }
         (action, _) if action.starts_with("task.") => None,
         ("approval.ask", Some((agent, session))) => {
-            Some(display_name(&visit.node().context, &format!("{agent}:{session}")))
+            let id = format!("{agent}:{session}");
+            let name = display_name(&visit.node().context, &id);
+            Some(if name == id { agent.to_owned() } else { name })
         }
         _ => Some(detail.to_owned()),
     }
