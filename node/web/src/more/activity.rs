@@ -230,7 +230,9 @@ fn tiles(summary: &Summary, period: Period) -> Markup {
         nav.activity-summary #summary aria-label=(strings::summary()) {
             @for (count, title, tone, to) in tiles {
                 @let tone = if count == 0 { Tone::Neutral } else { tone };
-                a.card.(tone.class()) href=(to) { b { (count) } " " span { (title) } }
+                a.card.(tone.class()).desktop-only[count == 0] href=(to) {
+                    b { (count) } " " span { (title) }
+                }
             }
         }
     }

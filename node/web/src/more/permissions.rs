@@ -225,7 +225,7 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
             @if let Some(on) = on { (ui::hidden("on", on)) }
             @let may_grant = visit.check_may_grant().is_ok();
             @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
-            div.actions {
+            div.actions.access-answers {
                 @if may_grant {
                     button.primary name="do" value="once" data-key="a" {
                         (strings::allow_for_an_hour()) (ui::key("a"))

@@ -124,7 +124,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if rows.is_empty() {
             (ui::empty(lucide::LuFolder, nothing, strings::about_projects(), &next))
         } @else {
-            ul.rows.boxed { @for project in &rows { (row(project)) } }
+            ul.rows.boxed.project-list { @for project in &rows { (row(project)) } }
         }
         @if is_full { p.muted.small { (strings::first_projects(SEARCH_LIST_MAX)) } }
     };
@@ -207,10 +207,10 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         @if let Some(text) = manifest.map(|it| &it.description).filter(|it| !it.is_empty()) {
             (markdown::render(text))
         }
-        (section(strings::repository(), repository, strings::no_repository(), add))
         (section(layout::tasks(), task_rows, strings::no_tasks(), None))
         @let start = Some(("/agents#start", words::start_agent()));
         (section(layout::agents(), agent_rows, strings::no_agents(), start))
+        (section(strings::repository(), repository, strings::no_repository(), add))
         (details)
     };
     let actions = html! {
@@ -227,7 +227,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
 /// Renders a section, or one line that says it is empty, with a link to the next step.
 fn section(title: &str, body: Option<Markup>, nothing: &str, next: Option<(&str, &str)>) -> Markup {
     html! {
-        section.section {
+        section.section.project-section {
             h2 { (title) }
             @if let Some(body) = body { (body) } @else {
                 div.card.actions {

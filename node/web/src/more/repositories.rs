@@ -74,7 +74,9 @@ pub(super) fn card(repository: &RepoView, actions: &Markup) -> Markup {
             (problems(repository))
             dl.facts {
                 dt { (layout::machines()) }
-                dd { @for machine in &repository.machines { (machine_line(machine)) } }
+                dd.repository-machines {
+                    @for machine in &repository.machines { (machine_line(machine)) }
+                }
                 (commands(repository))
                 dt { (strings::approved_tasks()) }
                 dd { (landing(repository.land)) }
