@@ -12,9 +12,8 @@ catalogue! {
         "{count} grants for this machine's agents", "本机智能体有 {count} 项授权";
     request_count(count) = "{count} access request is waiting",
         "{count} access requests are waiting", "有 {count} 个访问请求待处理";
-    about_usage = "Tokens and time by session, task, machine and day",
-        "按会话、任务、机器和日期统计 token 与时间";
-    about_notifications = "In the browser, on the desktop and on your phone", "浏览器、桌面和手机通知";
+    about_usage = "Tokens and time of agents", "智能体的 token 与时长";
+    about_notifications = "Browser, desktop and phone", "浏览器、桌面和手机通知";
     details = "Details", "详情";
     remove = "Remove", "移除";
     remove_named(name) = "Remove {name}", "移除 {name}";
@@ -38,7 +37,7 @@ catalogue! {
     in_review = "In review", "评审中";
     failed_checks = "Failed checks", "检查失败";
     need_person = "Need a person", "需人工处理";
-    machines_left = "Machines that left", "离开的机器";
+    machines_left = "Machines gone offline", "离线过的机器";
     older_events = "Older events", "更早的动态";
     no_events = "Nothing happened in this period", "这段时间没有动态";
     about_events = "Changes to tasks, agents, machines and documents appear here.",
@@ -54,10 +53,11 @@ catalogue! {
     all_online(count) = "{count} machine online", "{count} machines online", "{count} 台机器在线";
     online_of(online, count) = "{online} of {count} machines online", "{count} 台机器中 {online} 台在线";
     writes_blocked = "Changes cannot be saved", "无法保存更改";
-    add_two_machines = "With three machines, any one can be switched off.",
+    add_two_machines = "With three machines, any one can go offline.",
         "有三台机器时，任意一台都可以关机。";
-    can_go_offline(count) = "Any {count} machine can be switched off.",
-        "Any {count} machines can be switched off.", "任意 {count} 台机器可以关机。";
+    can_go_offline(count) = "{count} machine can go offline without interrupting work.",
+        "{count} machines can go offline without interrupting work.",
+        "任意 {count} 台机器离线都不会中断工作。";
     must_not_fail(name) = "Changes stop only if {name} goes offline unexpectedly.",
         "只有 {name} 意外离线时，才无法保存更改。";
     must_stay_online(names) = "Keep {names} online, or changes cannot be saved.",
@@ -70,7 +70,7 @@ catalogue! {
     changes_behind(count) = "{count} change behind", "{count} changes behind", "落后 {count} 项更改";
     needs_upgrade = "Older version", "版本较旧";
     version = "Version", "版本";
-    majority = "Majority", "多数";
+    majority = "Role", "角色";
     coordinates = "Counts towards the majority, and coordinates changes", "计入多数，并负责协调更改";
     counts = "Counts towards the majority", "计入多数";
     does_not_count = "Only keeps a copy", "仅保存副本";
@@ -83,8 +83,8 @@ catalogue! {
     about_invites = "An invite is a command to run on the other machine. That machine gets a copy \
         of all shared data.", "邀请是一条在另一台机器上运行的命令。该机器将获得全部共享数据的副本。";
     make_voter = "Count it towards the majority", "将其计入多数";
-    about_voters = "If three machines count, any one can be switched off.",
-        "有三台机器计入多数时，任意一台都可以关机。";
+    about_voters = "Changes are saved while most of the counted machines are online.",
+        "计入多数的机器中有过半在线时，即可保存更改。";
     create_invite = "Create an invite", "创建邀请";
     open_invites = "Open invites", "未使用的邀请";
     without_nexus = "On a machine without nexus", "在未安装 nexus 的机器上";
@@ -133,7 +133,7 @@ catalogue! {
     may_stop = "Stop other people's runs", "停止他人的运行";
     may_skip_approvals = "Run agents without approvals", "免审批运行智能体";
     may_approve = "Approve access requests", "批准访问请求";
-    may_steer = "Steer agents, which can run commands", "操控智能体（可运行命令）";
+    may_steer = "Steer agents and run commands", "操控智能体（可运行命令）";
     only_with(agents) = "Only with {agents}", "仅限 {agents}";
     only_in(folders) = "Only in {folders}", "仅限文件夹 {folders}";
     unbound_person = "Any machine can claim this name: use person:NAME@MACHINE.",
@@ -145,8 +145,8 @@ catalogue! {
     request_access = "Request access", "请求访问";
     grantee = "Grant to", "授予对象";
     duration = "Duration", "有效期";
-    about_grant_fields = "Choose a machine or all, or type person:NAME@MACHINE. Without a \
-        duration, such as 2h or 7d, the grant does not expire.",
+    about_grant_fields = "Grant to a machine, to “all”, or to person:NAME@MACHINE. Enter a \
+        duration such as 2h or 7d, or leave it empty for permanent access.",
         "请选择一台机器或 all，也可输入 person:NAME@MACHINE。不填有效期（如 2h 或 7d）则永久有效。";
     steering_warning = "Steering an agent runs commands on this machine.", "操控智能体会在本机上运行命令。";
     grant_reading = "Grant read access", "授予查看权限";
@@ -179,7 +179,7 @@ catalogue! {
     tokens = "Tokens", "Token";
     input = "Input", "输入";
     output = "Output", "输出";
-    cached = "From cache", "缓存命中";
+    cached = "Cached", "缓存命中";
     time = "Time", "时长";
     share = "Share", "占比";
     total = "Total", "合计";
@@ -240,13 +240,13 @@ catalogue! {
     runs_agents(agent, count) = "runs {agent}, up to {count} at a time",
         "运行 {agent}，最多同时 {count} 个";
     keeps_copy = "keeps a copy", "保存副本";
-    without_approvals = "No approvals", "免审批";
+    without_approvals = "Skips approvals", "免审批";
     no_check = "None: tasks are not checked", "无：任务不会被检查";
-    approved_tasks = "Approved tasks", "通过评审的任务";
-    land_merge = "Are merged", "合并";
-    land_push = "Are merged, and pushed to origin", "合并并推送到 origin";
-    land_pull_request = "Become pull requests", "创建拉取请求";
-    land_branch = "Stay on their branches", "保留在各自的分支上";
+    approved_tasks = "After approval", "通过评审后";
+    land_merge = "Merge", "合并";
+    land_push = "Merge and push to origin", "合并并推送到 origin";
+    land_pull_request = "Open a pull request", "创建拉取请求";
+    land_branch = "Keep on the task's branch", "保留在各自的分支上";
     merge_queue = "Merge queue", "合并队列";
     empty_queue = "Empty", "空";
     and_more(count) = "and {count} more", "另有 {count} 个";
