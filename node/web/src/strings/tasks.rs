@@ -47,7 +47,8 @@ catalogue! {
     high_risk = "High risk", "高风险";
     progress = "Progress", "进度";
     waits_for(tasks) = "Waits for {tasks}", "等待 {tasks}";
-    waits_for_approval = "A person has to approve its start.", "需经人工批准后才能开始。";
+    waits_for_approval = "Work on this task starts only after you approve it.",
+        "此任务经你批准后才会开始。";
     queue_chip(position) = "No. {position} in the queue", "队列第 {position} 位";
     overlaps_chip(task) = "Overlaps #{task}", "与 #{task} 重叠";
     due = "Due", "截止";
@@ -90,6 +91,7 @@ catalogue! {
     reopen = "Reopen", "重新打开";
     assign = "Assign", "指派";
     edit = "Edit", "编辑";
+    edit_task = "Edit task", "编辑任务";
     set_dependencies = "Set dependencies", "设置依赖";
     cancel_task = "Cancel the task", "取消任务";
     create = "Create", "创建";
@@ -136,16 +138,16 @@ catalogue! {
     base = "Base", "基准";
     commit = "Commit", "提交";
     merged_as = "Merged as", "合并提交";
-    checkpoint = "Checkpoint", "检查点";
+    checkpoint = "Work saved", "进度已保存";
     rescued = "Rescued work", "找回的改动";
 
     criteria_field = "Acceptance criteria (one per line)", "验收标准（每行一条）";
     criteria_hint = "A task without criteria is a to-do: it has no review, and no agent gets it \
         automatically.", "没有验收标准的任务是待办事项：无需评审，也不会自动分配给智能体。";
     project_field = "Repository or project", "仓库或项目";
-    assignee_field = "Assignee (empty: anyone)", "负责人（留空：任何人）";
-    approver_field = "Approver (empty: you)", "审批人（留空：你自己）";
-    model_field = "Model (empty: the default)", "模型（留空：默认）";
+    assignee_field = "Assignee (optional)", "负责人（可选）";
+    approver_field = "Approver (you by default)", "审批人（默认为你）";
+    model_field = "Model (optional)", "模型（可选）";
     room_field = "Only members of a room", "仅限某房间的成员";
     depends_on_field = "Depends on (such as 3, 4)", "依赖的任务（如 3, 4）";
     risk_field = "High risk: a person must approve the start", "高风险：需经人工批准才能开始";
@@ -163,7 +165,7 @@ catalogue! {
 
     history = "History", "历史";
     step_created = "created the task", "创建了任务";
-    step_changed = "changed it last", "最后修改了任务";
+    step_changed = "updated it", "更新了任务";
     step_assigned = "assigned it", "指派了任务";
     step_assigned_to(name) = "assigned it to {name}", "将任务指派给 {name}";
     step_promised(date) = "committed to the due date {date}", "承诺在 {date} 前完成";
@@ -178,7 +180,7 @@ catalogue! {
     step_reopened = "reopened it", "重新打开了任务";
     step_commented = "commented", "发表了评论";
     step_refused = "could not submit the work", "未能提交成果";
-    step_escalated = "asked a person", "请求人工处理";
+    step_escalated = "asked for help", "请求人工处理";
     step_edited = "edited it", "编辑了任务";
     step_prepared = "prepared the workspace", "准备了工作区";
     step_check_failed = "found that the check fails", "发现检查未通过";

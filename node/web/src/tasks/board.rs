@@ -43,7 +43,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         @if board.tasks.is_empty() && board.more_in.is_empty() { (empty(visit, &filter)) }
         @else { (columns(visit, &board)) }
-        (footer(&workers))
+        (footer(&workers, !board.tasks.is_empty()))
     };
     Ok(frame(visit, &choices, &board.tasks, &body))
 }
@@ -155,7 +155,7 @@ fn empty(visit: &Visit<'_>, filter: &Filter) -> Markup {
 }
 
 /// Renders the machines that start agents for tasks.
-fn footer(workers: &WorkerList) -> Markup {
+fn footer(workers: &WorkerList, has_cards: bool) -> Markup {
     html! {
         div.board-footer #board-footer {
             @for machine in &workers.machines { (worker(machine)) }
@@ -165,7 +165,7 @@ fn footer(workers: &WorkerList) -> Markup {
                     a href="/repositories#add" { (words::add_repository()) }
                 }
             }
-            p.desktop-only { (strings::drag_hint()) }
+            @if has_cards { p.desktop-only { (strings::drag_hint()) } }
         }
     }
 }

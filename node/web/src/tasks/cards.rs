@@ -67,9 +67,9 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
                 }
             }
             (progress(task))
-            @if let Some(why) = why(task) { p.board-card-why { (why) } }
-            div.task-facts { (facts(task)) }
+            @if let Some(why) = why(task, without_commands) { p.board-card-why { (why) } }
             div.board-card-foot {
+                div.task-facts { (facts(task)) }
                 (owner(task))
                 @if let Some(main) = main.filter(|_| needs_person) {
                     (main.render(task, Some("button small"), Some(back)))
@@ -86,11 +86,11 @@ pub(super) fn row(task: &Task) -> Markup {
             (stage_icon(task.stage()))
             span.task-number { "#" (task.id) }
             a.row-title href=(path(&task.id)) { (ui::text(&task.display_title())) }
-            span.row-detail { @if let Some(why) = why(task) { (why) } }
+            span.row-detail { @if let Some(why) = why(task, without_commands) { (why) } }
             div.row-meta {
                 (risk(task))
                 div.task-facts { (facts(task)) (owner(task)) }
-                (stage_badge(task.stage()))
+                span.task-stage { (stage_badge(task.stage())) }
                 (ui::time(&task.updated_at))
             }
         }
@@ -115,7 +115,10 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     });
     html! {
         div.stack {
-            @if let Some(why) = why(&task) { p.small { (why) } }
+            @if let Some(why) = why(&task, str::trim) { p.small { (why) } }
+            @else if task.stage() == Stage::PendingApproval {
+                p.small { (strings::waits_for_approval()) }
+            }
             div.task-facts { (risk(&task)) (facts(&task)) (owner(&task)) }
             div.actions {
                 @if let Some(main) = main {
@@ -147,20 +150,27 @@ pub(super) fn progress(task: &Task) -> Markup {
     }
 }
 
-/// Renders the reason why a task does not move.
-fn why(task: &Task) -> Option<Markup> {
+/// Renders the reason why a task does not move, unless its stage says it all.
+fn why(task: &Task, shorten: fn(&str) -> &str) -> Option<Markup> {
     let work = task.board.as_ref()?;
     if let Some(trouble) = &work.trouble {
-        return Some(html! { span.error { (code::sentence(trouble)) } });
+        return Some(html! { span.task-trouble { (code::sentence(shorten(trouble))) } });
     }
     if work.stage == Stage::Waiting {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
         return Some(html! { (strings::waits_for(numbers.join(", "))) });
     }
     if work.stage == Stage::PendingApproval {
-        return Some(html! { (strings::waits_for_approval()) });
+        return None;
     }
-    work.waiting.as_deref().map(code::sentence)
+    work.waiting.as_deref().map(shorten).map(code::sentence)
+}
+
+/// Cuts a reason before the clause that suggests a command. The task's page has the whole text.
+fn without_commands(reason: &str) -> &str {
+    let Some((before, _)) = reason.split_once('`') else { return reason };
+    let end = [". ", "? ", ": "].into_iter().filter_map(|mark| before.rfind(mark)).max();
+    end.and_then(|end| before.get(..=end)).map_or(reason, |cause| cause.trim_end_matches(':'))
 }
 
 /// Renders the owner, with a link to an agent's page.
@@ -228,5 +238,17 @@ fn due_date(work: &Work) -> Markup {
                 " " (ui::time(&promise.at))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_reason_keeps_the_cause_and_omits_the_command() {
+        assert_eq!(without_commands("No machine has a. Run `b`, or `c`."), "No machine has a.");
+        assert_eq!(without_commands("No machine starts a: run `b`."), "No machine starts a");
+        assert_eq!(without_commands("The check `a` failed."), "The check `a` failed.");
     }
 }

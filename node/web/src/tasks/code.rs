@@ -126,7 +126,9 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
 pub(crate) fn obstacles(task: &Task) -> Markup {
     let Some(work) = &task.board else { return html! {} };
     html! {
-        @if let Some(trouble) = &work.trouble { (ui::callout(Tone::Danger, &sentence(trouble))) }
+        @if let Some(trouble) = &work.trouble {
+            (ui::callout(Tone::Attention, &sentence(trouble)))
+        }
         @if work.stage == Stage::PendingApproval {
             (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
         } @else if let Some(waiting) = &work.waiting {

@@ -84,12 +84,12 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
         && task.status == TaskStatus::Pending
         && task.stage() != Stage::PendingApproval;
     html! {
-        @if let Some(reason) = task.reason() {
-            @let tone = if task.stage() == Stage::Failed { Tone::Danger } else { Tone::Neutral };
-            div #reason { (ui::callout(tone, &markdown::render(reason))) }
-        }
         @if let Some(commits) = &work.code {
             (code::landing(work.stage, commits)) (code::overlaps(commits))
+        }
+        @if let Some(reason) = task.reason() {
+            @let tone = if task.stage() == Stage::Failed { Tone::Danger } else { Tone::Neutral };
+            div #reason { (ui::callout(tone, &markdown::render(without_bookkeeping(reason)))) }
         }
         (code::obstacles(task))
         @if is_unconfirmed {
@@ -99,6 +99,16 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
             @let buttons = [("promise", strings::promise()), ("decline", strings::decline())];
             (question(&html! { (strings::due_date_asked()) " " (ui::time(&promise.at)) }, &buttons))
         }
+    }
+}
+
+/// Removes the kinds of evidence, and a count of zero submissions, from the text of an approval.
+fn without_bookkeeping(reason: &str) -> &str {
+    match reason.rsplit_once(" Evidence: ") {
+        Some((approval, _)) if approval.contains(" Earlier submissions: ") => {
+            approval.trim_end_matches(" Earlier submissions: 0.")
+        }
+        Some(_) | None => reason,
     }
 }
 
@@ -255,12 +265,24 @@ fn commits(code: &Code) -> Markup {
                 dt { (label) } dd { code title=(commit) { (short_commit(commit)) } }
             }
         }
-        @if let Some(at) = &code.checkpoint_at {
+        @if let Some(at) = code.checkpoint_at.as_ref().filter(|_| code.landed.is_none()) {
             dt { (strings::checkpoint()) } dd { (ui::time(at)) }
         }
         @if !code.rescued.is_empty() {
             dt { (strings::rescued()) }
             dd { @for branch in &code.rescued { code { (ui::text(branch)) } " " } }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn approval_is_shown_without_its_bookkeeping() {
+        let first = "Approved by anna: good. Earlier submissions: 0. Evidence: files, diff.";
+        assert_eq!(without_bookkeeping(first), "Approved by anna: good.");
+        assert_eq!(without_bookkeeping("Broken. Evidence: a log."), "Broken. Evidence: a log.");
     }
 }

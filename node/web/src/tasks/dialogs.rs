@@ -47,7 +47,7 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
     let work = task.board.clone().unwrap_or_default();
     let may_fail = task.board.is_none() && task.allows(Action::Release);
     let (action, title, button, fields) = match id {
-        "edit" => ("edit", strings::edit(), words::save(), edit_fields(task, choices)),
+        "edit" => ("edit", strings::edit_task(), words::save(), edit_fields(task, choices)),
         "submit" => {
             let label = if task.board.is_some() { strings::submit() } else { strings::finish() };
             ("hand_in", label, label, ui::text_field("output", strings::result_field(), "", false))

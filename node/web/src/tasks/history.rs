@@ -94,6 +94,8 @@ fn describe(step: &Step) -> (String, Text) {
         "was refused" => (strings::step_refused(), Text::Generated),
         "escalated" => (strings::step_escalated(), Text::Generated),
         "edited" => (strings::step_edited(), Text::Generated),
+        // The first line names only the base commit. Any further lines are notes.
+        "prepared" if !step.text.contains('\n') => (strings::step_prepared(), Text::Included),
         "prepared" => (strings::step_prepared(), Text::Generated),
         "check failed" => (strings::step_check_failed(), Text::Generated),
         "interrupted" => (strings::step_interrupted(), Text::Generated),
