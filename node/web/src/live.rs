@@ -43,6 +43,8 @@ const RENDER_DELAY_MIN: Duration = Duration::from_millis(20);
 const RENDER_DELAY_MAX: Duration = Duration::from_millis(700);
 /// The shortest delay between two updates of a hidden tab.
 const HIDDEN_DELAY_MIN: Duration = Duration::from_secs(2);
+/// The longest delay before a page that lacks data is rendered again.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of tabs on one stream.
 const TABS_MAX: usize = 32;
 
@@ -75,6 +77,8 @@ struct Subscription {
     last_status: Option<LocalStatus>,
     /// The coding agent activity that the page follows.
     follows: Option<WatchTarget>,
+    /// The delay before another render, if the last one lacked data. It doubles with each retry.
+    retry_delay: Option<Duration>,
     hints: Receiver<Hint>,
     /// The earliest time of the next render.
     next_render_at: Instant,
@@ -151,6 +155,7 @@ fn respond(
             version,
             last_status: None,
             follows: None,
+            retry_delay: None,
             hints: web.node.cluster.hints(),
             next_render_at: Instant::now(),
             is_signed_out: false,
@@ -218,10 +223,15 @@ impl Subscription {
             let address = Address::default();
             return Some(inbox_state(&Visit::new(&self.web, &self.browser, &address)).await);
         };
+        let last_delay = self.retry_delay.take();
         let visit = Visit::new(&self.web, &self.browser, address);
         let view = crate::view(&visit).await.ok()?;
         let content = layout::content(&visit, &view).await;
         self.follows = visit.follows();
+        if visit.is_incomplete() {
+            let delay = last_delay.map_or(POLL_INTERVAL, |delay| delay.saturating_mul(2));
+            self.retry_delay = Some(delay.min(RETRY_DELAY_MAX));
+        }
         if *attention == Attention::Reading {
             self.web.node.notifier.mark_seen(visit.person, visit.shown_items().await);
         }
@@ -242,6 +252,7 @@ impl Subscription {
     async fn wait_for_change(&mut self) -> Option<()> {
         let node = Arc::clone(&self.web.node);
         let next_render_at = self.next_render_at;
+        let retry_at = self.retry_delay.map(|delay| Instant::now() + delay);
         let last_status = &self.last_status;
         let (agents, person) = (&node.agents, &self.browser.person);
         let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
@@ -265,7 +276,8 @@ impl Subscription {
                     () = &mut agent_activity => return Some(()),
                     () = tokio::time::sleep_until(nexus_rt::next_aligned_tick(POLL_INTERVAL)) => {
                         let has_changed = last_status.as_ref() != Some(&LocalStatus::of(&node));
-                        if has_changed || !browsers.is_valid(browser) {
+                        let is_retry_due = retry_at.is_some_and(|at| at <= Instant::now());
+                        if has_changed || is_retry_due || !browsers.is_valid(browser) {
                             return Some(());
                         }
                     }

@@ -1,6 +1,7 @@
 //! The context of one page request, through which pages call tools.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use maud::Markup;
@@ -35,6 +36,8 @@ pub(crate) struct Visit<'a> {
     follows: Mutex<Option<WatchTarget>>,
     /// The keys of Inbox items that the page shows, although their links lead elsewhere.
     shown_items: Mutex<Vec<String>>,
+    /// Set if the page lacks data that another machine did not send in time.
+    is_incomplete: AtomicBool,
     inbox: OnceCell<Inbox>,
 }
 
@@ -49,6 +52,7 @@ impl<'a> Visit<'a> {
             stale: Mutex::default(),
             follows: Mutex::default(),
             shown_items: Mutex::default(),
+            is_incomplete: AtomicBool::new(false),
             inbox: OnceCell::new(),
         }
     }
@@ -108,6 +112,16 @@ impl<'a> Visit<'a> {
     /// Renders the name for an id.
     pub(crate) fn name_of(&self, id: &str) -> Markup {
         ui::name(id, &display_name(&self.node().context, id))
+    }
+
+    /// Notes that data is missing, so that the open page is rendered again until it arrives.
+    pub(crate) fn note_incomplete(&self) {
+        self.is_incomplete.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the page lacks data that a retry may fetch.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.is_incomplete.load(Ordering::Relaxed)
     }
 
     /// Notes that something on the page is stale.

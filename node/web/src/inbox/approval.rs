@@ -31,6 +31,10 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
     };
     let dialog = format!("deny-{key}");
     let is_unknown = approval.input.is_null();
+    // Without the folder either, the machine may not have answered in time.
+    if is_unknown && approval.workspace.is_empty() {
+        visit.note_incomplete();
+    }
     html! {
         div.approval id=(format!("answer-{key}")) {
             form.stack method="post" action="/" {
@@ -77,13 +81,15 @@ fn buttons(deny_dialog: &str, is_unknown: bool) -> Markup {
     }
 }
 
-/// Shows every field of a tool's input in full.
+/// Shows every field of a tool's input in full, and each only once.
 fn details(key: &str, approval: &ApprovalView) -> Markup {
     if approval.input.is_null() {
         return ui::callout(Tone::Attention, &html! { (strings::unavailable()) });
     }
     let mut fields = fields(approval);
     let edit = take_edit(&mut fields);
+    let folder = one_line(&approval.workspace);
+    fields.retain(|(name, text)| name != "cwd" || *text != folder);
     let is_long = |name: &str, text: &str| name == "command" || text.contains('\n');
     let (blocks, facts): (Vec<_>, Vec<_>) = fields.iter().partition(|it| is_long(&it.0, &it.1));
     html! {
@@ -108,19 +114,23 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
             span title=(strings::tool()) { (ui::chip(lucide::LuWrench, &tool(approval))) }
             (ui::chip(lucide::LuServer, &approval.device))
             @if !approval.workspace.is_empty() {
-                (ui::chip(lucide::LuFolder, &one_line(&approval.workspace)))
+                (ui::chip(lucide::LuFolder, &folder))
             }
         }
     }
 }
 
-/// Removes the old and the new text of an edit from `fields`, and renders them as a diff.
+/// Renders an edit as a diff, and removes the fields that the diff shows.
 fn take_edit(fields: &mut Vec<(String, String)>) -> Option<Markup> {
     let get = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
     let (old, new) = (get("old_string")?, get("new_string")?);
     let path = get("file_path").filter(|_| fits_diff(old) && fits_diff(new))?;
     let diff = review::edit(path, old, new);
-    fields.retain(|(name, _)| name != "old_string" && name != "new_string");
+    fields.retain(|(name, text)| match name.as_str() {
+        "file_path" | "old_string" | "new_string" => false,
+        "replace_all" => text != "false",
+        _ => true,
+    });
     Some(diff)
 }
 
