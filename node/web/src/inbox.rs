@@ -3,11 +3,15 @@
 mod approval;
 mod empty;
 
+use std::collections::BTreeMap;
+
 pub(crate) use approval::approval_card;
 use maud::{Markup, html};
+use nexus_contract::approvals::ApprovalView;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
+use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, limits};
 use nexus_node_format::inbox::{Subject, entries, rank};
 use nexus_node_format::time;
@@ -46,6 +50,13 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         .map(|(item, subject)| (item, Content::Pending(subject)))
         .chain(messages.map(|(at, it)| (message_item(it), Content::Message(it, at))))
         .collect();
+    // The times of votes and drafts are not part of `Pending`.
+    let mut times: BTreeMap<_, _> = inbox.items().into_iter().map(|it| (it.key, it.at)).collect();
+    for (item, _) in &mut rows {
+        if let Some(at) = times.remove(&item.key) {
+            item.at = at;
+        }
+    }
     rows.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     if let Some(key) = visit.address.get("item") {
         let (_, content) = rows.iter().find(|it| it.0.key == key).ok_or_else(pages::not_found)?;
@@ -125,15 +136,24 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
     let tone = if item.is_risky { Tone::Danger } else { tone };
     let preview = match content {
         Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
-            let subject = nexus_node_format::approval::subject(request);
-            subject
-                .map_or_else(|| item.title.clone(), |it| it.chars().take(PREVIEW_CHARS).collect())
+            approval_preview(request).unwrap_or_else(|| item.title.clone())
         }
+        Content::Pending(Subject::AccessRequest(request)) if request.access == Access::Read => {
+            strings::access_read().to_owned()
+        }
+        Content::Pending(Subject::AccessRequest(_)) => strings::access_steer().to_owned(),
         Content::Pending(Subject::Task(task)) => format!("#{} {}", task.id, item.title),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => {
             markdown::plain(message.text.as_deref().unwrap_or_default(), PREVIEW_CHARS)
         }
+    };
+    let body_repeats_preview = match content {
+        Content::Pending(Subject::Approval(request)) => !request.input.is_null(),
+        Content::Pending(Subject::AccessRequest(_) | Subject::Vote(_)) | Content::Message(..) => {
+            true
+        }
+        Content::Pending(Subject::Draft(_) | Subject::Task(_)) => false,
     };
     html! {
         li.inbox-item id=(item.key) data-row data-opens {
@@ -141,7 +161,7 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
                 summary.row {
                     span.toned.(tone.class()) { (ui::icon(symbol)) }
                     span.row-title { (headline(item)) }
-                    span.row-detail { (ui::text(&preview)) }
+                    span.row-detail.inbox-preview[body_repeats_preview] { (ui::text(&preview)) }
                     span.row-meta {
                         @if item.is_risky { (ui::badge(Tone::Danger, strings::high_risk())) }
                         @if !item.from_id.is_empty() { (ui::avatar(&item.from_id, &item.from)) }
@@ -152,6 +172,15 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
             }
         }
     }
+}
+
+/// Returns the command of an approval, or its file relative to the agent's folder.
+fn approval_preview(request: &ApprovalView) -> Option<String> {
+    let subject = nexus_node_format::approval::subject(request)?;
+    let is_file = request.input.get("command").is_none() && !request.workspace.is_empty();
+    let relative =
+        subject.strip_prefix(request.workspace.as_str()).and_then(|it| it.strip_prefix('/'));
+    Some(relative.filter(|_| is_file).unwrap_or(subject).chars().take(PREVIEW_CHARS).collect())
 }
 
 /// Renders what an open row shows.

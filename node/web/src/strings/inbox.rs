@@ -4,9 +4,11 @@ catalogue! {
     title = "Inbox", "收件箱";
     approval(name) = "{name} needs approval", "{name} 请求审批";
     question(name) = "{name} has a question", "{name} 有一个问题";
-    escalation = "Needs a person", "需要人工处理";
-    confirmation = "Confirm before work begins", "开始前需要确认";
+    escalation = "Needs your decision", "需要你来决定";
+    confirmation = "Start needs approval", "开始前需要批准";
     access_request(name) = "{name} requests access", "{name} 请求访问权限";
+    access_read = "To see agents and read their sessions", "查看智能体并读取其会话";
+    access_steer = "To start and control agents", "启动并控制智能体";
     review = "Ready for review", "等待评审";
     vote = "Vote", "投票";
     draft = "Draft for your opinion", "草案等待你的意见";
@@ -30,8 +32,8 @@ catalogue! {
         "收件箱会汇总智能体需要你处理的事项。请从下面任选一步开始。";
     start_agent_text = "Give Claude Code or Codex a prompt on any machine, and watch it work.",
         "在任意机器上向 Claude Code 或 Codex 发出指令，并查看其工作过程。";
-    add_repository_text = "Agents work on its tasks in their own workspaces. You review and merge.",
-        "智能体在各自的工作区中完成任务，由你评审并合并。";
+    add_repository_text = "Let agents work on tasks in your repository. You review and merge.",
+        "让智能体在你的仓库中完成任务，由你评审并合并。";
     setup_text = "To connect the agents in your terminals, run:", "要连接终端中的智能体，请运行：";
     recently_answered = "Recently answered", "最近处理的请求";
 
