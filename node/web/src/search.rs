@@ -216,27 +216,35 @@ fn title(hit: &Hit) -> Markup {
         @if hit.kind == Kind::Task { span.search-number { "#" (hit.id) } " " }
         @if is_global_chat(hit) { (strings::global_chat()) }
         @else if hit.title.text.is_empty() { (strings::untitled()) }
-        @else { (marked(&hit.title)) }
+        @else { (marked(&hit.title, false)) }
     }
 }
 
 fn snippet(hit: &Hit) -> Markup {
     html! {
         @if let Some(author) = &hit.author { span.name { (ui::text(author)) } " " }
-        (marked(&hit.snippet))
+        (marked(&hit.snippet, hit.kind != Kind::Session))
     }
 }
 
 /// Renders a user's text as `ui::text` does, with its matches highlighted.
-fn marked(excerpt: &Excerpt) -> Markup {
+fn marked(excerpt: &Excerpt, is_markdown: bool) -> Markup {
     html! {
         bdi {
             @for (text, is_match) in excerpt.parts() {
                 @let text = escaped(text).into_owned();
-                @if is_match { mark { (text) } } @else { (text) }
+                @if is_match { mark { (text) } }
+                @else if is_markdown { (without_markdown(&text)) }
+                @else { (text) }
             }
         }
     }
+}
+
+/// Removes the most distracting Markdown syntax from a fragment, which is too short to parse.
+fn without_markdown(text: &str) -> String {
+    let syntax = ["`", "**", "### ", "## ", "| --- "];
+    syntax.into_iter().fold(text.to_owned(), |text, it| text.replace(it, ""))
 }
 
 fn is_global_chat(hit: &Hit) -> bool {
@@ -294,6 +302,11 @@ mod tests {
         ] {
             assert_eq!(url(&hit(kind, id, "")), expected);
         }
+    }
+
+    #[test]
+    fn snippets_omit_markdown_syntax() {
+        assert_eq!(without_markdown("## Rules **Use** `a - b`"), "Rules Use a - b");
     }
 
     #[test]
