@@ -7,7 +7,7 @@ use axum::http::header::{
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use nexus_contract::ApiError;
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_rt::terminal::escaped;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -163,14 +163,19 @@ fn warnings(visit: &Visit<'_>) -> Markup {
 
 /// Returns an error page.
 pub(crate) async fn error_page(visit: &Visit<'_>, error: &ApiError) -> Document {
+    let (title, symbol) = if error.code == ErrorCode::NotFound {
+        (errors::not_found(), lucide::LuSearchX)
+    } else {
+        (errors::title(), lucide::LuCircleAlert)
+    };
     let body = html! {
         div.empty {
-            span.empty-icon { (ui::icon(lucide::LuCircleAlert)) }
+            span.empty-icon { (ui::icon(symbol)) }
             (crate::error::render(error, visit.address))
             div.actions { a.button.primary href="/" { (errors::back_to_inbox()) } }
         }
     };
-    page(visit, View::new(errors::title(), body), None).await
+    page(visit, View::new(title, body), None).await
 }
 
 /// Returns the page for a browser that is not signed in.

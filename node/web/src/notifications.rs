@@ -91,7 +91,7 @@ fn browser() -> Markup {
     html! {
         section.section #browser-notifications {
             div.section-head { h2 { (strings::browser()) } }
-            div.card {
+            div.card.stack {
                 div data-alerts="default" hidden {
                     div.actions {
                         (ui::badge(Tone::Neutral, strings::off()))

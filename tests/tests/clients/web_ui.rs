@@ -212,7 +212,7 @@ async fn pages_require_a_signed_in_browser() {
     let unknown = ["/tasks/99", "/tasks/zz", "/chat/meetings/x", "/projects/none"];
     for path in unknown.into_iter().chain(["/documents/a/edit"]) {
         let (status, page) = get(path, cookie).await;
-        assert!(status == 404 && page.contains("That did not work"), "{path}: {status} {page}");
+        assert!(status == 404 && page.contains("Not found"), "{path}: {status} {page}");
     }
     let list = node.nexus(&["open", "list", "--json"]).await.json();
     let id = text(&list["browsers"][0]["id"]);

@@ -2,6 +2,7 @@
 
 catalogue! {
     title = "That did not work", "操作未成功";
+    not_found = "Not found", "未找到";
     back_to_inbox = "Back to the Inbox", "返回收件箱";
     no_such_page = "there is no such page", "没有这个页面";
     unknown_action(action) = "this page cannot do {action}: reload the page",

@@ -22,12 +22,12 @@ catalogue! {
     browser_needs_tab = "This works while a nexus tab is open, also in the background.",
         "只要有 nexus 标签页打开即可，在后台也可以。";
 
-    desktop(machine) = "Desktop of {machine}", "{machine} 的桌面";
+    desktop(machine) = "Desktop notifications on {machine}", "{machine} 上的桌面通知";
     desktop_on = "Shown while no browser shows them.", "没有浏览器显示通知时，在桌面上显示。";
     desktop_off = "Turn this on to be notified without a browser.", "开启后，不用浏览器也能收到通知。";
     desktop_of_other = "This desktop shows the notifications of another person.",
         "此桌面显示的是其他人的通知。";
-    desktop_unavailable = "nexus has found no desktop on this machine.", "nexus 在这台机器上没有找到桌面。";
+    desktop_unavailable = "This machine has no desktop session.", "这台机器没有桌面会话。";
 
     targets = "Phones and chat tools", "手机和聊天工具";
     no_targets = "Nothing leaves your network", "没有任何内容发往你的网络之外";
@@ -56,7 +56,7 @@ catalogue! {
     phone_link = "Your phone uses this address for this machine.", "你的手机通过此地址访问这台机器。";
     local_link = "This is the machine's local address. For links that open on a phone, sign the \
         phone in first.", "这是本机的本地地址。要在手机上打开链接，请先让手机登录。";
-    no_text = "Send no names or titles", "不发送名称和标题";
+    no_text = "Leave out names and titles", "不发送名称和标题";
     what_is_sent = "The webhook gets the kind of each new item, the name of the agent or person, \
         the title or first line, and a link. It never gets a command to approve or a diff. Every \
         machine of the cluster stores its URL.",
