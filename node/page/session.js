@@ -40,12 +40,32 @@ const session = (() => {
     location.assign(url(link.href));
   }
 
+  /**
+   * Handles a form that is submitted before forms.js has started. The browser would send it without the prefix, and
+   * lose its text.
+   * @param {SubmitEvent} event
+   */
+  function submitEarly(event) {
+    const { target: form, submitter } = event;
+    if (!(form instanceof HTMLFormElement) || event.defaultPrevented) return;
+    if (document.readyState !== "complete") {
+      event.preventDefault();
+      addEventListener("load", () => form.requestSubmit(submitter));
+      return;
+    }
+    // The modules failed to load, so the browser sends the form.
+    const to = submitter?.getAttribute("formaction");
+    if (to) submitter?.setAttribute("formaction", url(to));
+    else form.setAttribute("action", url(form.getAttribute("action") ?? location.href));
+  }
+
   const state = document.currentScript?.dataset.state;
   try {
     if (state === "signed-in") {
       localStorage.setItem(STORAGE_KEY, prefix);
       history.replaceState(null, "", plain(location.href));
       addEventListener("click", follow);
+      addEventListener("submit", submitEarly);
     } else if (state === "unknown") {
       const stored = localStorage.getItem(STORAGE_KEY);
       if (stored && stored !== prefix) location.replace(stored + plain(location.href));
