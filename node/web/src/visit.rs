@@ -4,13 +4,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use maud::Markup;
+use maud::{Markup, html};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
 use nexus_contract::{ApiError, ErrorCode, Tool};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
+use nexus_node_format::names::shown_name;
 use nexus_node_http::node::Node;
 use nexus_node_tools::inbox::Inbox;
 use serde_json::{Map, Value};
@@ -109,9 +110,13 @@ impl<'a> Visit<'a> {
         items.into_iter().filter(is_shown).map(|item| item.key).collect()
     }
 
-    /// Renders the name for an id.
+    /// Renders the name for an id. An unregistered person has no page to link to.
     pub(crate) fn name_of(&self, id: &str) -> Markup {
-        ui::name(id, &display_name(&self.node().context, id))
+        let name = display_name(&self.node().context, id);
+        if name == id && id.starts_with(PERSON) {
+            return html! { span.name { (ui::text(shown_name(id, ""))) } };
+        }
+        ui::name(id, &name)
     }
 
     /// Notes that data is missing, so that the open page is rendered again until it arrives.
