@@ -76,6 +76,8 @@ pub(super) struct Agent {
     /// The kind, such as `claude`.
     pub(super) kind: String,
     pub(super) name: String,
+    /// The name of the added model that it uses.
+    endpoint: Option<String>,
     pub(super) link: String,
     pub(super) state: State,
     /// True if it can get direct messages.
@@ -92,9 +94,13 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// Renders the branch and the machine.
+    /// Renders the added model, the branch and the machine.
     pub(super) fn chips(&self) -> Markup {
         html! {
+            // An unregistered agent is named after its model.
+            @if let Some(endpoint) = self.endpoint.as_ref().filter(|_| self.is_registered) {
+                (ui::chip(lucide::LuCpu, endpoint))
+            }
             @if let Some(branch) = &self.branch {
                 span.agent-branch { (ui::chip(lucide::LuGitBranch, branch)) }
             }
@@ -185,6 +191,7 @@ impl<'a> Directory<'a> {
         };
         let known = Agent {
             name: session.endpoint.as_deref().unwrap_or(agent.id()).to_owned(),
+            endpoint: session.endpoint.clone(),
             link: place.link(),
             state,
             machine: machine.to_owned(),
@@ -205,6 +212,7 @@ impl<'a> Directory<'a> {
         let known = Agent {
             kind: run.agent.id().to_owned(),
             name: run.endpoint.as_deref().unwrap_or(run.agent.id()).to_owned(),
+            endpoint: run.endpoint.clone(),
             link: run_link(run, machine),
             state: if is_live(run) { State::Working } else { State::Ended },
             machine: machine.to_owned(),
@@ -259,6 +267,7 @@ fn unknown(id: &str) -> Agent {
         id: id.to_owned(),
         name: kind.clone(),
         kind,
+        endpoint: None,
         link: link(&["agents", id]),
         state: State::Ended,
         is_registered: false,

@@ -70,7 +70,8 @@ async fn custom_model_uses_codex_tools_through_either_api() {
     assert!(moved.stderr.contains("which sofa does not have"), "{moved}");
     if let Some(mut phone) = Phone::at(&sofa).await {
         phone.open("/agents");
-        phone.shows("kiln@");
+        phone.shows("oven");
+        phone.shows("kiln");
         phone.tap("#start option[value='kiln@desk']");
     }
 
