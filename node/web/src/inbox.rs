@@ -220,11 +220,14 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                 summary { (strings::recently_answered()) }
                 ul.rows.boxed {
                     @for event in &events {
+                        @let text = |it: &Option<String>| ui::text(it.as_deref().unwrap_or(""));
                         li.row {
-                            span.row-title { (ui::text(event.target.as_deref().unwrap_or_default())) }
-                            span.row-detail { (ui::text(event.detail.as_deref().unwrap_or_default())) }
+                            span.row-title { (text(&event.target)) }
+                            span.row-detail { (text(&event.detail)) }
                             span.row-meta {
-                                @if event.actor.starts_with(PERSON) { (visit.name_of(&event.actor)) }
+                                @if event.actor.starts_with(PERSON) {
+                                    (visit.name_of(&event.actor))
+                                }
                                 (ui::time(&time::text(event.at)))
                             }
                         }

@@ -98,8 +98,8 @@ struct LocalStatus {
 
 /// Streams the Inbox and the pages of a browser's tabs.
 ///
-/// The query has `build`, a `tab=ID,VERSION,ATTENTION,URL` for each tab, and `alerts` if the browser
-/// shows notifications.
+/// The query has `build`, a `tab=ID,VERSION,ATTENTION,URL` for each tab, and `alerts` if the
+/// browser shows notifications.
 pub(crate) fn shared_stream(web: &Arc<WebUi>, browser: &Browser, uri: &Uri) -> Response {
     let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let tabs = query.filter(|(name, _)| name == "tab").filter_map(|(_, tab)| parse_tab(&tab));
@@ -179,7 +179,10 @@ fn respond(
 async fn inbox_state(visit: &Visit<'_>) -> String {
     let items = visit.inbox().await.items();
     let unseen = items.iter().filter(|it| !visit.node().notifier.is_seen(visit.person, &it.key));
-    let alert = |item: &Item| json!({"key": item.key, "title": inbox::headline(item), "body": item.title, "link": item.link});
+    let alert = |item: &Item| {
+        let title = inbox::headline(item);
+        json!({"key": item.key, "title": title, "body": item.title, "link": item.link})
+    };
     let keys: Vec<_> = items.iter().map(|item| &item.key).collect();
     json!({"keys": keys, "unseen": unseen.map(alert).collect::<Vec<_>>()}).to_string()
 }

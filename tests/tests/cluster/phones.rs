@@ -82,8 +82,8 @@ impl Home {
         assert_eq!(last_line(&shown).0, "200", "{shown}");
     }
 
-    /// Connects the hosts by `WireGuard`, as 100.64.0.1 and 100.64.0.2. Returns the node's interface,
-    /// and the processes that stand in for the kernel's module if it has none.
+    /// Connects the hosts by `WireGuard`, as 100.64.0.1 and 100.64.0.2. Returns the node's
+    /// interface, and the processes that stand in for the kernel's module if it has none.
     async fn connect_vpn(&self) -> Result<(String, Vec<Running>), String> {
         // The control sockets of all namespaces are in one folder.
         let names = [1, 2].map(|number| format!("wg{}-{number}", std::process::id()));

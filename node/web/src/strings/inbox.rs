@@ -43,7 +43,7 @@ catalogue! {
         "详情过大或无法获取。请在智能体自己的终端中批准。";
     allow = "Allow", "允许";
     allow_session = "Allow for this session", "本次会话内允许";
-    allow_session_text = "Also allows the same command, or edits of the same files, in this session",
+    allow_session_text = "Also allows the same command, or edits of the same files, from now on",
         "在本次会话中同样允许相同的命令或对相同文件的修改";
     deny = "Deny", "拒绝";
     deny_with_reason = "Deny with a reason", "拒绝并说明原因";
