@@ -86,7 +86,7 @@ function markCurrentFile() {
   if (!files || !list) return;
   const { left, top } = files.getBoundingClientRect();
   const head = document.getElementById("page-head")?.getBoundingClientRect().bottom ?? 0;
-  const file = document.elementFromPoint(left + 24, Math.max(top, head) + 24)?.closest(".review-file");
+  const file = document.elementFromPoint(left + 24, Math.max(top, head, 0) + 24)?.closest(".review-file");
   const link = file && list.querySelector(`a[href="#${file.id}"]`);
   if (!link || link.hasAttribute("data-local-current")) return;
   list.querySelector("[data-local-current]")?.removeAttribute("data-local-current");

@@ -36,7 +36,7 @@ pub(super) fn all(page: &Page, selection: &Selection) -> Markup {
         @if entries.is_empty() {
             (empty(page))
         } @else {
-            div.review-layout #review-layout {
+            div.review-layout.review-split[page.is_split] #review-layout {
                 nav.review-tree #review-tree aria-label=(strings::files()) {
                     h2 { (strings::files_changed(files.len())) (headers::counts(added, removed)) }
                     div.review-tree-files { (headers::tree(&entries)) }
