@@ -112,6 +112,9 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
         @if shown.check.as_ref().is_some_and(|check| !check.passed) {
             (ui::callout(Tone::Danger, &html! { (strings::approval_despite_check()) }))
         }
+        @if comments > 0 {
+            (ui::callout(Tone::Neutral, &html! { (strings::approval_despite_comments(comments)) }))
+        }
         (ui::text_field("text", strings::comment_optional(), "", false))
     };
     let (approve, request) = (tasks::approve_label(task), strings::request_changes());

@@ -130,11 +130,14 @@ fn shared_folder<'a>(one: &'a str, other: &str) -> &'a str {
 }
 
 fn leaf(entry: &Entry<'_>, label: &str) -> Markup {
+    let file = entry.file;
+    let status = status_label(file.status).or_else(|| file.is_binary.then(strings::binary));
     html! {
-        a href={ "#file-" (entry.index) } title=(name(entry.file)) {
-            bdi.truncate.review-deleted[entry.file.status == Status::Deleted] { (label) }
+        a href={ "#file-" (entry.index) } title=(name(file)) {
+            bdi.truncate.review-deleted[file.status == Status::Deleted] { (label) }
             @if entry.comments > 0 { span.count { (entry.comments) } }
-            (counts(entry.file.added, entry.file.removed))
+            @if file.added > 0 || file.removed > 0 { (counts(file.added, file.removed)) }
+            @else if let Some(status) = status { span.review-tree-status { (status) } }
         }
     }
 }

@@ -4,10 +4,10 @@ catalogue! {
     title(task) = "Review: {task}", "评审：{task}";
     scope = "Changes to show", "显示范围";
     all_changes = "All changes", "全部更改";
-    since_last_review = "Changes since the last review", "上次评审以来的更改";
+    since_last_review = "Since last review", "上次评审以来的更改";
     layout = "Layout", "布局";
-    unified = "Unified", "合并视图";
-    split = "Split", "分栏视图";
+    unified = "Unified", "单栏";
+    split = "Split", "双栏";
     newer_submission = "This is not the latest submission.", "这不是最新的提交。";
     newer_work = "The task has newer work, which is not submitted yet.", "该任务有更新的改动，但尚未提交评审。";
     show_latest = "Show the latest", "查看最新内容";
@@ -85,12 +85,16 @@ catalogue! {
     add_comment = "Add comment", "添加评论";
     request_changes = "Request changes", "要求修改";
     what_to_change = "What needs to change?", "需要修改什么？";
-    comments_are_sent(count) = "{count} comment is sent with your request.",
-        "{count} comments are sent with your request.", "{count} 条评论将随此请求一并发送。";
-    approval_merges(commit, branch) = "This approves commit {commit} for {branch}.",
+    comments_are_sent(count) = "{count} comment will be sent with your request.",
+        "{count} comments will be sent with your request.", "{count} 条评论将随此请求一并发送。";
+    approval_merges(commit, branch) = "Approve commit {commit} for merging into {branch}.",
         "这将批准把提交 {commit} 合入 {branch}。";
     approval_finishes = "This finishes the task. Nothing is merged.", "这将完成该任务，不会合并任何内容。";
     approval_despite_check = "The check has failed.", "检查未通过。";
+    approval_despite_comments(count) =
+        "This submission has {count} comment. To have it addressed, request changes instead.",
+        "This submission has {count} comments. To have them addressed, request changes instead.",
+        "此提交有 {count} 条评论。如需处理这些评论，请改为要求修改。";
     comment_optional = "Comment (optional)", "评论（可选）";
 
     form_incomplete = "the form does not say which submission it is about: reload the page",
