@@ -48,7 +48,8 @@ pub(super) fn view(visit: &Visit<'_>, draft: &Draft<'_>, conflict: Option<&Saved
             }
         }
     };
-    View::new(draft.title, body).parent(layout::docs(), "/documents")
+    let body = html! { div.document { (body) } };
+    View::new(draft.title, body).parent(layout::docs(), "/documents").full_width()
 }
 
 /// Renders the conflicting revision, and how the draft differs from it.

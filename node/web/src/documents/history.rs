@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_core::caller::display_name;
 use nexus_node_format::time;
 use nexus_node_tools::content::documents::earlier_revisions;
 
@@ -64,6 +65,7 @@ impl<'a> History<'a> {
                     ul {
                         @for Revision { at, by, text } in &self.revisions {
                             li {
+                                (ui::avatar(by, &display_name(&visit.node().context, by)))
                                 span.truncate { (visit.name_of(by)) }
                                 @if text.is_some() {
                                     @let url = self.subject.link(&[("revision", at.as_str())]);
@@ -96,7 +98,7 @@ impl<'a> History<'a> {
         let restore = self.subject.link(&[("edit", self.subject.action()), ("revision", at)]);
         let notice = html! {
             div.actions {
-                (strings::revision()) (visit.name_of(by)) (ui::time(at))
+                span { (strings::revision()) " " (visit.name_of(by)) " " (ui::time(at)) }
                 a.button.small.push href=(self.subject.link(&[])) { (strings::show_current()) }
                 @if !is_current { a.button.small href=(restore) { (strings::restore_revision()) } }
             }

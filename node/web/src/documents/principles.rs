@@ -8,7 +8,7 @@ use crate::address::{Form, link};
 use crate::markdown;
 use crate::pages::Outcome;
 use crate::strings::chat::documents as strings;
-use crate::strings::{errors, layout};
+use crate::strings::layout;
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
@@ -23,7 +23,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = html! {
         @if lessons.is_empty() {
             (ui::empty(lucide::LuLightbulb, strings::no_principles(), strings::principles_hint(),
-                &html! { a.button href="/tasks" { (errors::all_tasks()) } }))
+                &html! { a.button href="/tasks" { (strings::view_tasks()) } }))
         } @else {
             p.muted { (strings::principles_hint()) }
             ul #principles.rows.boxed { @for lesson in &lessons { (row(lesson)) } }

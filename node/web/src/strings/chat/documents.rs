@@ -26,8 +26,7 @@ catalogue! {
     title = "Title", "标题";
     text = "Text (Markdown)", "正文（Markdown）";
     id = "ID (optional)", "标识（可选）";
-    id_hint = "Agents find the document by this permanent ID, such as “release-plan”. Leave it \
-        empty to derive it from the title.",
+    id_hint = "A permanent name for agents, such as “release-plan”. Defaults to the title.",
         "智能体通过此标识查找文档，例如“release-plan”，创建后不可更改。留空则根据标题生成。";
     id_taken(id, title) = "the id {id} belongs to the document “{title}”: choose another id",
         "标识 {id} 已被文档“{title}”使用：请换一个标识";
@@ -42,7 +41,7 @@ catalogue! {
     revision = "Edited by", "编辑者：";
     known_as(id) = "ID for agents: {id}", "供智能体使用的标识：{id}";
     not_kept = "the text of this revision is not kept", "此修订的文本未保留";
-    show_current = "Show the current text", "查看当前文本";
+    show_current = "Show current", "查看当前版本";
     restore_revision = "Restore…", "恢复…";
 
     no_principles = "No principles yet", "还没有原则";
@@ -50,6 +49,7 @@ catalogue! {
         the tests”. A lesson from two approved tasks becomes a principle, which new agents see.",
         "智能体会从任务中记录经验，例如“先运行迁移，再运行测试”。\
         两个已批准的任务都记录过的经验会成为原则，新的智能体都能看到。";
+    view_tasks = "View tasks", "查看任务";
     principle = "Principle", "原则";
     lesson = "Lesson", "经验";
     retired = "Retired", "已停用";
