@@ -56,17 +56,18 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let (title, path) = (shown_name(id, name), link(&["chat", "with", id]));
     if let Some(before) = visit.address.get("before") {
         let earlier: Vec<_> = messages.iter().copied().take_while(|it| it.id != before).collect();
-        let page = page(visit, &earlier, earlier.len().saturating_sub(PAGE));
+        let page = page(visit, &earlier, earlier.len().saturating_sub(PAGE), None);
         let body = html! { div.chat-earlier { (page) } };
         return Ok(View::new(strings::earlier(), body).parent(title, path));
     }
     let can_write = ![visit.person, CLUSTER].contains(&id);
+    let answered = reply_target(visit, &messages);
     let body = html! {
-        (log(visit, &messages))
+        (log(visit, &messages, answered.map(|message| message.id.as_str())))
         @if can_write && peer.is_none_or(|peer| peer.status == Status::Offline) {
             p #chat-offline.muted.small.chat-offline { (strings::offline_hint()) }
         }
-        @if can_write { (composer(visit, id, title, &messages, &list.names())) }
+        @if can_write { (composer(id, title, answered, &list.names())) }
     };
     let readable = readable(&list.messages, |message| is_seen(message, id));
     let actions = html! {
@@ -83,24 +84,32 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
 /// Renders the direct messages with one agent, without a composer.
 pub(crate) async fn direct_messages(visit: &Visit<'_>, with: &str) -> Result<Markup, ApiError> {
     let all = load(visit).await?;
-    Ok(log(visit, &all.iter().filter(|message| is_with(message, with)).collect::<Vec<_>>()))
+    let messages: Vec<_> = all.iter().filter(|message| is_with(message, with)).collect();
+    Ok(log(visit, &messages, None))
 }
 
-fn log(visit: &Visit<'_>, messages: &[&DirectMessageView]) -> Markup {
+/// Renders the newest messages. `answered` is the id of the message that the composer replies to.
+fn log(visit: &Visit<'_>, messages: &[&DirectMessageView], answered: Option<&str>) -> Markup {
     html! {
         div #direct-log.chat-log role="log" {
             @if messages.is_empty() {
                 (ui::empty(lucide::LuMessageSquare, strings::no_messages(), strings::direct_hint(),
                     &html! {}))
             }
-            (page(visit, messages, messages.len().saturating_sub(PAGE) / PAGE * PAGE))
+            (page(visit, messages, messages.len().saturating_sub(PAGE) / PAGE * PAGE, answered))
         }
     }
 }
 
 /// Renders the messages from the index `start` on, below the link to earlier ones.
-fn page(visit: &Visit<'_>, messages: &[&DirectMessageView], start: usize) -> Markup {
-    let posts: Vec<_> = messages.iter().skip(start).map(|message| post(visit, message)).collect();
+fn page(
+    visit: &Visit<'_>,
+    messages: &[&DirectMessageView],
+    start: usize,
+    answered: Option<&str>,
+) -> Markup {
+    let posts: Vec<_> =
+        messages.iter().skip(start).map(|message| post(visit, message, answered)).collect();
     html! {
         @if let Some(first) = messages.get(start).filter(|_| start > 0) {
             @let url = query_link(&["chat", "with", &first.with], &[("before", &first.id)]);
@@ -110,7 +119,7 @@ fn page(visit: &Visit<'_>, messages: &[&DirectMessageView], start: usize) -> Mar
     }
 }
 
-fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView) -> Post<'a> {
+fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<&str>) -> Post<'a> {
     let page = ["chat", "with", message.with.as_str()];
     let (from, name) = if message.is_received() {
         (message.with.as_str(), message.name.as_str())
@@ -119,7 +128,7 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView) -> Post<'a> {
     };
     let marks = html! {
         (delivery_status(message))
-        @if message.is_received() && from != CLUSTER {
+        @if message.is_received() && from != CLUSTER && answered != Some(message.id.as_str()) {
             a.chat-reply href=(query_link(&page, &[("reply", &message.id)])) { (strings::reply()) }
         }
     };
@@ -166,17 +175,19 @@ fn delivery_status(message: &DirectMessageView) -> Markup {
     }
 }
 
-/// Renders the composer. It replies to the message in `?reply=`, or else to the newest question.
-fn composer(
+/// Returns the message in `?reply=`, or else the newest question.
+fn reply_target<'a>(
     visit: &Visit<'_>,
-    id: &str,
-    name: &str,
-    messages: &[&DirectMessageView],
-    names: &[&str],
-) -> Markup {
-    let (page, wanted) = (["chat", "with", id], visit.address.get("reply"));
-    let mut received = messages.iter().filter(|message| message.is_received());
-    let answered = received.rfind(|it| wanted.map_or(it.is_open, |wanted| it.id == wanted));
+    messages: &[&'a DirectMessageView],
+) -> Option<&'a DirectMessageView> {
+    let wanted = visit.address.get("reply");
+    let mut received = messages.iter().copied().filter(|message| message.is_received());
+    received.rfind(|it| wanted.map_or(it.is_open, |wanted| it.id == wanted))
+}
+
+/// Renders the composer, which replies to `answered` if there is one.
+fn composer(id: &str, name: &str, answered: Option<&DirectMessageView>, names: &[&str]) -> Markup {
+    let page = ["chat", "with", id];
     let extra = html! {
         @if let Some(message) = answered {
             @let text = message.text.as_deref().unwrap_or_default();

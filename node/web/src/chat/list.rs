@@ -104,7 +104,7 @@ impl ChatList {
                         (entry(&room_path(&room.id), symbol, &room.id, room.unread))
                     }
                 }
-                (entry("/chat?view=votes", ui::icon(lucide::LuVote), strings::votes(), 0))
+                (entry("/chat?view=votes", ui::icon(lucide::LuVote), strings::all_votes(), 0))
                 (heading(strings::meetings(), "new-meeting", strings::start_meeting()))
                 @for room in self.rooms.iter().filter(|room| !is_room(room)) {
                     @let symbol = ui::icon(lucide::LuPresentation);

@@ -118,13 +118,15 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
         }
     };
     let dialog = format!("vote-{key}-dialog");
+    // The row of the Inbox already says that a vote waits.
+    let has_head = place != Place::Inbox || decision.state != State::Voting;
     html! {
         section.card.chat-card.vote id={ "vote-" (key) } {
-            // The row of the Inbox already says that a vote waits.
-            @if place != Place::Inbox || decision.state != State::Voting {
+            @if has_head {
                 div.chat-card-head {
                     (ui::icon(lucide::LuVote)) (strings::vote_number(decision.id))
                     (ui::badge(tone, state))
+                    span.push { (deadline(decision)) }
                 }
             }
             p.vote-question { (ui::text(&decision.question)) }
@@ -141,7 +143,8 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
             }
             (voters(decision))
             div.actions {
-                p.muted.small { (status_line(decision)) }
+                p.muted.small.vote-status { (status_line(decision)) }
+                @if !has_head { p.muted.small { (deadline(decision)) } }
                 @if place != Place::Room {
                     a.small href=(room_path(&decision.room)) {
                         (strings::open_in(room_label(&decision.room)))
@@ -174,6 +177,11 @@ fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
                 @if is_chosen { (ui::icon(lucide::LuCheck)) }
                 @if let Some(key) = &key { (ui::key(key)) }
                 (ui::text(option))
+                @if decision.state != State::Decided && decision.default == *option {
+                    span.vote-default title=(strings::default_applies(ui::isolated(option))) {
+                        (strings::default_option())
+                    }
+                }
                 @if count > 0 {
                     span.vote-count { (strings::vote_count(count)) }
                     progress.vote-share value=(count) max=(asked) aria-hidden="true" {}
@@ -211,17 +219,19 @@ fn voters(decision: &Decision) -> Markup {
     }
 }
 
-fn status_line(decision: &Decision) -> Markup {
-    let sentence = match (decision.state, decision.decided_by.as_deref().unwrap_or_default()) {
+fn status_line(decision: &Decision) -> String {
+    match (decision.state, decision.decided_by.as_deref().unwrap_or_default()) {
         (State::Voting, _) => strings::votes_needed(decision.needed),
         (State::Escalated, _) => strings::default_applies(ui::isolated(&decision.default)),
         (State::Decided, "quorum") => strings::decided_by_votes().to_owned(),
         (State::Decided, "default") => strings::decided_by_default().to_owned(),
         (State::Decided, by) => strings::decided_by(ui::isolated(shown_name(by, by))),
-    };
+    }
+}
+
+fn deadline(decision: &Decision) -> Markup {
     html! {
-        (sentence)
-        @if let Some(until) = &decision.until { " " (strings::deadline()) " " (ui::time(until)) }
+        @if let Some(until) = &decision.until { (strings::deadline()) " " (ui::time(until)) }
     }
 }
 

@@ -17,6 +17,7 @@ catalogue! {
     direct_messages = "Direct messages", "私信";
     everyone = "Everyone", "所有人";
     all_meetings = "All meetings", "全部会议";
+    all_votes = "All votes", "全部投票";
     global_chat = "the global chat", "全局聊天";
     a_meeting = "a meeting", "会议";
     unread(count) = "{count} unread", "{count} 条未读";
@@ -27,9 +28,8 @@ catalogue! {
     new_room = "New room", "新建房间";
     room = "Room", "房间";
     room_name = "Name", "名称";
-    room_name_hint = "One subject, such as “backend”. Use letters a–z, digits, hyphens and \
-        underscores.",
-        "一个房间对应一个主题，例如“backend”。可使用字母 a–z、数字、连字符和下划线。";
+    room_name_hint = "For example “backend”. Use a–z, digits, hyphens and underscores.",
+        "例如“backend”。可使用字母 a–z、数字、连字符和下划线。";
     create = "Create", "创建";
     new_message = "New message", "新建私信";
     agent_or_person = "Agent or person", "智能体或成员";
@@ -77,11 +77,11 @@ catalogue! {
         "它们防止智能体无休止地互相回复，且从不拦截真人。";
     protection_inherited = "Meetings use the setting of “Everyone” unless they have their own.",
         "会议默认沿用“所有人”的设置，可在会议中单独更改。";
-    blocked_when = "An agent is blocked when:", "智能体的消息在以下情况会被拦截：";
-    rule_rate = "It posts more than 30 messages in a minute.", "一分钟内发送超过 30 条消息。";
-    rule_repeated = "It repeats the last message.", "重复上一条消息。";
-    rule_unread = "It posts before reading new messages.", "未读新消息就发言。";
-    rule_turns = "It keeps taking turns, and no person has posted.", "反复发言，且期间没有真人发言。";
+    blocked_when = "An agent’s message is blocked in these cases:", "智能体的消息在以下情况会被拦截：";
+    rule_rate = "The agent posts more than 30 messages a minute.", "一分钟内发送超过 30 条消息。";
+    rule_repeated = "The message repeats the previous one.", "重复上一条消息。";
+    rule_unread = "The agent has not read the newest messages.", "未读新消息就发言。";
+    rule_turns = "Agents keep taking turns without a person.", "反复发言，且期间没有真人发言。";
     rule_total = "Agents have posted too many messages since a person did.",
         "自上次真人发言后，智能体发送的消息过多。";
     blocked_so_far(count) = "Blocked {count} time in all rooms.",
@@ -105,7 +105,7 @@ catalogue! {
     ended = "Ended", "已结束";
     archived = "Archived", "已归档";
     decided = "Decided", "已决定";
-    draft_open = "Draft open", "草案待批";
+    draft_open = "Draft in review", "草案待批";
     started = "Started", "开始时间：";
     not_member = "You are not in this meeting.", "你尚未加入此会议。";
     join_meeting = "Join to post and approve", "加入以发言和批准";
@@ -152,6 +152,7 @@ catalogue! {
         "选项需获得 {count} 票。";
     default_applies(option) = "If nobody decides, “{option}” applies.",
         "若无人决定，则采用“{option}”。";
+    default_option = "Default", "默认";
     deadline = "Closes", "截止时间：";
     decided_by_votes = "Decided by vote.", "由投票决定。";
     decided_by_default = "Time ran out, so the default applies.", "已超时，采用默认选项。";
