@@ -13,6 +13,7 @@ use nexus_contract::ApiError;
 use nexus_domain::{Fault, repos};
 use nexus_node_admin::status;
 pub(crate) use permissions::access_request_form;
+pub(crate) use usage::grouped;
 
 use crate::address::Form;
 use crate::navigation;

@@ -139,7 +139,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
 }
 
 /// Formats a number with separators between thousands.
-fn grouped(number: u64) -> String {
+pub(crate) fn grouped(number: u64) -> String {
     match number / 1_000 {
         0 => number.to_string(),
         thousands => format!("{},{:03}", grouped(thousands), number % 1_000),

@@ -39,7 +39,7 @@ catalogue! {
     in_progress = "In progress", "进行中";
     in_review = "In review", "评审中";
     merging = "Merging", "合并中";
-    needs_person = "Needs a person", "需人工处理";
+    needs_person = "Needs attention", "需人工处理";
     done = "Done", "已完成";
     cancelled = "Cancelled", "已取消";
     failed = "Failed", "已失败";
@@ -66,7 +66,7 @@ catalogue! {
     agent_says = "The agent says", "智能体自述";
     owner_says = "The assignee says", "负责人自述";
     not_verified = "Not verified by nexus", "未经 nexus 核实";
-    queue_position(position, branch) = "Number {position} in the merge queue of {branch}.",
+    queue_position(position, branch) = "Queued to merge into {branch}, at position {position}.",
         "在 {branch} 的合并队列中排第 {position} 位。";
     merged(branch, commit) = "Merged into {branch} as {commit}.", "已合并到 {branch}，提交为 {commit}。";
     pull_request_opened = "A pull request was opened:", "已创建拉取请求：";
@@ -75,6 +75,7 @@ catalogue! {
     overlaps(task, files) = "Task {task} also changed {files}, so the two may conflict.",
         "任务 {task} 也修改了 {files}，两者可能冲突。";
     open_other(task) = "Open #{task}", "打开 #{task}";
+    view_agent = "View agent", "查看智能体";
     view_changes = "View the changes", "查看更改";
 
     approve_start = "Approve start", "批准开始";
@@ -147,7 +148,6 @@ catalogue! {
     project_field = "Repository or project", "仓库或项目";
     assignee_field = "Assignee (optional)", "负责人（可选）";
     approver_field = "Approver (you by default)", "审批人（默认为你）";
-    model_field = "Model (optional)", "模型（可选）";
     room_field = "Only members of a room", "仅限某房间的成员";
     depends_on_field = "Depends on (such as 3, 4)", "依赖的任务（如 3, 4）";
     risk_field = "High risk: a person must approve the start", "高风险：需经人工批准才能开始";

@@ -154,7 +154,8 @@ pub(super) fn progress(task: &Task) -> Markup {
 fn why(task: &Task, shorten: fn(&str) -> &str) -> Option<Markup> {
     let work = task.board.as_ref()?;
     if let Some(trouble) = &work.trouble {
-        return Some(html! { span.task-trouble { (code::sentence(shorten(trouble))) } });
+        let trouble = code::capitalized(shorten(trouble));
+        return Some(html! { span.task-trouble { (code::sentence(&trouble)) } });
     }
     if work.stage == Stage::Waiting {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
@@ -173,6 +174,13 @@ fn without_commands(reason: &str) -> &str {
     end.and_then(|end| before.get(..=end)).map_or(reason, |cause| cause.trim_end_matches(':'))
 }
 
+/// Returns the path of the page of the agent that a worker started for a task.
+pub(super) fn agent_path(task: &Task) -> Option<String> {
+    let work = task.board.as_ref()?;
+    let (owner, machine) = (work.owner.as_ref()?, work.started_on.as_ref()?);
+    Some(link(&["agents", &format!("{}@{machine}", owner.id)]))
+}
+
 /// Renders the owner, with a link to an agent's page.
 pub(super) fn owner(task: &Task) -> Markup {
     let work = task.board.as_ref();
@@ -184,10 +192,8 @@ pub(super) fn owner(task: &Task) -> Markup {
     html! {
         span.task-owner {
             (ui::avatar(&owner.id, &owner.name))
-            @if let Some(machine) = work.and_then(|work| work.started_on.as_ref()) {
-                a.name href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
-                    (ui::text(started_agent_name(owner)))
-                }
+            @if let Some(url) = agent_path(task) {
+                a.name href=(url) { (ui::text(started_agent_name(owner))) }
             } @else {
                 (ui::actor(owner))
             }

@@ -127,7 +127,7 @@ pub(crate) fn obstacles(task: &Task) -> Markup {
     let Some(work) = &task.board else { return html! {} };
     html! {
         @if let Some(trouble) = &work.trouble {
-            (ui::callout(Tone::Attention, &sentence(trouble)))
+            (ui::callout(Tone::Attention, &sentence(&capitalized(trouble))))
         }
         @if work.stage == Stage::PendingApproval {
             (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
@@ -147,6 +147,17 @@ pub(crate) fn overlaps(code: &Code) -> Markup {
             }))
         }
     }
+}
+
+/// Capitalizes a reason that starts with a pronoun or an article. A name keeps its spelling.
+pub(super) fn capitalized(reason: &str) -> String {
+    let mut reason = reason.to_owned();
+    if ["it ", "its ", "the "].into_iter().any(|word| reason.starts_with(word))
+        && let Some(initial) = reason.get_mut(..1)
+    {
+        initial.make_ascii_uppercase();
+    }
+    reason
 }
 
 /// Renders a sentence whose commands are in backticks, with its times in the local zone.
@@ -177,6 +188,12 @@ mod tests {
         assert!(shown(Stage::Review, "bb", true) && shown(Stage::InProgress, "merge", false));
         assert!(!shown(Stage::Review, "aa", true) && !shown(Stage::Review, "aa", false));
         assert!(!shown(Stage::Done, "aa", true));
+    }
+
+    #[test]
+    fn reason_is_capitalized_unless_it_starts_with_a_name() {
+        assert_eq!(capitalized("it depends on task 8"), "It depends on task 8");
+        assert_eq!(capitalized("desk is offline"), "desk is offline");
     }
 
     #[test]

@@ -13,10 +13,14 @@ use super::moves::{self, Control};
 use super::{cards, code, dialogs, history, path, review_path};
 use crate::address::{link, query_link};
 use crate::markdown;
+use crate::more::grouped;
 use crate::strings::tasks as strings;
 use crate::ui::{self, Composer, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
+
+/// The length of a title that the header shows in full on a wide screen.
+const HEADER_TITLE_BYTES: usize = 50;
 
 /// Renders the page of a task.
 pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
@@ -35,14 +39,18 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
             @let class = if task.stage() == Stage::Done { "button" } else { "button primary" };
             (main.render(&task, Some(class), None))
         }
+        @if let Some(url) = cards::agent_path(&task).filter(|_| task.stage() == Stage::InProgress) {
+            a.button href=(url) { (strings::view_agent()) }
+        }
         @if !others.is_empty() {
             (ui::menu(&html! { @for one in &others { (one.render(&task, None, None)) } }))
         }
     };
+    let is_short = task.display_title().len() <= HEADER_TITLE_BYTES;
     let body = html! {
         div.task-page {
             div.task-main #task-main {
-                h2.task-title { (ui::text(&task.display_title())) }
+                h2.task-title.task-title-short[is_short] { (ui::text(&task.display_title())) }
                 (cards::progress(&task))
                 div.stack #task-state { (state(visit, &task, &work)) }
                 @if let Some(text) = &task.text { div #description { (markdown::render(text)) } }
@@ -227,8 +235,10 @@ fn schedule(work: &Work) -> Markup {
         }
         @if let Some(until) = &work.until { dt { (strings::times_out()) } dd { (ui::time(until)) } }
         @if work.seconds > 0 { dt { (strings::time_spent()) } dd { (duration(work.seconds)) } }
-        @if let Some(tokens) = work.tokens { dt { (strings::tokens()) } dd { (tokens) } }
-        @if let Some(limit) = work.max_tokens { dt { (strings::token_limit()) } dd { (limit) } }
+        @if let Some(tokens) = work.tokens { dt { (strings::tokens()) } dd { (grouped(tokens)) } }
+        @if let Some(limit) = work.max_tokens {
+            dt { (strings::token_limit()) } dd { (grouped(limit)) }
+        }
     }
 }
 
@@ -251,9 +261,10 @@ fn duration(seconds: u64) -> String {
 }
 
 fn commits(code: &Code) -> Markup {
+    let submitted = code.commit.clone().filter(|_| code.commit != code.landed);
     let commits = [
         (strings::base(), &code.base),
-        (strings::commit(), &code.commit),
+        (strings::commit(), &submitted),
         (strings::merged_as(), &code.landed),
     ];
     html! {

@@ -133,9 +133,9 @@ fn placement_fields(choices: &Choices, current: &Placement) -> Markup {
     let machines = choices.machines.iter().map(|name| (name.as_str(), name.as_str())).collect();
     let model = current.model.as_deref().unwrap_or_default();
     html! {
-        (picker("agent", strings::agent(), current.agent.as_deref(), agents))
-        (ui::line_field("model", strings::model_field(), model, false))
         (picker("machine", strings::machine(), current.machine.as_deref(), machines))
+        (picker("agent", strings::agent(), current.agent.as_deref(), agents))
+        (ui::line_field("model", strings::model(), model, false))
     }
 }
 

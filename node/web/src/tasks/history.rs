@@ -2,9 +2,10 @@
 
 use maud::{Markup, html};
 use nexus_contract::board::Step;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
-use nexus_node_format::tasks::step_text;
+use nexus_node_format::tasks::{started_agent_name, step_text};
 use nexus_node_format::time::local_text;
 
 use super::{code, review_path};
@@ -52,6 +53,9 @@ fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
 
 fn entry(task: &Task, step: &Step) -> Markup {
     let (description, text) = describe(step);
+    let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
+    let is_started = has_worker && !step.by.id.starts_with(PERSON);
+    let name = if is_started { started_agent_name(&step.by) } else { step.by.name.as_str() };
     let did = html! {
         (description)
         @if let Some(file) = &step.file {
@@ -61,7 +65,7 @@ fn entry(task: &Task, step: &Step) -> Markup {
     };
     html! {
         li {
-            (heading(&step.by.id, &step.by.name, &did, &step.at))
+            (heading(&step.by.id, name, &did, &step.at))
             @if !step.text.is_empty() {
                 @if text == Text::Written { div.card { (markdown::render(&step.text)) } }
                 @if text == Text::Generated { p.muted.small { (code::sentence(&step.text)) } }
