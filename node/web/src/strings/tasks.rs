@@ -107,6 +107,7 @@ catalogue! {
     title_field = "Title", "标题";
     description = "Description", "描述";
     criteria = "Acceptance criteria", "验收标准";
+    criteria_line(criteria) = "Acceptance criteria: {criteria}", "验收标准：{criteria}";
     comment = "Comment", "评论";
     comment_prompt = "Write a comment…", "写评论…";
     result = "Result", "结果";

@@ -145,7 +145,9 @@ fn rows(visit: &Visit<'_>, page: &Page) -> Markup {
 
 fn empty(visit: &Visit<'_>, filter: &Filter) -> Markup {
     if *filter == Filter::default() {
-        let next = html! { button type="button" popovertarget="new-task" { (words::new_task()) } };
+        let next = html! {
+            button #first-task type="button" popovertarget="new-task" { (words::new_task()) }
+        };
         return ui::empty(lucide::LuSquareKanban, strings::none(), strings::none_hint(), &next);
     }
     let all =

@@ -10,9 +10,13 @@ use nexus_node_tools::work::tasks::overview;
 use super::moves::{self, Control};
 use super::{code, path};
 use crate::address::link;
+use crate::markdown;
 use crate::strings::tasks as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
+
+/// The length of the acceptance criteria in the Inbox.
+const CRITERIA_CHARS_MAX: usize = 200;
 
 fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
     match stage {
@@ -59,7 +63,6 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
             div.board-card-head {
                 span.task-number { "#" (task.id) }
                 @if stage != usual { (stage_badge(stage)) }
-                (risk(task))
                 @if !in_menu.is_empty() {
                     (ui::menu(&html! {
                         @for one in &in_menu { (one.render(task, None, Some(back))) }
@@ -69,7 +72,7 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
             (progress(task))
             @if let Some(why) = why(task, without_commands) { p.board-card-why { (why) } }
             div.board-card-foot {
-                div.task-facts { (facts(task)) }
+                div.task-facts { (risk(task)) (place(task)) (facts(task)) }
                 (owner(task))
                 @if let Some(main) = main.filter(|_| needs_person) {
                     (main.render(task, Some("button small"), Some(back)))
@@ -89,7 +92,9 @@ pub(super) fn row(task: &Task) -> Markup {
             span.row-detail { @if let Some(why) = why(task, without_commands) { (why) } }
             div.row-meta {
                 (risk(task))
-                div.task-facts { (facts(task)) (owner(task)) }
+                div.task-facts { (facts(task)) }
+                div.task-cell.task-place { (place(task)) }
+                div.task-cell { (owner(task)) }
                 span.task-stage { (stage_badge(task.stage())) }
                 (ui::time(&task.updated_at))
             }
@@ -119,7 +124,11 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
             @else if task.stage() == Stage::PendingApproval {
                 p.small { (strings::waits_for_approval()) }
             }
-            div.task-facts { (risk(&task)) (facts(&task)) (owner(&task)) }
+            @if let Some(work) = task.board.as_ref().filter(|work| !work.criteria.is_empty()) {
+                @let criteria = markdown::plain(&work.criteria.join("; "), CRITERIA_CHARS_MAX);
+                p.small { (strings::criteria_line(ui::isolated(&criteria))) }
+            }
+            div.task-facts { (risk(&task)) (place(&task)) (facts(&task)) (owner(&task)) }
             div.actions {
                 @if let Some(main) = main {
                     (main.render(&task, Some("button primary"), Some("/")))
@@ -201,8 +210,8 @@ pub(super) fn owner(task: &Task) -> Markup {
     }
 }
 
-/// Renders the repository, the machine, the check, the due date and overlaps with other tasks.
-fn facts(task: &Task) -> Markup {
+/// Renders the repository and the machine.
+fn place(task: &Task) -> Markup {
     let Some(work) = &task.board else { return html! {} };
     let required = work.placement.as_ref().and_then(|placement| placement.machine.as_ref());
     html! {
@@ -210,6 +219,13 @@ fn facts(task: &Task) -> Markup {
         @if let Some(machine) = work.started_on.as_ref().or(required) {
             (ui::chip(lucide::LuServer, machine))
         }
+    }
+}
+
+/// Renders the check, the position in the merge queue, overlaps with other tasks and the due date.
+fn facts(task: &Task) -> Markup {
+    let Some(work) = &task.board else { return html! {} };
+    html! {
         @if let Some(commits) = &work.code {
             (check(work.stage, commits))
             @if let Some(position) = commits.queue_position {

@@ -135,12 +135,17 @@ pub(super) fn toolbar(visit: &Visit<'_>, choices: &Choices, tasks: &[Task]) -> M
             (picker("status", strings::stage(), get("status"), &stages))
             (picker("project", strings::project(), get("project"), &projects))
             (picker("assignee", strings::assignee(), get("assignee"), &owners))
-            button.icon-button aria-label=(strings::apply_filters()) {
-                (ui::icon(lucide::LuListFilter))
+            // The stylesheet shows the pickers on a phone while this is open.
+            details.task-filter-toggle #task-filter-toggle {
+                summary.icon-button aria-label=(strings::filters()) {
+                    (ui::icon(lucide::LuListFilter))
+                }
             }
+            button.icon-button aria-label=(strings::apply_filters()) { (ui::icon(lucide::LuCheck)) }
             @if of(visit) != Filter::default() {
-                a.button.quiet href=(query_link(&["tasks"], &[("view", view)])) {
-                    (strings::clear_filters())
+                a.button.quiet href=(query_link(&["tasks"], &[("view", view)]))
+                    aria-label=(strings::clear_filters()) {
+                    (ui::icon(lucide::LuX)) span.desktop-only { (strings::clear_filters()) }
                 }
             }
         }
