@@ -60,7 +60,8 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
     let tokens = report.rows.iter().filter_map(|row| row.cost.tokens());
     let total = tokens.fold(0, u64::saturating_add).max(1);
     html! {
-        div.table.usage-table tabindex="0" role="region" aria-label=(layout::usage()) {
+        div.table.usage-table.usage-stacked[per == Grouping::Conversation] tabindex="0"
+            role="region" aria-label=(layout::usage()) {
             table {
                 thead {
                     tr {
@@ -124,8 +125,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
             cost.usage.map(|it| it.cached_input_tokens),
         ]
     };
-    let seconds = cost.duration_ms.map(|millis| millis / 1_000);
-    let time = seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
+    let time = cost.duration_ms.map(|millis| duration(millis / 1_000));
     let count = |count: u64| {
         if cost.incomplete { strings::at_least(grouped(count)) } else { grouped(count) }
     };
@@ -135,6 +135,15 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
                 @if let Some(cell) = cell { (cell) } @else { span.muted { (strings::unknown()) } }
             }
         }
+    }
+}
+
+/// Formats a duration in its two largest units.
+fn duration(seconds: u64) -> String {
+    match (seconds / 3_600, seconds / 60 % 60) {
+        (0, 0) => strings::seconds(seconds),
+        (0, minutes) => strings::minutes_and_seconds(minutes, seconds % 60),
+        (hours, minutes) => strings::hours_and_minutes(hours, minutes),
     }
 }
 
@@ -163,6 +172,11 @@ mod tests {
     fn a_task_session_is_named_by_its_heading() {
         assert_eq!(task_heading("Task 3: Add codes Attempt 1 Accept"), Some("Task 3: Add codes"));
         assert_eq!(task_heading("Explain Attempt 1"), None);
+    }
+
+    #[test]
+    fn durations_show_their_two_largest_units() {
+        assert_eq!([0, 59, 61, 7_380].map(duration), ["0s", "59s", "1m 1s", "2h 3m"]);
     }
 
     #[test]

@@ -177,10 +177,13 @@ catalogue! {
     per_machine = "Machine", "机器";
     per_day = "Day", "日期";
     tokens = "Tokens", "Token";
-    input = "Input", "输入";
-    output = "Output", "输出";
+    input = "Tokens in", "输入 token";
+    output = "Tokens out", "输出 token";
     cached = "Cached", "缓存命中";
     time = "Time", "时长";
+    seconds(count) = "{count}s", "{count} 秒";
+    minutes_and_seconds(minutes, rest) = "{minutes}m {rest}s", "{minutes} 分 {rest} 秒";
+    hours_and_minutes(hours, minutes) = "{hours}h {minutes}m", "{hours} 小时 {minutes} 分";
     share = "Share", "占比";
     total = "Total", "合计";
     at_least(count) = "at least {count}", "至少 {count}";
