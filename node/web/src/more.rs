@@ -8,7 +8,7 @@ mod projects;
 mod repositories;
 mod usage;
 
-use maud::html;
+use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_domain::{Fault, repos};
 use nexus_node_admin::status;
@@ -96,12 +96,13 @@ async fn overview(visit: &Visit<'_>) -> Result<View, ApiError> {
         _ => strings::about_notifications().to_owned(),
     };
     let body = html! {
-        ul.rows.boxed {
+        ul.rows.boxed.more-list {
             @for entry in navigation::more() {
                 li.row id={ "more-" (entry.section) } data-row {
                     (ui::icon(entry.icon))
                     a.row-title.more-title href=(entry.path()) { (entry.title) }
-                    span.row-detail { (state(entry.section)) }
+                    @let is_waiting = entry.section == "permissions" && !grants.requests.is_empty();
+                    span.row-detail.more-waiting[is_waiting] { (state(entry.section)) }
                     span.row-meta { (ui::icon(lucide::LuChevronRight)) }
                 }
             }
@@ -122,6 +123,17 @@ async fn read<T: Send>(
     let fresh = Box::pin(node.context.read(query)).await?;
     visit.note_stale(fresh.stale.map(|stale| nexus_node_core::as_of(&node.cluster, stale.as_of)));
     Ok(fresh.value)
+}
+
+/// Renders a field for one line, which shows an example while it is empty.
+fn example_field(name: &str, label: &str, value: &str, example: &str, is_required: bool) -> Markup {
+    html! {
+        label.field {
+            span { (label) }
+            input name=(name) value=(value) placeholder=(example) required[is_required] dir="auto"
+                autocomplete="off" autocapitalize="off" spellcheck="false";
+        }
+    }
 }
 
 /// Joins names for a sentence.

@@ -190,8 +190,10 @@ fn invite_form() -> Markup {
     html! {
         form.stack method="post" action=(PATH) {
             p { (strings::about_invites()) }
-            label.check { input type="checkbox" name="voter" checked; (strings::make_voter()) }
-            p.muted.small { (strings::about_voters()) }
+            div.invite-role {
+                label.check { input type="checkbox" name="voter" checked; (strings::make_voter()) }
+                p.muted.small { (strings::about_voters()) }
+            }
             div.actions.end {
                 button.primary name="do" value="invite" { (strings::create_invite()) }
             }

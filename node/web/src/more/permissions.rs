@@ -51,7 +51,8 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         section.section #access {
-            h2 { (strings::access_here(ui::isolated(&here))) }
+            @let is_only_section = grants.grants.is_empty() && others.is_empty();
+            h2.visually-hidden[is_only_section] { (strings::access_here(ui::isolated(&here))) }
             @if grants.grants.is_empty() {
                 (no_grants(may_grant, others.is_empty()))
             } @else {
@@ -165,11 +166,14 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
     let names: Vec<&str> = others.iter().map(|it| it.name.as_str()).chain(["all"]).collect();
     html! {
         form.stack method="post" action=(PATH) {
-            div.fields {
+            div.field {
                 (ui::name_field("grantees", "who", strings::grantee(), &names))
-                (ui::name_field("durations", "for", strings::duration(), &["1h", "8h", "7d"]))
+                p.muted.small { (strings::about_grantee()) }
             }
-            p.muted.small { (strings::about_grant_fields()) }
+            div.field {
+                (ui::name_field("durations", "for", strings::duration(), &["1h", "8h", "7d"]))
+                p.muted.small { (strings::about_duration()) }
+            }
             (ui::callout(Tone::Attention, &html! { (strings::steering_warning()) }))
             div.actions.end {
                 button.primary name="do" value="read" { (strings::grant_reading()) }

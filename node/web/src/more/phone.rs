@@ -25,7 +25,8 @@ pub(super) fn form(visit: &Visit<'_>) -> Markup {
             @if !options.is_empty() {
                 (ui::select_field("host", strings::phone_host(), "", &options))
             }
-            (ui::line_field("other_host", strings::other_host(), "", false))
+            @let example = strings::host_example();
+            (super::example_field("other_host", strings::other_host(), "", example, false))
             div.actions.end { button.primary name="do" value="phone" { (strings::show_code()) } }
         }
     }

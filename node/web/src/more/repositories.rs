@@ -6,6 +6,7 @@ use bytesize::ByteSize;
 pub(super) use forms::submit;
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{LandMode, Problem, RepoMachine, RepoView};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
@@ -106,12 +107,16 @@ fn problems(repository: &RepoView) -> Markup {
 
 fn machine_line(machine: &RepoMachine) -> Markup {
     let role = match &machine.agent {
-        Some(agent) => strings::runs_agents(ui::isolated(agent), machine.max_agents),
+        Some(agent) => {
+            let kind = AgentKind::ALL.into_iter().find(|kind| kind.id() == agent.as_str());
+            let title = if let Some(kind) = kind { kind.name() } else { agent.as_str() };
+            strings::runs_agents(ui::isolated(title), machine.max_agents)
+        }
         None => strings::keeps_copy().to_owned(),
     };
     html! {
         div.actions title=(ui::isolated(&machine.folder)) {
-            (ui::text(&machine.name))
+            span.name { (ui::text(&machine.name)) }
             span.muted { (role) }
             @if machine.full { (ui::badge(Tone::Danger, strings::without_approvals())) }
         }

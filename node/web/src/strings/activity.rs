@@ -4,7 +4,7 @@ catalogue! {
     chat_and_docs = "Chat and docs", "聊天和文档";
 
     task(id) = "Task {id}", "任务 {id}";
-    task_with_title(id, title) = "Task {id} “{title}”", "任务 {id}“{title}”";
+    task_with_title(id, title) = "Task {id} “{title}”", "任务 {id}「{title}」";
     task_created(task) = "{task} was created", "{task}已创建";
     task_confirmed(task) = "{task} was approved to start", "{task}已获准开始";
     task_started(task) = "{task} was started", "{task}已开始";

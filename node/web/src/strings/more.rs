@@ -31,7 +31,7 @@ catalogue! {
     all_time = "All time", "全部时间";
     topic = "Topic", "类别";
     all_topics = "All topics", "全部类别";
-    with_internal = "With internal events", "含内部事件";
+    with_internal = "With system events", "含系统事件";
     summary = "Summary", "摘要";
     tasks_done = "Tasks done", "已完成任务";
     in_review = "In review", "评审中";
@@ -53,8 +53,8 @@ catalogue! {
     all_online(count) = "{count} machine online", "{count} machines online", "{count} 台机器在线";
     online_of(online, count) = "{online} of {count} machines online", "{count} 台机器中 {online} 台在线";
     writes_blocked = "Changes cannot be saved", "无法保存更改";
-    add_two_machines = "With three machines, any one can go offline.",
-        "有三台机器时，任意一台都可以关机。";
+    add_two_machines = "Add two more machines, so that any one can go offline.",
+        "再添加两台机器，任意一台离线都不会中断工作。";
     can_go_offline(count) = "{count} machine can go offline without interrupting work.",
         "{count} machines can go offline without interrupting work.",
         "任意 {count} 台机器离线都不会中断工作。";
@@ -83,8 +83,9 @@ catalogue! {
     about_invites = "An invite is a command to run on the other machine. That machine gets a copy \
         of all shared data.", "邀请是一条在另一台机器上运行的命令。该机器将获得全部共享数据的副本。";
     make_voter = "Count it towards the majority", "将其计入多数";
-    about_voters = "Changes are saved while most of the counted machines are online.",
-        "计入多数的机器中有过半在线时，即可保存更改。";
+    about_voters = "Saving changes needs more than half of the counted machines online. Turn this \
+        off for a machine that is often offline.",
+        "计入多数的机器须有过半在线才能保存更改。经常离线的机器请勿勾选。";
     create_invite = "Create an invite", "创建邀请";
     open_invites = "Open invites", "未使用的邀请";
     without_nexus = "On a machine without nexus", "在未安装 nexus 的机器上";
@@ -97,12 +98,14 @@ catalogue! {
     phone_cannot_invite = "To add a machine or a phone, use a browser on this machine.",
         "如需添加机器或手机，请使用本机上的浏览器。";
     add_phone = "Add a phone", "添加手机";
-    about_phones = "The web UI is served on your network while a phone is signed in. A phone can \
-        read, write and answer approvals, but cannot invite machines or grant permissions.",
-        "有手机登录期间，网页界面会在你的网络上开放。手机可以阅读、撰写和审批，但不能邀请机器或授予权限。";
+    about_phones = "Scan a QR code to sign in on your phone. A phone can read, write and answer \
+        approvals, but cannot invite machines or grant permissions. The web UI is served on your \
+        network while a phone is signed in.",
+        "扫描二维码即可在手机上登录。手机可以阅读、撰写和审批，但不能邀请机器或授予权限。\
+        有手机登录期间，网页界面会在你的网络上开放。";
     phone_host = "Connect through", "连接方式";
-    other_host = "Or another host name, such as desk.example.ts.net",
-        "或其他主机名，例如 desk.example.ts.net";
+    other_host = "Or another host name", "或其他主机名";
+    host_example = "For example, desk.example.ts.net", "例如 desk.example.ts.net";
     by_address(address) = "Local network, by address ({address})", "局域网，通过地址（{address}）";
     by_name = "Local network, by name (survives a new address)", "局域网，通过名称（地址变化后仍可用）";
     by_vpn(interface, address) = "VPN {interface} ({address})", "VPN {interface}（{address}）";
@@ -145,9 +148,10 @@ catalogue! {
     request_access = "Request access", "请求访问";
     grantee = "Grant to", "授予对象";
     duration = "Duration", "有效期";
-    about_grant_fields = "Grant to a machine, to “all”, or to person:NAME@MACHINE. Enter a \
-        duration such as 2h or 7d, or leave it empty for permanent access.",
-        "请选择一台机器或 all，也可输入 person:NAME@MACHINE。不填有效期（如 2h 或 7d）则永久有效。";
+    about_grantee = "A machine, “all”, or one person, such as person:ben@laptop",
+        "一台机器、all，或一个人，例如 person:ben@laptop";
+    about_duration = "For example, 2h or 7d. Leave it empty for permanent access.",
+        "例如 2h 或 7d。留空则永久有效。";
     steering_warning = "Steering an agent runs commands on this machine.", "操控智能体会在本机上运行命令。";
     grant_reading = "Grant read access", "授予查看权限";
     grant_steering = "Grant steering", "授予操控权限";
@@ -254,11 +258,14 @@ catalogue! {
     empty_queue = "Empty", "空";
     and_more(count) = "and {count} more", "另有 {count} 个";
     settings = "Settings", "设置";
+    settings_of(name) = "Settings for {name}", "{name} 的设置";
     more_settings = "More settings", "更多设置";
     about_adding = "Give the full path of a git clone on this machine. nexus adds the remote \
         “nexus”, and never changes your files or branches.",
         "请填写本机上一个 git 克隆的完整路径。nexus 会添加远程仓库“nexus”，不会更改你的文件或分支。";
     folder = "Folder", "文件夹";
+    folder_example = "For example, ~/code/shop", "例如 ~/code/shop";
+    check_example = "For example, npm test", "例如 npm test";
     name = "Name", "名称";
     branch = "Target branch", "目标分支";
     agent = "Agent", "智能体";

@@ -11,7 +11,7 @@ use nexus_node_config::value;
 use tokio::sync::oneshot;
 
 use crate::address::{Form, link};
-use crate::more::listed;
+use crate::more::{example_field, listed};
 use crate::pages::{self, Outcome};
 use crate::strings::{more as strings, ui as words};
 use crate::ui::{self, Tone};
@@ -63,7 +63,9 @@ pub(super) fn actions(repository: &RepoView, may_add: bool, agents: &[(String, S
             button type="button" popovertarget=(clone) { (strings::clone_elsewhere()) }
             @if can_remove { button type="button" popovertarget=(remove) { (strings::remove()) } }
         }))
-        @if can_edit { (ui::dialog(&edit, &name, &settings(Some(repository), agents))) }
+        @if can_edit {
+            (ui::dialog(&edit, &strings::settings_of(&name), &settings(Some(repository), agents)))
+        }
         (ui::dialog(&clone, strings::clone_elsewhere(), &cloning))
         @if can_remove { (ui::dialog(&remove, &strings::remove_named(&name), &removal)) }
     }
@@ -78,7 +80,7 @@ pub(super) fn settings(repository: Option<&RepoView>, agents: &[(String, String)
     html! {
         form.stack.repository-form method="post" action=(PATH) {
             @if repository.is_none() { p { (strings::about_adding()) } }
-            (ui::line_field("folder", strings::folder(), folder, true))
+            (example_field("folder", strings::folder(), folder, strings::folder_example(), true))
             (setting("check", strings::check_command(), check))
             (pickers(repository, agents))
             details.fold {
@@ -142,10 +144,11 @@ fn pickers(repository: Option<&RepoView>, agents: &[(String, String)]) -> Markup
 }
 
 fn setting(name: &str, label: &str, value: &str) -> Markup {
+    let example = if name == "check" { strings::check_example() } else { "" };
     html! {
         // A field for one line would drop the line breaks of a command.
         @if value.contains('\n') { (ui::text_field(name, label, value, false)) }
-        @else { (ui::line_field(name, label, value, false)) }
+        @else { (example_field(name, label, value, example, false)) }
         (before(name, value))
     }
 }
