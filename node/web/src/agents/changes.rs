@@ -5,8 +5,10 @@ use nexus_contract::agents::Changes;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::AgentRequest;
 
+use super::directory::Directory;
 use super::source;
 use super::target::Target;
+use crate::address::link;
 use crate::strings::{Language, agents as strings};
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
@@ -35,9 +37,17 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
         }
         Err(error) => return Err(error),
     };
-    let toolbar = html! { (facts) (ui::chip(lucide::LuMonitor, &place.machine)) };
+    let agent = Directory::load(&visit.node().context)?.describe_id(&place.key());
+    let name = if agent.is_registered { agent.name.as_str() } else { strings::agent() };
+    let toolbar = html! {
+        @if let Some(task) = &agent.task {
+            a.chip href=(link(&["tasks", &task.id.to_string()])) { (strings::task(task.id)) }
+        }
+        (facts)
+        (ui::chip(lucide::LuMonitor, &place.machine))
+    };
     let view = View::new(strings::changes(), html! { div.agent-changes { (body) } });
-    Ok(view.parent(strings::agent(), place.link()).toolbar(toolbar).full_width())
+    Ok(view.parent(name, place.link()).toolbar(toolbar).full_width())
 }
 
 fn facts(found: &Changes) -> Markup {

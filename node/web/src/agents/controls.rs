@@ -4,7 +4,7 @@ use maud::{Markup, Render as _, html};
 use nexus_contract::agents::{Run, RunStatus, SessionStatus};
 use nexus_contract::timeline::Anchor;
 
-use super::directory::Agent;
+use super::directory::{Agent, State};
 use super::session::Page;
 use super::start::permission_field;
 use super::target::Place;
@@ -23,7 +23,7 @@ pub(super) fn buttons(page: &Page<'_>) -> Markup {
         @if anchor != Anchor::Latest {
             a href=(place.link()) { (ui::icon(lucide::LuArrowDown)) (strings::latest()) }
         }
-        a href=(changes) { (ui::icon(lucide::LuFileDiff)) (strings::changes_in_folder()) }
+        a.agent-changes-item href=(changes) { (ui::icon(lucide::LuFileDiff)) (strings::changes()) }
         @if agent.is_registered {
             a href=(link(&["chat", "with", &agent.id])) {
                 (ui::icon(lucide::LuMessageSquare)) (strings::direct_messages())
@@ -31,7 +31,7 @@ pub(super) fn buttons(page: &Page<'_>) -> Markup {
         }
         @if can_fork(page) {
             button type="button" popovertarget="fork" {
-                (ui::icon(lucide::LuGitFork)) (strings::fork())
+                (ui::icon(lucide::LuGitFork)) (strings::fork_title())
             }
         }
         @if !destinations(page).is_empty() {
@@ -70,7 +70,7 @@ pub(super) fn dialogs(page: &Page<'_>) -> Markup {
     let machines: Vec<_> = machines.iter().map(|name| (name.as_str(), name.as_str())).collect();
     html! {
         @if can_fork(page) {
-            (ui::dialog("fork", strings::fork(), &html! {
+            (ui::dialog("fork", strings::fork_title(), &html! {
                 form.stack method="post" action=(path) {
                     p.muted { (strings::fork_help()) }
                     (ui::text_field("text", strings::prompt(), "", true))
@@ -83,10 +83,10 @@ pub(super) fn dialogs(page: &Page<'_>) -> Markup {
             (ui::dialog("move", strings::move_title(), &html! {
                 form.stack method="post" action=(path) {
                     p.muted { (strings::move_help()) }
-                    p.muted { (strings::copy_help()) }
                     (ui::select_field("machine", strings::machine(), "", &machines))
                     (ui::line_field("folder", strings::move_folder(), "", false))
-                    div.actions.end {
+                    p.muted.small { (strings::copy_help()) }
+                    div.actions.end.agent-transfer-buttons {
                         button.primary name="do" value="move" { (strings::move_button()) }
                         button name="do" value="copy" { (strings::keep_copy()) }
                     }
@@ -158,6 +158,7 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
             span.agent-delivery {
                 b { (strings::as_instruction()) }
                 @if !session.resumable { " " (strings::not_resumable()) }
+                @else if page.agent.state == State::Ended { " " (strings::resumes()) }
             }
             (checkbox("full", strings::without_approvals()))
             @if is_busy { (checkbox("wait", strings::after_this_run())) }

@@ -142,7 +142,7 @@ fn group(agents: &[Agent], state: State, id: &str) -> Markup {
         @if !own.is_empty() {
             section id=(id) {
                 h2.group-head {
-                    span.dot.(state.tone().class()) {}
+                    span.dot.agents-ended-dot[state == State::Ended].(state.tone().class()) {}
                     (state.label()) " " span.muted { (own.len()) }
                 }
                 ul.rows { @for agent in &own { (row(agent, false)) } }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::agents::{Run, RunStatus};
+use nexus_contract::approvals::QUESTION_TOOL;
 use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::WatchTarget;
@@ -188,6 +189,10 @@ async fn approvals(visit: &Visit<'_>, agent: &Agent, session: &str) -> Result<Ma
     Ok(html! {
         @for approval in &approvals {
             div.card.agent-approval id=(format!("pending-{}", approval.id)) {
+                h2.agent-approval-title {
+                    @if approval.tool == QUESTION_TOOL { (strings::answer_needed()) }
+                    @else { (strings::approval_needed()) }
+                }
                 (inbox::approval_card(visit, approval))
             }
         }

@@ -29,8 +29,9 @@ pub(super) fn render(
         (ui::icon(symbol))
         span.tool-label { (label) } " "
         span.tool-summary.tool-code[!is_prose] {
-            (ui::text(plain.as_deref().unwrap_or(call.summary.as_str())))
+            @if !is_join(call) { (ui::text(plain.as_deref().unwrap_or(call.summary.as_str()))) }
         }
+        span.tool-time { (time) }
         @if has_failed {
             @match call.exit_code {
                 Some(code) => { (ui::badge(Tone::Danger, &strings::exit_code(code))) }
@@ -42,19 +43,19 @@ pub(super) fn render(
         }
     };
     let is_empty = call.input.is_empty() && call.output.is_empty() && !call.is_partial;
+    let is_repeated = call.input == call.summary;
     html! {
         @if is_empty {
             div.tool.tool-failed[has_failed] id=(id) { div.tool-line { (line) } }
         } @else {
             details.tool.tool-failed[has_failed] id=(id) data-row {
                 summary.tool-line { (line) }
-                div.tool-body {
+                div.tool-body.tool-repeated[is_repeated] {
                     @if call.is_partial {
                         (ui::part(&format!("{id}-part"), url, strings::details(), Load::Visible))
                     } @else {
                         (details(id, call))
                     }
-                    (time)
                 }
             }
         }
@@ -68,9 +69,9 @@ pub(super) fn details(id: &str, call: &ToolUse) -> Markup {
     // The result of a message or an edit only confirms it.
     let has_output = has_failed || !(is_prose || call.kind == ToolKind::Edit);
     html! {
-        div.tool-details {
+        div.tool-details.tool-one-file[call.edits.len() == 1] {
             @if is_prose { (markdown::render(&call.input)) }
-            @else if !call.input.is_empty() { (ui::output(&call.input)) }
+            @else if !call.input.is_empty() { div.tool-input { (ui::output(&call.input)) } }
             @for (index, edit) in call.edits.iter().enumerate() {
                 (diff(&format!("{id}-edit-{index}"), edit))
             }
@@ -121,6 +122,7 @@ fn heading(call: &ToolUse) -> (icondata_core::Icon, String) {
                 "read_messages" => strings::read_chat().to_owned(),
                 "peers" => strings::listed_agents().to_owned(),
                 "set_profile" => strings::updated_profile().to_owned(),
+                "room" if is_join(call) => strings::joined_room().to_owned(),
                 "room" => strings::used_room().to_owned(),
                 "board" => strings::used_board().to_owned(),
                 _ => strings::nexus_tool(name),
@@ -129,6 +131,14 @@ fn heading(call: &ToolUse) -> (icondata_core::Icon, String) {
         }
         ToolKind::Other => (lucide::LuWrench, name),
     }
+}
+
+/// Returns whether a call joined a chat room.
+fn is_join(call: &ToolUse) -> bool {
+    call.kind == ToolKind::Nexus
+        && call.name == "room"
+        && call.summary == "join"
+        && call.status != ToolStatus::Failed
 }
 
 /// Returns the last line of an output, where programs sum up a failure.

@@ -54,19 +54,21 @@ catalogue! {
 catalogue! {
     no_such_agent = "there is no such agent", "没有这个智能体";
     no_transcript = "The transcript is not available", "无法显示会话记录";
-    no_session = "nexus found no session of this agent, so this page shows your direct messages.",
-        "nexus 没有找到此智能体的会话，因此这里显示你们的私信。";
+    no_session = "No session was found for this agent. This page shows your direct messages.",
+        "未找到此智能体的会话，这里显示你们的私信。";
     older_machine(machine) = "{machine} runs an older version of nexus, which sends no times or \
         tool results. Run “nexus upgrade” there to see them.",
         "{machine} 运行的是旧版 nexus，不提供时间和工具结果。请在该机器上运行“nexus upgrade”。";
     cannot_approve(machine) = "This agent waits for an approval. To answer it here, you need \
         permission to control the agents on {machine}.",
         "此智能体正在等待审批。要在这里处理，你需要控制 {machine} 上智能体的权限。";
+    approval_needed = "Approval needed", "需要审批";
+    answer_needed = "Answer needed", "需要回答";
     earlier = "Show earlier turns", "显示更早的内容";
     later = "Show later turns", "显示之后的内容";
     latest = "Go to the latest turn", "跳到最新内容";
     whole_message = "Show the whole message", "显示完整消息";
-    rest_of_prompt = "Rest of the message", "消息的其余部分";
+    rest_of_prompt = "Show more", "显示更多";
     note_sent = "Note, not read yet", "留言，未读";
     note_read = "Note, read", "留言，已读";
     note_failed = "Not delivered", "未送达";
@@ -82,9 +84,9 @@ catalogue! {
     run_log = "Run log", "运行日志";
     replaced = "A new session was started, because the old one could not be resumed.",
         "原会话无法继续，因此已开始新的会话。";
-    tokens(input, output) = "Last turn, tokens: {input} in, {output} out",
+    tokens(input, output) = "Last turn: {input} tokens in, {output} out",
         "上一轮 token：输入 {input}，输出 {output}";
-    cost(dollars) = "Session so far: ${dollars}", "会话累计：{dollars} 美元";
+    cost(dollars) = "Session cost: ${dollars}", "会话累计：{dollars} 美元";
 }
 
 // Tool calls.
@@ -103,6 +105,7 @@ catalogue! {
     listed_agents = "Listed the agents", "查看了智能体列表";
     used_board = "Task board", "任务看板";
     used_room = "Chat room", "聊天房间";
+    joined_room = "Joined a chat room", "加入了聊天房间";
     updated_profile = "Updated its profile", "更新了自己的资料";
     nexus_tool(name) = "nexus: {name}", "nexus：{name}";
     failed = "Failed", "失败";
@@ -118,28 +121,29 @@ catalogue! {
     message(name) = "Message {name}", "给 {name} 发消息";
     as_instruction = "Arrives as an instruction.", "将作为指令送达。";
     as_note = "Arrives as a note.", "将作为留言送达。";
-    is_open = "The agent is open in a terminal, and takes instructions only there.",
-        "此智能体已在终端中打开，只接受终端里的指令。";
+    is_open = "The agent takes instructions only in its terminal.", "此智能体只接受终端里的指令。";
     note_help = "The agent reads it as information, not as an instruction.",
         "智能体会把它当作信息，而不是指令。";
     take_over = "Take over from the terminal", "从终端接管";
     closes_terminal = "Sending closes the agent in its terminal.", "发送后将关闭终端中的智能体。";
     not_resumable = "This session cannot be resumed, so a new one starts with its last messages.",
         "此会话无法继续，将带上最后几条消息开始新的会话。";
+    resumes = "Sending resumes the agent.", "发送后智能体将继续运行。";
     without_approvals = "Skip approvals", "跳过审批";
     after_this_run = "Send after this run", "本次运行结束后发送";
     expect_reply = "Expect a reply", "需要回复";
     direct_messages = "Direct messages", "私信";
     stop = "Stop", "停止";
     fork = "Fork", "分叉";
-    fork_help = "A new agent starts with a copy of this history, and this one is not changed. Both \
-        work in the same folder.", "新的智能体会带着这段历史的副本启动，原智能体不受影响。两者使用同一个文件夹。";
+    fork_title = "Fork this session", "分叉此会话";
+    fork_help = "Start a new agent in the same folder, with a copy of this history. The original \
+        session does not change.", "在同一个文件夹中启动新的智能体，并带上这段历史的副本。原会话不受影响。";
     move_title = "Move to another machine", "迁移到其他机器";
     move_help = "The session moves with its branch and uncommitted changes. The original becomes \
         read-only.", "会话将连同分支和未提交的更改一起迁移，原会话变为只读。";
-    copy_help = "Or keep a copy there as a backup. The copy is updated after each turn, and you \
+    copy_help = "For a backup instead, keep a copy. The copy is updated after each turn, and you \
         can resume from it if the agent's machine fails.",
-        "也可以在那里保留副本作为备份。副本在每轮之后更新，智能体所在的机器故障时可以从副本继续。";
+        "如果只需备份，可以保留副本。副本在每轮之后更新，智能体所在的机器故障时可以从副本继续。";
     move_folder = "Folder (empty for the same path)", "文件夹（留空则使用相同路径）";
     move_button = "Move", "迁移";
     keep_copy = "Keep a copy there", "在那里保留副本";
@@ -157,7 +161,6 @@ catalogue! {
 // The changes in an agent's folder.
 catalogue! {
     changes = "Changes", "更改";
-    changes_in_folder = "Changes in its folder", "文件夹中的更改";
     changed_files(count) = "{count} file changed since the last commit",
         "{count} files changed since the last commit", "自上次提交以来更改了 {count} 个文件";
     no_changes = "No uncommitted changes", "没有未提交的更改";

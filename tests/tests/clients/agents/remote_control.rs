@@ -141,7 +141,7 @@ async fn check_remote_control(program: Program) {
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
     assert!(!client.model.requests().iter().any(went_on), "{client}");
     phone.shows("done: here");
-    phone.shows("tokens: 1 in, 1 out");
+    phone.shows("1 tokens in, 1 out");
     // Only its command was ended: mail still wakes it.
     if program == Program::Claude {
         let hooks = desk.http().get("/api/hook").await.unwrap();
@@ -161,7 +161,7 @@ async fn check_remote_control(program: Program) {
     let run = last_run(sofa).await;
     assert_eq!((&run["status"], &run["resumed"]), (&json!("done"), &json!(true)), "{run}");
     assert_eq!(run["output"], "done: there", "{run}");
-    phone.shows("tokens: 1 in, 1 out");
+    phone.shows("1 tokens in, 1 out");
     if program == Program::Claude {
         wait::until("its end", CLIENT_TIMEOUT, async || {
             client.terminal.has_ended().then_some(()).ok_or(&client)
