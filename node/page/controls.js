@@ -36,7 +36,7 @@ export function startControls() {
   const focusDialog = (/** @type {Event} */ { target }) => {
     if (!(target instanceof HTMLElement) || !target.matches(".dialog:popover-open")) return;
     const fields = all("[autofocus], textarea, input:not([type=hidden]), select", target).filter(isDisplayed);
-    (fields.find((it) => it.autofocus) ?? fields[0] ?? target.querySelector("button"))?.focus();
+    (fields.find((it) => it.autofocus) ?? fields[0] ?? target).focus();
   };
   // This event does not bubble.
   document.addEventListener("toggle", focusDialog, true);

@@ -75,7 +75,7 @@ pub(crate) fn button(to: &str, action: &str, label: &str) -> Markup {
 /// the fragment `#id`. It closes when a form in it has succeeded.
 pub(crate) fn dialog(id: &str, title: &str, body: &Markup) -> Markup {
     html! {
-        div.dialog id=(id) popover role="dialog" aria-label=(title) {
+        div.dialog id=(id) popover role="dialog" aria-label=(title) tabindex="-1" {
             div.dialog-head {
                 h2 { (title) }
                 button.icon-button type="button" popovertarget=(id) popovertargetaction="hide"
