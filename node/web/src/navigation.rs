@@ -3,7 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 
-use crate::strings::{layout as strings, ui as words};
+use crate::strings::{inbox, layout as strings, ui as words};
 use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
@@ -140,23 +140,44 @@ pub(crate) fn palette() -> Markup {
 
 /// Renders the dialog that lists the keyboard shortcuts.
 pub(crate) fn shortcuts() -> Markup {
-    let all: [(&str, &[&str]); 10] = [
+    let general: [(&str, &[&str]); 8] = [
         (strings::key_palette(), &["Ctrl K", "/"]),
-        (strings::key_move(), &["j", "k"]),
+        (strings::key_next(), &["j"]),
+        (strings::key_previous(), &["k"]),
         (strings::key_open(), &["Enter"]),
         (strings::key_create(), &["c"]),
-        (strings::key_go(), &["g i", "g a", "g t", "g c", "g d"]),
-        (strings::key_answer(), &["a", "s", "d"]),
-        (strings::key_reply(), &["r", "e"]),
         (strings::key_submit(), &["Ctrl Enter"]),
         (strings::key_escape(), &["Esc"]),
         (strings::shortcuts(), &["?"]),
     ];
+    let answers = [
+        (inbox::allow(), "a"),
+        (inbox::allow_session(), "s"),
+        (inbox::deny(), "d"),
+        (strings::key_reply(), "r"),
+        (inbox::mark_read(), "e"),
+    ];
+    let row = |title: &str, keys: &[&str]| {
+        html! { dt { (title) } dd { @for key in keys { kbd { (key) } } } }
+    };
     let body = html! {
-        dl.shortcuts {
-            @for (title, keys) in all {
-                dt { (title) }
-                dd { @for key in keys { kbd { (key) } } }
+        div.shortcut-groups {
+            div {
+                h3 { (strings::key_general()) }
+                dl.shortcuts { @for (title, keys) in general { (row(title, keys)) } }
+            }
+            div {
+                h3 { (strings::inbox()) }
+                dl.shortcuts { @for (title, key) in answers { (row(title, &[key])) } }
+            }
+            div {
+                h3 { (strings::key_go()) }
+                dl.shortcuts {
+                    @for (entry, key) in sections() {
+                        dt { (entry.title) }
+                        dd { kbd { "g " (key) } }
+                    }
+                }
             }
         }
     };

@@ -28,12 +28,13 @@ catalogue! {
     search_everything = "Search everything", "搜索全部内容";
     shortcuts = "Keyboard shortcuts", "键盘快捷键";
     key_palette = "Search and commands", "搜索和命令";
-    key_move = "Next or previous item", "下一项或上一项";
+    key_general = "General", "通用";
+    key_next = "Next item", "下一项";
+    key_previous = "Previous item", "上一项";
     key_open = "Open the item", "打开所选项";
     key_create = "Create or write", "新建或撰写";
-    key_go = "Go to Inbox, Agents, Tasks, Chat, Docs", "前往收件箱、智能体、任务、聊天、文档";
-    key_answer = "Allow, allow for this session, deny", "允许、本次会话内允许、拒绝";
-    key_reply = "Reply, mark as read", "回复、标为已读";
+    key_go = "Go to", "前往";
+    key_reply = "Reply or review", "回复或评审";
     key_submit = "Submit a form", "提交表单";
     key_escape = "Leave a field or close", "退出输入框或关闭";
 
