@@ -150,6 +150,15 @@ function ignoreSecondClick(event) {
   if (event.detail > 1 && closest(event, ":is([data-opens], .approval) button")) event.preventDefault();
 }
 
+/**
+ * Scrolls a row that a click opens into view, so that its buttons are not below the screen.
+ * @param {MouseEvent} event
+ */
+function revealOpenedRow(event) {
+  const fold = closest(event, "[data-opens] > details:not([open]) > summary")?.parentElement;
+  if (fold) requestAnimationFrame(() => fold.scrollIntoView({ block: "nearest" }));
+}
+
 /** Starts the shortcuts. */
 export function startKeys() {
   // On the window, so that the handlers of a page come first.
@@ -161,6 +170,7 @@ export function startKeys() {
   document.addEventListener("page:updated", replaceRemovedRow);
   document.addEventListener("page:updated", adoptOpenRow);
   document.addEventListener("click", ignoreSecondClick);
+  document.addEventListener("click", revealOpenedRow);
   addEventListener("hashchange", selectLinkedRow);
   mark(document.querySelector("[data-opens]:has(> [open])"));
   selectLinkedRow();

@@ -87,8 +87,9 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
         return ui::callout(Tone::Attention, &html! { (strings::unavailable()) });
     }
     let mut fields = fields(approval);
-    let edit = take_edit(&mut fields);
     let folder = one_line(&approval.workspace);
+    let edit = take_edit(&mut fields, &folder);
+    let is_command = fields.iter().any(|it| it.0 == "command");
     fields.retain(|(name, text)| name != "cwd" || *text != folder);
     let is_long = |name: &str, text: &str| name == "command" || text.contains('\n');
     let (blocks, facts): (Vec<_>, Vec<_>) = fields.iter().partition(|it| is_long(&it.0, &it.1));
@@ -107,7 +108,11 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
         }
         @if !facts.is_empty() {
             dl.facts.approval-facts {
-                @for (name, text) in facts { dt { (ui::text(name)) } dd dir="ltr" { (text) } }
+                @for (name, text) in facts {
+                    @if is_command && name == "description" { dt { (strings::agent_reason()) } }
+                    @else { dt { (ui::text(name)) } }
+                    dd dir="ltr" { (text) }
+                }
             }
         }
         div.approval-origin {
@@ -120,12 +125,15 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
     }
 }
 
-/// Renders an edit as a diff, and removes the fields that the diff shows.
-fn take_edit(fields: &mut Vec<(String, String)>) -> Option<Markup> {
+/// Renders an edit as a diff, and removes the fields that the diff shows. A path inside `folder` is
+/// shown relative to that folder.
+fn take_edit(fields: &mut Vec<(String, String)>, folder: &str) -> Option<Markup> {
     let get = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
     let (old, new) = (get("old_string")?, get("new_string")?);
     let path = get("file_path").filter(|_| fits_diff(old) && fits_diff(new))?;
-    let diff = review::edit(path, old, new);
+    let relative = path.strip_prefix(folder).and_then(|it| it.strip_prefix('/'));
+    let relative = relative.filter(|it| !folder.is_empty() && !it.starts_with('/'));
+    let diff = review::edit(relative.unwrap_or(path), old, new);
     fields.retain(|(name, text)| match name.as_str() {
         "file_path" | "old_string" | "new_string" => false,
         "replace_all" => text != "false",
@@ -193,4 +201,20 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     let request = AnswerRequest { id, allow, answers, for_session, reason, by: None };
     let approver = &visit.node().agents.approver;
     approver.answer(visit.person, request, form.request_id("answer").as_deref()).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edit_path_is_relative_only_inside_the_folder() {
+        for (folder, is_relative) in [("/srv/shop", true), ("/srv/sh", false), ("", false)] {
+            let input = [("file_path", "/srv/shop/a.py"), ("old_string", "a"), ("new_string", "b")];
+            let mut fields = input.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
+            let shown = take_edit(&mut fields, folder).unwrap().into_string();
+            assert!(shown.contains("a.py"), "{shown}");
+            assert_eq!(shown.contains("/srv/shop/"), !is_relative, "{shown}");
+        }
+    }
 }

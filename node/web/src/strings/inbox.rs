@@ -39,6 +39,7 @@ catalogue! {
 
     tool = "Tool", "工具";
     command = "Command", "命令";
+    agent_reason = "Agent's reason", "智能体的理由";
     unavailable = "The details are too large or unavailable. Approve in the agent's own terminal.",
         "详情过大或无法获取。请在智能体自己的终端中批准。";
     allow = "Allow", "允许";
