@@ -69,7 +69,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             lucide::LuSearch,
             strings::start_title(),
             strings::start_explanation(),
-            &html! { label.button for="search-words" { (strings::title()) } },
+            &html! {},
         ),
         Some("results") => {
             let results = search.run(visit, false).await;
@@ -243,7 +243,7 @@ fn marked(excerpt: &Excerpt, is_markdown: bool) -> Markup {
 
 /// Removes the most distracting Markdown syntax from a fragment, which is too short to parse.
 fn without_markdown(text: &str) -> String {
-    let syntax = ["`", "**", "### ", "## ", "| --- "];
+    let syntax = ["`", "**", "### ", "## ", "| --- ", "| "];
     syntax.into_iter().fold(text.to_owned(), |text, it| text.replace(it, ""))
 }
 
@@ -307,6 +307,7 @@ mod tests {
     #[test]
     fn snippets_omit_markdown_syntax() {
         assert_eq!(without_markdown("## Rules **Use** `a - b`"), "Rules Use a - b");
+        assert_eq!(without_markdown("| Topic | Rule | | --- | --- | | Tax"), "Topic Rule Tax");
     }
 
     #[test]
