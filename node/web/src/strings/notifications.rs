@@ -30,9 +30,11 @@ catalogue! {
     desktop_unavailable = "This machine has no desktop session.", "这台机器没有桌面会话。";
 
     targets = "Phones and chat tools", "手机和聊天工具";
-    no_targets = "Nothing leaves your network", "没有任何内容发往你的网络之外";
-    why_targets = "Add an ntfy topic or a Slack webhook to be notified while you are away.",
-        "添加 ntfy 主题或 Slack webhook，离开电脑时也能收到通知。";
+    no_targets = "No webhooks yet", "还没有 webhook";
+    why_targets = "Add an ntfy topic or a Slack webhook to be notified while you are away. \
+        Until then, no notification leaves your network.",
+        "添加 ntfy 主题或 Slack webhook，离开电脑时也能收到通知。在此之前，通知不会离开你的网络。";
+    links_to(url) = "Links open {url}", "链接指向 {url}";
     command = "Command", "命令";
     without_text = "No names or titles", "不含名称和标题";
     sent = "Sent", "已发送";
