@@ -44,7 +44,7 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
             a.chip href=(link(&["tasks", &task.id.to_string()])) { (strings::task(task.id)) }
         }
         (facts)
-        (ui::chip(lucide::LuMonitor, &place.machine))
+        (ui::chip(lucide::LuServer, &place.machine))
     };
     let view = View::new(strings::changes(), html! { div.agent-changes { (body) } });
     Ok(view.parent(name, place.link()).toolbar(toolbar).full_width())

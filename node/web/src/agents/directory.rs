@@ -104,7 +104,7 @@ impl Agent {
             @if let Some(branch) = &self.branch {
                 span.agent-branch { (ui::chip(lucide::LuGitBranch, branch)) }
             }
-            @if !self.machine.is_empty() { (ui::chip(lucide::LuMonitor, &self.machine)) }
+            @if !self.machine.is_empty() { (ui::chip(lucide::LuServer, &self.machine)) }
         }
     }
 }
