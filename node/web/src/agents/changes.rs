@@ -23,11 +23,18 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
         Target::Agent(id) => source::find(visit, id, None).await.ok(),
     };
     let place = place.ok_or_else(pages::not_found)?;
+    let agent = Directory::load(&visit.node().context)?.describe_id(&place.key());
+    // The task's page has the work that the agent has committed.
+    let (href, label) = match &agent.task {
+        Some(task) => (link(&["tasks", &task.id.to_string()]), strings::open_task()),
+        None => (place.link(), strings::back_to_agent()),
+    };
     let request = AgentRequest::Changes { agent: place.agent, id: place.id.clone() };
     let (facts, body) = match source::ask::<Changes>(visit, &place.machine, request).await {
         Ok(found) => {
-            let (language, back) = (Language::current(), place.link());
-            let work = move || language.sync_scope(|| (facts(&found), render(&found, &back)));
+            let language = Language::current();
+            let next = html! { a.button href=(href) { (label) } };
+            let work = move || language.sync_scope(|| (facts(&found), render(&found, &next)));
             let rendered = visit.node().context.jobs.blocking("render changes", work).await;
             rendered.map_err(ApiError::internal)?
         }
@@ -37,7 +44,6 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
         }
         Err(error) => return Err(error),
     };
-    let agent = Directory::load(&visit.node().context)?.describe_id(&place.key());
     let name = if agent.is_registered { agent.name.as_str() } else { strings::agent() };
     let toolbar = html! {
         @if let Some(task) = &agent.task {
@@ -61,12 +67,11 @@ fn facts(found: &Changes) -> Markup {
     }
 }
 
-fn render(found: &Changes, back: &str) -> Markup {
-    let back = html! { a.button href=(back) { (strings::back_to_agent()) } };
+fn render(found: &Changes, next: &Markup) -> Markup {
     let help = strings::no_changes_help();
     html! {
         @if found.files.is_empty() {
-            (ui::empty(lucide::LuFileDiff, strings::no_changes(), help, &back))
+            (ui::empty(lucide::LuFileDiff, strings::no_changes(), help, next))
         } @else {
             ul.rows.boxed {
                 @for file in &found.files {

@@ -165,6 +165,7 @@ catalogue! {
         "{count} files changed since the last commit", "自上次提交以来更改了 {count} 个文件";
     no_changes = "No uncommitted changes", "没有未提交的更改";
     no_changes_help = "The agent's folder matches its last commit.", "智能体的文件夹与上次提交一致。";
+    open_task = "Open the task", "打开任务";
     back_to_agent = "Back to the agent", "返回智能体";
     diff_truncated = "The diff is too large to show in full. Run “git diff” in the folder for the \
         rest.", "差异过大，未完整显示。请在该文件夹中运行“git diff”查看其余部分。";
