@@ -38,8 +38,7 @@ pub(super) fn dialog(visit: &Visit<'_>, room: &str, gates: &Gates) -> Markup {
     };
     let body = html! {
         div.stack {
-            p { b { (state) } }
-            p.muted { (strings::protection_hint()) }
+            p { b { (state) } " " (strings::protection_hint()) }
             @if room == GLOBAL || !is_named(room) { p.muted { (strings::protection_inherited()) } }
             p { (strings::blocked_when()) }
             ul.chat-rules {

@@ -29,7 +29,8 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             ul #principles.rows.boxed { @for lesson in &lessons { (row(lesson)) } }
         }
     };
-    Ok(View::new(layout::docs(), body).toolbar(super::tabs("principles")))
+    let view = View::new(layout::docs(), body).toolbar(super::tabs("principles"));
+    Ok(if lessons.is_empty() { view.full_width() } else { view })
 }
 
 fn row(lesson: &Lesson) -> Markup {

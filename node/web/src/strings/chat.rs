@@ -82,7 +82,7 @@ catalogue! {
     rule_repeated = "The message repeats the previous one.", "重复上一条消息。";
     rule_unread = "The agent has not read the newest messages.", "未读新消息就发言。";
     rule_turns = "Agents keep taking turns without a person.", "反复发言，且期间没有真人发言。";
-    rule_total = "Agents have posted too many messages since a person did.",
+    rule_total = "Agents have posted too many messages since a person last wrote.",
         "自上次真人发言后，智能体发送的消息过多。";
     blocked_so_far(count) = "Blocked {count} time in all rooms.",
         "Blocked {count} times in all rooms.", "所有房间共拦截 {count} 次。";

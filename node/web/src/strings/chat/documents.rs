@@ -26,8 +26,9 @@ catalogue! {
     title = "Title", "标题";
     text = "Text (Markdown)", "正文（Markdown）";
     id = "ID (optional)", "标识（可选）";
-    id_hint = "A permanent name for agents, such as “release-plan”. Defaults to the title.",
-        "智能体通过此标识查找文档，例如“release-plan”，创建后不可更改。留空则根据标题生成。";
+    id_hint = "Agents find the document by this ID. It defaults to the title and cannot be \
+        changed later.",
+        "智能体通过此标识查找文档，创建后不可更改。留空则根据标题生成。";
     id_taken(id, title) = "the id {id} belongs to the document “{title}”: choose another id",
         "标识 {id} 已被文档“{title}”使用：请换一个标识";
     conflict = "Someone changed this while you were editing, so nothing was saved.",
