@@ -107,7 +107,7 @@ async fn overview(visit: &Visit<'_>) -> Result<View, ApiError> {
                 }
             }
         }
-        p.muted.small {
+        p.muted.small.phone-only {
             (strings::signed_in(ui::isolated(visit.name()), ui::isolated(&node.name())))
         }
     };
