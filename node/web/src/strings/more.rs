@@ -80,9 +80,10 @@ catalogue! {
         "The machine leaves the cluster permanently. Its data stays on its disk.",
         "该机器将永久离开集群，其数据仍保留在它的磁盘上。";
     add_machine = "Add a machine", "添加机器";
-    about_invites = "An invite is a command to run on the other machine. That machine gets a copy \
-        of all shared data.", "邀请是一条在另一台机器上运行的命令。该机器将获得全部共享数据的副本。";
-    make_voter = "Count it towards the majority", "将其计入多数";
+    about_invites = "Create an invite, then run its command on the new machine. The new machine \
+        gets a copy of all shared data.",
+        "创建邀请后，在新机器上运行邀请中的命令。新机器将获得全部共享数据的副本。";
+    make_voter = "Count the new machine towards the majority", "将新机器计入多数";
     about_voters = "Saving changes needs more than half of the counted machines online. Turn this \
         off for a machine that is often offline.",
         "计入多数的机器须有过半在线才能保存更改。经常离线的机器请勿勾选。";
@@ -123,7 +124,7 @@ catalogue! {
 // Permissions.
 catalogue! {
     access_requests = "Access requests", "访问请求";
-    access_here(machine) = "Access to the agents of {machine}", "{machine} 上智能体的访问权限";
+    access_here(machine) = "Access to agents on {machine}", "{machine} 上智能体的访问权限";
     access_elsewhere = "Your access to other machines", "你对其他机器的访问权限";
     no_grants = "No other machine has access", "其他机器均无访问权限";
     about_grants = "People on this machine have full access. Everyone else needs a permission.",
@@ -196,8 +197,8 @@ catalogue! {
         "仅显示前 {count} 行，合计包含其余各行。";
     not_counted(reason) = "Not counted: {reason}.", "未计入：{reason}。";
     no_usage = "No usage in this period", "这段时间没有用量";
-    about_tokens = "nexus shows the tokens and time that Claude Code and Codex record. It does not \
-        know your prices.", "nexus 显示 Claude Code 和 Codex 记录的 token 与时长，但不了解你的计费价格。";
+    about_tokens = "Claude Code and Codex report tokens and time. Costs are not shown.",
+        "token 与时长由 Claude Code 和 Codex 报告，不显示费用。";
 }
 
 // Projects.
@@ -260,9 +261,9 @@ catalogue! {
     settings = "Settings", "设置";
     settings_of(name) = "Settings for {name}", "{name} 的设置";
     more_settings = "More settings", "更多设置";
-    about_adding = "Give the full path of a git clone on this machine. nexus adds the remote \
+    about_adding = "Enter the path of a git clone on this machine. nexus adds the remote \
         “nexus”, and never changes your files or branches.",
-        "请填写本机上一个 git 克隆的完整路径。nexus 会添加远程仓库“nexus”，不会更改你的文件或分支。";
+        "请填写本机上一个 git 克隆的路径。nexus 会添加远程仓库“nexus”，不会更改你的文件或分支。";
     folder = "Folder", "文件夹";
     folder_example = "For example, ~/code/shop", "例如 ~/code/shop";
     check_example = "For example, npm test", "例如 npm test";
