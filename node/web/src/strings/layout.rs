@@ -40,8 +40,7 @@ catalogue! {
 
     link_expired = "This link has expired or was already used.", "此链接已过期或已被使用。";
     signed_out(machine) = "Sign in to nexus on {machine}", "登录 {machine} 上的 nexus";
-    sign_in = "You are not signed in. Run this in a terminal on that machine:",
-        "你尚未登录。请在该机器的终端中运行：";
+    sign_in = "Run this in a terminal on that machine:", "请在该机器的终端中运行：";
     sign_in_phone = "For a phone:", "如需在手机上登录：";
 
     copied = "Copied", "已复制";

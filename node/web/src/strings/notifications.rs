@@ -19,7 +19,7 @@ catalogue! {
     browser_granted = "The browser shows notifications.", "浏览器会显示通知。";
     browser_denied = "Allow notifications in the browser's settings for this site.",
         "请在浏览器的网站设置中允许通知。";
-    browser_needs_tab = "This works while a nexus tab is open, also in the background.",
+    browser_needs_tab = "A nexus tab must stay open. It can be in the background.",
         "只要有 nexus 标签页打开即可，在后台也可以。";
 
     desktop(machine) = "Desktop notifications on {machine}", "{machine} 上的桌面通知";
@@ -55,13 +55,14 @@ catalogue! {
     format = "Format", "格式";
     guess_format = "Guess from the URL", "根据地址判断";
     link = "Base URL for links", "链接的基础地址";
-    phone_link = "Your phone uses this address for this machine.", "你的手机通过此地址访问这台机器。";
-    local_link = "This is the machine's local address. For links that open on a phone, sign the \
-        phone in first.", "这是本机的本地地址。要在手机上打开链接，请先让手机登录。";
+    phone_link = "Your phone reaches this machine at this base URL.",
+        "你的手机通过此基础地址访问这台机器。";
+    local_link = "This base URL works only on this machine. For links that open on a phone, sign \
+        in on the phone first.", "此基础地址仅在本机有效。要在手机上打开链接，请先在手机上登录。";
     no_text = "Leave out names and titles", "不发送名称和标题";
     what_is_sent = "The webhook gets the kind of each new item, the name of the agent or person, \
-        the title or first line, and a link. It never gets a command to approve or a diff. Every \
-        machine of the cluster stores its URL.",
+        the title or first line, and a link. Commands and diffs that need approval are never sent. \
+        Every machine in the cluster stores the webhook URL.",
         "Webhook 会收到每个新事项的类型、智能体或成员的名称、标题或第一行，以及一个链接。\
         待审批的命令和代码差异绝不会发送。集群中的每台机器都会保存该地址。";
 }
