@@ -200,9 +200,7 @@ fn target(target: &TargetView) -> Markup {
                 form.actions.push method="post" action=(PATH) {
                     (ui::hidden("id", &target.id))
                     button name="do" value="test" { (strings::test()) }
-                    button.quiet name="do" value="remove" data-confirm=(question) {
-                        (strings::remove())
-                    }
+                    button name="do" value="remove" data-confirm=(question) { (strings::remove()) }
                 }
             }
             div.actions {
