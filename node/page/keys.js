@@ -8,12 +8,18 @@ import { openPalette } from "./palette.js";
 const SEQUENCE_TIMEOUT = 1500;
 /** The time for which a row ignores keys after it has replaced another, so that nothing is answered unseen. */
 const SETTLE_DURATION = 500;
+const TEXT_FIELDS = "textarea, select, input:not([type=checkbox], [type=radio])";
 
 /** @type {HTMLElement | null} */
 let current = null;
 let currentIndex = 0;
 let settledAt = 0;
 let sequenceEndsAt = 0;
+/** @type {HTMLElement | null} The row whose form the person sent last. */
+let answered = null;
+/** @type {HTMLElement | null} The field that the person is typing in, even if an update has removed it. */
+let typingIn = null;
+let wasEmpty = true;
 
 /** @returns {HTMLElement[]} */
 function rows() {
@@ -99,7 +105,7 @@ function onShortcut(event) {
 /** @param {KeyboardEvent} event */
 function onKey(event) {
   if (event.defaultPrevented || event.isComposing) return;
-  const field = closest(event, "textarea, select, input:not([type=checkbox], [type=radio])");
+  const field = closest(event, TEXT_FIELDS);
   const hasCommand = event.ctrlKey || event.metaKey;
   const isInDialog = document.querySelector(".dialog:popover-open, dialog[open]");
   if (hasCommand && event.key.toLowerCase() === "k") {
@@ -110,9 +116,12 @@ function onKey(event) {
     if (form) event.preventDefault();
     form?.requestSubmit(all("button.primary", form)[0] ?? all("button:not([type=button])", form)[0]);
   } else if (event.key === "Escape") {
+    typingIn = null;
     clearNotice();
     for (const menu of all("details.menu[open]")) menu.removeAttribute("open");
     if (!isInDialog) field?.blur();
+  } else if (typingIn && !typingIn.isConnected) {
+    // The rest of a sentence must not become shortcuts. A click or Escape ends this.
   } else if (!field && !isInDialog && !hasCommand && !event.altKey && onShortcut(event)) {
     event.preventDefault();
   }
@@ -124,20 +133,26 @@ function selectLinkedRow() {
   if (row?.matches("[data-row]")) select(row);
 }
 
-/** Keeps the place in the list after the current row has gone. */
+/**
+ * Moves on after the current row has gone. If it has gone without this person's answer, the key that they are about to
+ * press is meant for it, so no other row takes its place.
+ */
 function replaceRemovedRow() {
   if (!current || current.isConnected) return;
   const list = rows();
-  const row = document.getElementById(current.id) ?? list[Math.min(currentIndex, list.length - 1)];
+  const next = current === answered ? list[Math.min(currentIndex, list.length - 1)] : null;
+  const row = document.getElementById(current.id) ?? next;
   settledAt = Date.now() + SETTLE_DURATION;
   if (row && document.activeElement === document.body) select(row);
   else mark(null);
 }
 
-/** Makes the open row the current one if there is none, as when the first item arrives in an empty Inbox. */
+/** Makes the first item that arrives in an empty Inbox the current one. */
 function adoptOpenRow() {
   const [row] = all("[data-opens]:has(> [open])");
-  if (current || !row) return;
+  const isFirst = wasEmpty;
+  wasEmpty = !document.querySelector("[data-opens]");
+  if (current || !row || !isFirst) return;
   mark(row);
   settledAt = Date.now() + SETTLE_DURATION;
 }
@@ -166,6 +181,13 @@ export function startKeys() {
   document.addEventListener("focusin", (event) => {
     const row = closest(event, "[data-opens]");
     if (row) mark(row);
+    typingIn = closest(event, TEXT_FIELDS) ?? (typingIn?.isConnected ? null : typingIn);
+  });
+  document.addEventListener("input", (event) => (typingIn = closest(event, TEXT_FIELDS)));
+  document.addEventListener("pointerdown", () => (typingIn = null));
+  document.addEventListener("submit", (event) => {
+    answered = closest(event, "[data-row]");
+    typingIn = null;
   });
   document.addEventListener("page:updated", replaceRemovedRow);
   document.addEventListener("page:updated", adoptOpenRow);
@@ -173,5 +195,6 @@ export function startKeys() {
   document.addEventListener("click", revealOpenedRow);
   addEventListener("hashchange", selectLinkedRow);
   mark(document.querySelector("[data-opens]:has(> [open])"));
+  wasEmpty = !document.querySelector("[data-opens]");
   selectLinkedRow();
 }

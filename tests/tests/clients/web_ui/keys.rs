@@ -139,3 +139,35 @@ async fn inbox_is_answered_by_keyboard() {
     browser.wait_for("!document.querySelector('#inbox, .toast')");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_for_a_request_that_another_person_answered_reach_no_other_request() {
+    let Some((mut browser, node)) = open_inbox().await else { return };
+    let mut dialogs = Vec::new();
+    for id in ["a1", "a2", "a3"] {
+        dialogs.push(Dialog::open(&node, id, "one", &format!("make {id}")));
+        browser.wait_for(&format!("document.getElementById('approval-{id}')"));
+    }
+    let deny = async |browser: &mut Browser, id: &str| {
+        let _ended = node.nexus(&["agents", "answer", id, "no", "--as", "ben"]).await.success();
+        browser.wait_for(&format!("!document.getElementById('approval-{id}')"));
+        browser.run(SETTLE);
+    };
+    browser.run(SETTLE);
+    browser.press("d");
+    browser.wait_for("document.activeElement.name === 'reason'");
+    browser.type_text("that is ");
+    deny(&mut browser, "a1").await;
+    browser.type_text("just a bad idea");
+    browser.wait_for_text(".toast", "that is");
+
+    browser.press("Escape");
+    browser.press("j");
+    wait_for_current_row(&mut browser, "approval-a2");
+    deny(&mut browser, "a2").await;
+    browser.press("a");
+    deny(&mut browser, "a3").await;
+    for dialog in &dialogs {
+        assert_eq!(dialog.decision().await["message"], "ben denied this request.");
+    }
+}
