@@ -368,7 +368,7 @@ impl Browser {
         let params = &event["params"];
         let error = match event["method"].as_str().unwrap_or_default() {
             "Runtime.exceptionThrown" => Some(&params["exceptionDetails"]),
-            "Log.entryAdded" if is_session_lookup(&params["entry"]) => None,
+            "Log.entryAdded" if is_refused_link(&params["entry"]) => None,
             "Log.entryAdded" if params["entry"]["level"] == "error" => Some(&params["entry"]),
             "Runtime.consoleAPICalled" if params["type"] == "error" => Some(&params["args"]),
             _ => None,
@@ -377,10 +377,10 @@ impl Browser {
     }
 }
 
-/// Returns whether a log entry is the 401 for a plain URL, whose page then finds the session.
-fn is_session_lookup(entry: &Value) -> bool {
+/// Returns whether a log entry is the 401 for a login link that has expired or was used.
+fn is_refused_link(entry: &Value) -> bool {
     let has = |field: &str, part: &str| entry[field].as_str().is_some_and(|it| it.contains(part));
-    has("source", "network") && has("text", "status of 401") && !has("url", "/session/")
+    has("source", "network") && has("text", "status of 401") && has("url", "/enter/")
 }
 
 /// Connects to the browser once it has written its debugging port to `file`.

@@ -285,6 +285,10 @@ fn while_signed_in(web: Arc<WebUi>, browser: Browser, response: Response) -> Res
 fn no_session(web: &WebUi, headers: &HeaderMap, uri: &Uri) -> Response {
     match session_path::from_referer(headers, uri) {
         Some(to) => (StatusCode::TEMPORARY_REDIRECT, redirect(&to)).into_response(),
+        // Every reload begins here, and browsers would log a 401 as an error.
+        None if headers.get("sec-fetch-mode").is_some_and(|mode| mode == "navigate") => {
+            layout::signed_out(&web.node.name(), false).into_response()
+        }
         None => signed_out(web, false),
     }
 }
