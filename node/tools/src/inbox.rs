@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
+use nexus_contract::chat::GLOBAL;
 use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_domain::command::Room;
-use nexus_domain::{Fault, Read, chat};
+use nexus_domain::{Fault, Read, chat, rooms};
 use nexus_node_coding::Approver;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::inbox::{self, Subject, link};
@@ -119,12 +120,40 @@ pub fn approval_key(id: &str) -> String {
 pub fn message_item(message: &DirectMessageView) -> Item {
     let key = inbox::key("message", &message.id);
     let item = inbox::item(ItemKind::Message, key, message.text.as_deref().unwrap_or_default());
-    let is_direct = message.room.is_none() && message.with.contains(':');
+    let link = match message.room.as_deref().zip(message.room_message) {
+        Some((room, id)) => mention_link(room, id),
+        None if message.with.contains(':') => link(&["chat", "with", &message.with]),
+        None => item.link.clone(),
+    };
     Item {
         from_id: message.with.clone(),
         from: plain(shown_name(&message.with, &message.name)),
         at: message.at.clone(),
-        link: if is_direct { link(&["chat", "with", &message.with]) } else { item.link.clone() },
+        link,
         ..item
+    }
+}
+
+/// Returns the link to a message in the global chat, a room or a meeting.
+fn mention_link(room: &str, id: u64) -> String {
+    let path = if room == GLOBAL {
+        link(&["chat"])
+    } else if rooms::is_named(room) {
+        link(&["chat", room])
+    } else {
+        link(&["chat", "meetings", room])
+    };
+    format!("{path}?message={id}#message-{id}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mention_links_to_its_message_in_the_room() {
+        assert_eq!(mention_link(GLOBAL, 7), "/chat?message=7#message-7");
+        assert_eq!(mention_link("dev", 7), "/chat/dev?message=7#message-7");
+        assert_eq!(mention_link("2026-plan", 7), "/chat/meetings/2026-plan?message=7#message-7");
     }
 }

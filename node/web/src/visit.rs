@@ -35,7 +35,7 @@ pub(crate) struct Visit<'a> {
     stale: Mutex<Option<String>>,
     /// The coding agent activity that the page follows, in addition to the log.
     follows: Mutex<Option<WatchTarget>>,
-    /// The keys of Inbox items that the page shows, although their links lead elsewhere.
+    /// The keys of Inbox items that the page shows, if its path does not imply them.
     shown_items: Mutex<Vec<String>>,
     /// Set if the page lacks data that another machine did not send in time.
     is_incomplete: AtomicBool,
@@ -103,9 +103,10 @@ impl<'a> Visit<'a> {
         let items = self.inbox().await.items();
         let noted = nexus_rt::lock(&self.shown_items);
         let is_shown = |item: &Item| {
-            path == "/"
-                || item.link.split(['#', '?']).next() == Some(path.as_str())
-                || noted.contains(&item.key)
+            // A room's path also serves older messages and lists, so a room notes its mentions.
+            let is_linked = item.link.split(['#', '?']).next() == Some(path.as_str())
+                && !item.link.contains("?message=");
+            path == "/" || is_linked || noted.contains(&item.key)
         };
         items.into_iter().filter(is_shown).map(|item| item.key).collect()
     }

@@ -9,6 +9,7 @@ use nexus_contract::rooms::{Action, Rooms, RoomsInput};
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::names;
 use nexus_domain::rooms::is_named;
+use nexus_node_tools::inbox::message_item;
 use nexus_node_tools::messaging::gates;
 use nexus_node_tools::people;
 use nexus_node_tools::people::rooms::{self, RoomPage, Window};
@@ -33,6 +34,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let window = visit.address.number("message").map_or(Window::Latest, Window::Around);
     let (page, list) =
         tokio::try_join!(Box::pin(load(visit, id, window)), Box::pin(ChatList::load(visit)))?;
+    note_mentions(visit, &page).await;
     let (path, meeting) = (room_path(&page.id), as_meeting(&page));
     let newest = page.messages.last().map_or(page.last_id, |message| message.id);
     let has_newer = newest < page.last_id;
@@ -70,6 +72,17 @@ async fn load(visit: &Visit<'_>, id: &str, window: Window) -> Result<RoomPage, A
     let (page, marks) = rooms::page(&visit.node().context, visit.person, id, window).await?;
     note_marks(visit, marks);
     Ok(page)
+}
+
+/// Notes the unread mentions that the page shows, so that its reader is not notified of them.
+async fn note_mentions(visit: &Visit<'_>, page: &RoomPage) {
+    for unread in &visit.inbox().await.messages {
+        let is_shown = unread.room.as_ref() == Some(&page.id)
+            && page.messages.iter().any(|message| Some(message.id) == unread.room_message);
+        if is_shown {
+            visit.note_shown(message_item(unread).key);
+        }
+    }
 }
 
 /// Returns the page's meeting, unless it is the global chat or a named room.
