@@ -15,6 +15,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::{StreamExt as _, stream};
 use nexus_contract::inbox::Item;
+use nexus_domain::mail;
 use nexus_node_coding::WatchTarget;
 use nexus_node_http::node::Node;
 use nexus_node_tools::messaging::posting;
@@ -86,7 +87,7 @@ struct Subscription {
     is_signed_out: bool,
 }
 
-/// The state that a page shows but that is not in the log.
+/// The state that a page shows, and whose changes cause no event.
 #[derive(PartialEq, Eq)]
 struct LocalStatus {
     is_ready: bool,
@@ -94,6 +95,8 @@ struct LocalStatus {
     members: Vec<(u64, MemberState)>,
     queued_messages: usize,
     access_requests: usize,
+    /// The number of the last direct message or mention that the person has read.
+    read_upto: Option<u64>,
 }
 
 /// Streams the Inbox and the pages of a browser's tabs.
@@ -199,7 +202,7 @@ impl Subscription {
                 return (!was_notified).then(|| Event::default().event("signed-out").data("now"));
             }
             let since = Instant::now();
-            self.last_status = Some(LocalStatus::of(&self.web.node));
+            self.last_status = Some(LocalStatus::of(&self.web.node, &self.browser.person));
             let content = self.render().await;
             self.next_render_at = Instant::now() + self.delay_after(since.elapsed());
             // If the page no longer exists, the browser keeps its last version.
@@ -278,7 +281,8 @@ impl Subscription {
                     },
                     () = &mut agent_activity => return Some(()),
                     () = tokio::time::sleep_until(nexus_rt::next_aligned_tick(POLL_INTERVAL)) => {
-                        let has_changed = last_status.as_ref() != Some(&LocalStatus::of(&node));
+                        let status = LocalStatus::of(&node, person);
+                        let has_changed = last_status.as_ref() != Some(&status);
                         let is_retry_due = retry_at.is_some_and(|at| at <= Instant::now());
                         if has_changed || is_retry_due || !browsers.is_valid(browser) {
                             return Some(());
@@ -299,14 +303,16 @@ impl Subscription {
 }
 
 impl LocalStatus {
-    fn of(node: &Node) -> Self {
+    fn of(node: &Node, person: &str) -> Self {
         let status = node.cluster.local_status();
+        let next = node.cluster.read_local(|view| mail::next(view, person, 1));
         Self {
             is_ready: node.readiness_error().is_none(),
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             queued_messages: posting::queued_count(&node.context),
             access_requests: node.agents.approver.access_requests().len(),
+            read_upto: next.ok().map(|next| next.again.after),
         }
     }
 }
