@@ -82,7 +82,7 @@ impl Period {
 /// The counts of a period.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
-    /// The tasks that were merged or otherwise finished.
+    /// The tasks that were merged or otherwise finished, and not reopened.
     pub(super) done: usize,
     /// The tasks that changed in the period, and are still in review.
     in_review: usize,
@@ -99,12 +99,18 @@ impl Summary {
         for row in events_since(state, since) {
             let (_, EventRow { action, target, .. }) = row?;
             if DONE.contains(&action.as_str()) {
-                done.insert(target);
+                done.extend(target.and_then(|id| id.parse::<u64>().ok()));
             } else if LEFT.contains(&action.as_str()) {
                 left.insert(target);
             } else if action == CHECK_FAILED {
                 failed_checks += 1;
             }
+        }
+        let mut still_done = 0;
+        for id in done {
+            // A finished task may have been deleted since.
+            let is_done = tasks::task(state, id)?.is_none_or(|task| task.stage() == Stage::Done);
+            still_done += usize::from(is_done);
         }
         let count = |stage| {
             let mut tasks = tasks::in_stage(state, stage).take(COUNTED_TASKS_MAX);
@@ -113,7 +119,7 @@ impl Summary {
             })
         };
         Ok(Self {
-            done: done.len(),
+            done: still_done,
             in_review: count(Stage::Review)?,
             failed_checks,
             need_person: count(Stage::Escalated)? + count(Stage::Unconfirmed)?,
@@ -219,12 +225,17 @@ fn tiles(summary: &Summary, period: Period) -> Markup {
             &[("action", actions.join(",").as_str()), ("period", period.id())],
         )
     };
+    let noun = |count: usize, one: &'static str, many| if count == 1 { one } else { many };
+    let done = noun(summary.done, strings::one_task_done(), strings::tasks_done());
+    let failed = noun(summary.failed_checks, strings::one_failed_check(), strings::failed_checks());
+    let waiting = noun(summary.need_person, strings::one_needs_person(), strings::need_person());
+    let left = noun(summary.machines_left, strings::one_machine_left(), strings::machines_left());
     let tiles = [
-        (summary.done, strings::tasks_done(), Tone::Success, only(&DONE)),
+        (summary.done, done, Tone::Success, only(&DONE)),
         (summary.in_review, strings::in_review(), Tone::Attention, "/tasks".to_owned()),
-        (summary.failed_checks, strings::failed_checks(), Tone::Danger, only(&[CHECK_FAILED])),
-        (summary.need_person, strings::need_person(), Tone::Attention, "/".to_owned()),
-        (summary.machines_left, strings::machines_left(), Tone::Neutral, only(&LEFT)),
+        (summary.failed_checks, failed, Tone::Danger, only(&[CHECK_FAILED])),
+        (summary.need_person, waiting, Tone::Attention, "/".to_owned()),
+        (summary.machines_left, left, Tone::Neutral, only(&LEFT)),
     ];
     html! {
         nav.activity-summary #summary aria-label=(strings::summary()) {

@@ -33,10 +33,14 @@ catalogue! {
     all_topics = "All topics", "全部类别";
     with_internal = "With system events", "含系统事件";
     summary = "Summary", "摘要";
+    one_task_done = "Task done", "已完成任务";
     tasks_done = "Tasks done", "已完成任务";
     in_review = "In review", "评审中";
+    one_failed_check = "Failed check", "检查失败";
     failed_checks = "Failed checks", "检查失败";
+    one_needs_person = "Needs a person", "需人工处理";
     need_person = "Need a person", "需人工处理";
+    one_machine_left = "Machine gone offline", "离线过的机器";
     machines_left = "Machines gone offline", "离线过的机器";
     older_events = "Older events", "更早的动态";
     no_events = "Nothing happened in this period", "这段时间没有动态";
