@@ -292,7 +292,20 @@ fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
             let name = display_name(&visit.node().context, &id);
             Some(if name == id { agent.to_owned() } else { name })
         }
+        ("approval.answer", _) => Some(verdict(detail).unwrap_or_else(|| detail.to_owned())),
         _ => Some(detail.to_owned()),
+    }
+}
+
+/// Translates the stored detail of an answer, such as `allowed, claude on desk`.
+fn verdict(detail: &str) -> Option<String> {
+    let (verdict, place) = detail.split_once(", ")?;
+    let (agent, machine) = place.split_once(" on ")?;
+    match verdict {
+        "allowed" => Some(strings::verdict_allowed(agent, machine)),
+        "denied" => Some(strings::verdict_denied(agent, machine)),
+        "answered" => Some(strings::verdict_answered(agent, machine)),
+        _ => None,
     }
 }
 
@@ -328,6 +341,14 @@ fn symbol(event: &EventRow) -> (Tone, Icon) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::strings::Language;
+
+    #[test]
+    fn verdict_of_an_approval_is_translated() {
+        let translated = Language::Chinese.sync_scope(|| verdict("allowed, claude on desk"));
+        assert_eq!(translated.as_deref(), Some("已允许，desk 上的 claude"));
+        assert_eq!(verdict("allowed"), None);
+    }
 
     #[test]
     fn only_a_move_has_a_machine_before_its_title() {
