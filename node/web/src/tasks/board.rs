@@ -69,7 +69,7 @@ pub(crate) async fn rows_in_project(
 fn frame(visit: &Visit<'_>, choices: &Choices, tasks: &[Task], body: &Markup) -> View {
     let back = filters::url(visit, &[]);
     let body = html! {
-        (quick_add(visit, choices, &back))
+        (quick_add(visit, choices))
         (body)
         (dialogs::new_task(choices, visit.address.get("project").unwrap_or_default(), &back))
     };
@@ -82,12 +82,13 @@ fn frame(visit: &Visit<'_>, choices: &Choices, tasks: &[Task], body: &Markup) ->
     View::new(strings::tasks(), body).actions(actions).toolbar(toolbar).full_width()
 }
 
-/// Renders the form that adds a task from one line.
-fn quick_add(visit: &Visit<'_>, choices: &Choices, back: &str) -> Markup {
+/// Renders the form that adds a task from one line. It clears the filters that would hide the task.
+fn quick_add(visit: &Visit<'_>, choices: &Choices) -> Markup {
+    let back = filters::url(visit, &[("status", ""), ("assignee", ""), ("q", "")]);
     let current = visit.address.get("project");
     html! {
         form.task-add #task-add method="post" action="/tasks" {
-            (ui::hidden("back", back))
+            (ui::hidden("back", &back))
             (ui::icon(lucide::LuPlus))
             input name="title" required dir="auto" autocomplete="off" data-key="c"
                 aria-label=(strings::add_prompt()) placeholder=(strings::add_prompt());
