@@ -1,6 +1,7 @@
 // Moves the cards of the task board, by dragging and with the arrow keys. A move clicks the card's
 // control whose data-to names the column, so the board allows exactly what its buttons do.
 import { all, closest } from "./dom.js";
+import { say } from "./notices.js";
 
 const CARD = ".board-card";
 const COLUMN = "[data-column]";
@@ -27,7 +28,7 @@ function focusTitle(within) {
   return Boolean(title);
 }
 
-/** Lets cards be dragged to the columns that take them. */
+/** Lets cards be dragged to the columns that take them. Any other column says why it does not. */
 function startDragging() {
   // An update may replace the card while it is dragged, so it is looked up by its id.
   let id = "";
@@ -43,11 +44,14 @@ function startDragging() {
     mark();
   });
   document.addEventListener("dragover", (event) => {
-    if (controlFor(card(), closest(event, COLUMN))) event.preventDefault();
+    if (id && closest(event, COLUMN)) event.preventDefault();
   });
   document.addEventListener("drop", (event) => {
     if (id) event.preventDefault();
-    controlFor(card(), closest(event, COLUMN))?.click();
+    const [dragged, column] = [card(), closest(event, COLUMN)];
+    const control = controlFor(dragged, column);
+    if (control) control.click();
+    else if (dragged && column && !column.contains(dragged)) say(column.dataset.refusal ?? "");
     id = "";
     mark();
   });

@@ -25,6 +25,10 @@ catalogue! {
     add = "Add", "添加";
     drag_hint = "Drag a card, or select it with the arrow keys and move it with Shift+← →.",
         "拖动卡片，或用方向键选中后按 Shift+← → 移动。";
+    cannot_move = "This task cannot move to that column. Open the task to see its actions.",
+        "此任务不能移到该列。打开任务可查看可用的操作。";
+    cannot_review = "Only a task with acceptance criteria is reviewed, after it is submitted.",
+        "只有带验收标准的任务才会在提交后进入评审。";
     no_workers = "No machine starts agents for tasks.", "还没有机器会为任务启动智能体。";
     offer(count, agent, folder) = "Starts {agent} in {folder}, {count} at a time",
         "在 {folder} 中启动 {agent}，同时最多 {count} 个";

@@ -116,8 +116,11 @@ fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
                 @let own: Vec<&Task> = board.tasks.iter().filter(is_here).collect();
                 @let has_more = board.more_in.iter().any(|stage| column.stages.contains(stage));
                 @let usual = column.stages.first().copied().unwrap_or_default();
+                @let is_review = column.name == "review";
+                @let refusal =
+                    if is_review { strings::cannot_review() } else { strings::cannot_move() };
                 section.board-column id={ "column-" (column.name) } data-column=(column.name)
-                    aria-label=((column.title)()) {
+                    data-refusal=(refusal) aria-label=((column.title)()) {
                     h2 {
                         (cards::stage_icon(usual)) ((column.title)()) " "
                         span.muted { (own.len()) @if has_more { "+" } }
