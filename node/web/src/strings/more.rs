@@ -270,6 +270,8 @@ catalogue! {
         "请填写本机上一个 git 克隆的路径。nexus 会添加远程仓库“nexus”，不会更改你的文件或分支。";
     folder = "Folder", "文件夹";
     folder_example = "For example, ~/code/shop", "例如 ~/code/shop";
+    no_such_folder(path) = "{path} does not exist: enter the path of a git clone on this machine",
+        "{path} 不存在：请输入本机上 git 克隆的路径";
     check_example = "For example, npm test", "例如 npm test";
     name = "Name", "名称";
     branch = "Target branch", "目标分支";

@@ -26,6 +26,8 @@ async fn repository_is_added_changed_and_removed_in_the_web_ui() {
     let session = sign_in(&desk, &[]).await;
     let (status, page) = post(&session, "do=add&folder=shop".to_owned()).await;
     assert!(status == 400 && page.contains("Folder: must be an absolute path"), "{page}");
+    let (status, page) = post(&session, format!("do=add&folder={}-typo", path(&desk.shop))).await;
+    assert!(status == 400 && page.contains("does not exist: enter the path"), "{page}");
 
     let add = format!("do=add&folder={}", path(&desk.shop));
     let (status, page) = post(&session, format!("{add}&max_agents=0&check=true+%3Cb%3E")).await;

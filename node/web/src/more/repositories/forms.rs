@@ -1,5 +1,6 @@
 //! The forms that add a repository, change its settings and remove it, as `nexus repo` does.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use maud::{Markup, html};
@@ -196,6 +197,15 @@ fn expand_home(folder: &str) -> String {
     }
 }
 
+/// Refuses a folder that does not exist, which the registry would report as a clone that has moved.
+async fn check_exists(folder: &str) -> Result<(), ApiError> {
+    if Path::new(folder).is_absolute() && matches!(tokio::fs::try_exists(folder).await, Ok(false)) {
+        let text = strings::no_such_folder(ui::isolated(folder));
+        return Err(ApiError::of_field(ErrorCode::InvalidArguments, "folder", &text));
+    }
+    Ok(())
+}
+
 /// Adds, changes or removes a repository.
 pub(in crate::more) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let agents = Arc::clone(&visit.node().agents);
@@ -204,6 +214,7 @@ pub(in crate::more) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Ou
             // Adding lets every person in the cluster run commands on this machine.
             visit.check_may_grant()?;
             let request = parse(form, visit.person)?;
+            check_exists(&request.folder).await?;
             let add = async move {
                 let check =
                     |agent: &str, full: bool| agents.worker.settings.check_agent(agent, full);
