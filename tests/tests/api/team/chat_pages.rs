@@ -1,5 +1,7 @@
 //! The Chat and Docs sections of the web UI.
 
+use std::time::Duration;
+
 use nexus_tests::browser::Browser;
 use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
@@ -193,4 +195,36 @@ async fn enter_completes_a_name_and_then_sends() {
     browser.run("enter({})");
     browser.wait_for("document.querySelector('#message-1 .mention')?.textContent === '@one'");
     assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+/// Returns the next version of a page from its stream.
+async fn next_version(stream: &mut reqwest::Response) -> String {
+    let mut event = Vec::new();
+    while !event.ends_with(b"\n\n") {
+        let chunk = tokio::time::timeout(Duration::from_secs(20), stream.chunk()).await;
+        event.extend_from_slice(&chunk.expect("the page is updated").unwrap().unwrap());
+    }
+    String::from_utf8(event).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_inbox_drops_a_mention_that_was_read_elsewhere() {
+    let (node, session) = start().await;
+    let one = Agent(&node, "one");
+    one.join(false).await;
+    one.say("Found it, @anna").await.unwrap();
+    let mut stream = session.request(Method::GET, "/?live=none").send().await.unwrap();
+    assert_has(&next_version(&mut stream).await, "name=\"mention\"");
+    anna(&node, &["inbox"]).await;
+    while next_version(&mut stream).await.contains("name=\"mention\"") {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn activity_does_not_count_a_reopened_task_as_done() {
+    let (_node, session) = start().await;
+    submit(&session, "/tasks", "do=add&title=Sweep").await;
+    submit(&session, "/tasks/1", "do=hand_in").await;
+    assert_has(&page(&session, "/activity").await, "<b>1</b> <span>Task done</span>");
+    submit(&session, "/tasks/1", "do=reopen").await;
+    assert_has(&page(&session, "/activity").await, "<b>0</b> <span>Tasks done</span>");
 }
