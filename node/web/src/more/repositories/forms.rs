@@ -201,7 +201,7 @@ fn expand_home(folder: &str) -> String {
 async fn check_exists(folder: &str) -> Result<(), ApiError> {
     if Path::new(folder).is_absolute() && matches!(tokio::fs::try_exists(folder).await, Ok(false)) {
         let text = strings::no_such_folder(ui::isolated(folder));
-        return Err(ApiError::of_field(ErrorCode::InvalidArguments, "folder", &text));
+        return Err(ApiError::of_field(ErrorCode::InvalidArguments, "folder", text));
     }
     Ok(())
 }
