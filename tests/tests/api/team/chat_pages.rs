@@ -213,7 +213,8 @@ async fn open_inbox_drops_a_mention_that_was_read_elsewhere() {
     let one = Agent(&node, "one");
     one.join(false).await;
     one.say("Found it, @anna").await.unwrap();
-    let mut stream = session.request(Method::GET, "/?live=none").send().await.unwrap();
+    let request = session.request(Method::GET, "/").header("accept", "text/event-stream");
+    let mut stream = request.send().await.unwrap();
     assert_has(&next_version(&mut stream).await, "name=\"mention\"");
     anna(&node, &["inbox"]).await;
     while next_version(&mut stream).await.contains("name=\"mention\"") {}
