@@ -7,7 +7,6 @@
 //!
 //! Each test can be run alone. The figures are printed with their targets, and never checked.
 //! `search_speed` measures the search of sessions.
-#![expect(clippy::print_stderr, reason = "all of this module is a measurement")]
 
 mod data;
 
