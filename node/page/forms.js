@@ -2,6 +2,7 @@
 /* global session */
 import { announce } from "./connection.js";
 import { all, live, randomId, required, strings } from "./dom.js";
+import { markRefused } from "./drafts.js";
 import { clearNotice, say, showNotice } from "./notices.js";
 import { scrollToStart, show } from "./page.js";
 import { localiseTimes } from "./times.js";
@@ -82,6 +83,7 @@ async function send(form, button) {
     if (hasMoved) required("main").focus({ preventScroll: true });
   } else {
     if (response.status < 500) delete form.dataset.localSent;
+    if (response.status === 409) markRefused(form);
     if (!toast) say(page.querySelector("#main .error")?.textContent ?? strings.failed);
   }
   if (!toast) return;

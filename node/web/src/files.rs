@@ -45,6 +45,7 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("connection.js"),
     script!("controls.js"),
     script!("dom.js"),
+    script!("drafts.js"),
     script!("forms.js"),
     script!("keys.js"),
     script!("main.js"),

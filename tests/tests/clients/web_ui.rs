@@ -2,11 +2,12 @@
 //!
 //! `tour` visits all pages with the data of `day`, and `hostile` with dangerous text. Both use
 //! `inspector` and `crawl`. `demo` keeps the day running. `scenario` takes one task from its first
-//! approval to its merge, and `tabs` and `keys` cover the scripts.
+//! approval to its merge, and `tabs`, `keys` and `drafts` cover the scripts.
 
 mod crawl;
 mod day;
 mod demo;
+mod drafts;
 mod hostile;
 mod inspector;
 mod keys;
