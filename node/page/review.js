@@ -1,56 +1,126 @@
 // Opens the form for a comment below a line of a diff, and marks the current file in the tree.
 // Without this script, a line's number leads to a page with the same form.
 import { all, closest } from "./dom.js";
+import { discardNamedDrafts, restoreDrafts, waitingNames } from "./drafts.js";
+
+const VERDICT_FORMS = "#request-changes form, #approve form";
 
 /**
- * The open form, and the place where it belongs. There is one at a time.
- * @type {{ box: HTMLElement, fileId: string, anchor: string } | null}
+ * The open forms, and the places where they belong. A form stays open as long as it has text.
+ * @type {Map<HTMLElement, { path: string, anchor: string }>}
  */
-let editor = null;
+const editors = new Map();
 
-/** Puts the form at its place, also after an update has loaded its lines again. */
-function placeEditor() {
-  if (!editor) return;
-  const file = document.getElementById(editor.fileId);
-  const parent =
-    editor.anchor === "file"
-      ? file?.querySelector(".review-file-notes")
-      : file?.querySelector(`[data-comment="${editor.anchor}"]`)?.parentElement;
-  if (parent && editor.box.parentElement !== parent) parent.append(editor.box);
+/**
+ * @param {string} path
+ * @returns {HTMLElement | undefined}
+ */
+function findFile(path) {
+  return all("[data-file]").find((file) => file.dataset.file === path);
 }
 
-function closeEditor() {
-  editor?.box.remove();
-  editor = null;
+/** Puts each form at its place, also after an update has loaded its lines again. */
+function placeEditors() {
+  for (const [box, { path, anchor }] of editors) {
+    const file = findFile(path);
+    const link = anchor === "file" ? null : file?.querySelector(`[data-comment="${anchor}"]`);
+    // A form whose line is not loaded waits at the top of its file.
+    const parent = link?.parentElement ?? file?.querySelector(".review-file-notes");
+    if (parent && box.parentElement !== parent) parent.append(box);
+    if (link) box.querySelector("textarea")?.previousElementSibling?.replaceChildren(link.ariaLabel ?? "");
+    box.querySelector(".review-editor-line")?.toggleAttribute("hidden", Boolean(link));
+  }
+}
+
+/** @param {(box: HTMLElement) => boolean} shouldClose */
+function closeEditors(shouldClose) {
+  for (const box of [...editors.keys()].filter(shouldClose)) {
+    box.remove();
+    editors.delete(box);
+  }
 }
 
 /**
- * Opens the form for the line or file of a link. Text that was already typed moves along.
- * @param {HTMLElement} link
- * @returns {boolean} whether this page has such a form
+ * @param {HTMLElement} box
+ * @returns {boolean}
  */
-function openEditor(link) {
+function hasText(box) {
+  return Boolean(box.querySelector("textarea")?.value.trim());
+}
+
+/**
+ * Returns the form for a line or a file, which is created unless it is open.
+ * @param {string} path
+ * @param {string} anchor
+ * @returns {HTMLElement | null} null if this page has no such form
+ */
+function editorAt(path, anchor) {
+  for (const [box, place] of editors) if (place.path === path && place.anchor === anchor) return box;
   const template = document.querySelector("template[data-comment-form]");
-  const file = link.closest("[data-file]");
-  if (!(template instanceof HTMLTemplateElement) || !(file instanceof HTMLElement)) return false;
+  if (!(template instanceof HTMLTemplateElement) || !findFile(path)) return null;
   const box = document.createElement("div");
   box.className = "diff-note";
   box.dataset.keep = "";
   box.append(document.importNode(template.content, true));
-  const text = box.querySelector("textarea");
-  if (!text) return false;
-  const anchor = link.dataset.comment ?? "file";
-  box.querySelector("[name=file]")?.setAttribute("value", file.dataset.file ?? "");
+  box.querySelector("form")?.removeAttribute("id");
+  box.querySelector("form")?.setAttribute("data-draft", JSON.stringify([path, anchor]));
+  box.querySelector("[name=file]")?.setAttribute("value", path);
   box.querySelector("[name=line]")?.setAttribute("value", anchor === "file" ? "" : anchor);
-  box.querySelector(".review-editor-line")?.toggleAttribute("hidden", anchor !== "file");
-  text.previousElementSibling?.replaceChildren(link.getAttribute("aria-label") ?? "");
-  text.value = editor?.box.querySelector("textarea")?.value ?? "";
-  closeEditor();
-  editor = { box, fileId: file.id, anchor };
-  file.querySelector("details")?.setAttribute("open", "");
-  placeEditor();
-  text.focus();
+  editors.set(box, { path, anchor });
+  findFile(path)?.querySelector("details")?.setAttribute("open", "");
+  return box;
+}
+
+/**
+ * Opens the form for the line or file of a link, and closes the empty ones.
+ * @param {HTMLElement} link
+ * @returns {boolean} whether this page has such a form
+ */
+function openEditor(link) {
+  const file = link.closest("[data-file]");
+  const box = file && editorAt(file.getAttribute("data-file") ?? "", link.dataset.comment ?? "file");
+  if (!box) return false;
+  closeEditors((other) => other !== box && !hasText(other));
+  document.getElementById("new-comment")?.removeAttribute("id");
+  box.querySelector("form")?.setAttribute("id", "new-comment");
+  placeEditors();
+  focusEditor(box);
   return true;
+}
+
+/** @param {HTMLElement} box */
+function focusEditor(box) {
+  box.closest("[data-file]")?.querySelector("details")?.setAttribute("open", "");
+  box.querySelector("textarea")?.focus();
+}
+
+/** Opens the forms of the comments that were unsent when the page was left. */
+function restoreEditors() {
+  for (const name of waitingNames()) {
+    const [path, anchor] = JSON.parse(name);
+    editorAt(path, anchor);
+  }
+  placeEditors();
+  restoreDrafts();
+}
+
+/**
+ * Asks before a verdict discards unsent comments, and goes to the first of them if the person declines.
+ * @param {SubmitEvent} event
+ */
+function confirmVerdict(event) {
+  const form = closest(event, VERDICT_FORMS);
+  const question = all("template[data-unsent]")[0]?.dataset.unsent;
+  if (!form || !question) return;
+  const unsent = all(".review-editor").find(hasText);
+  if ((!unsent && waitingNames().length === 0) || confirm(question)) {
+    discardNamedDrafts();
+    closeEditors(() => true);
+    return;
+  }
+  event.preventDefault();
+  /** @type {HTMLElement | null} */ (form.closest(":popover-open"))?.hidePopover();
+  if (unsent) focusEditor(unsent);
 }
 
 /**
@@ -70,9 +140,9 @@ function onClick(event) {
   if (link && openEditor(link)) {
     event.preventDefault();
     selectLine(null);
-  } else if (editor && closest(event, "[data-keep] [data-cancel]")) {
+  } else if (closest(event, "[data-keep] [data-cancel]")) {
     event.preventDefault();
-    closeEditor();
+    closeEditors((box) => box === closest(event, "[data-keep]"));
   } else if (closest(event, ".diff-line") && !closest(event, ".diff-note")) {
     selectLine(closest(event, ".diff-line"));
   }
@@ -100,10 +170,13 @@ function markCurrentFile() {
 /** Starts the review's behaviour. */
 export function startReview() {
   document.addEventListener("click", onClick);
-  document.addEventListener("page:updated", placeEditor);
+  document.addEventListener("page:updated", restoreEditors);
+  // Capturing comes before forms.js sends the form.
+  document.addEventListener("submit", confirmVerdict, true);
   // A form is reset once it was sent.
   document.addEventListener("reset", (event) => {
-    if (event.target instanceof Node && editor?.box.contains(event.target)) closeEditor();
+    closeEditors((box) => box === closest(event, "[data-keep]"));
   });
   document.addEventListener("scroll", markCurrentFile, { passive: true });
+  restoreEditors();
 }

@@ -52,7 +52,8 @@ pub(super) fn comment_template(page: &Page) -> Markup {
     let epoch = page.review.task.board.as_ref().map_or(0, |work| work.epoch);
     html! {
         @if page.is_open {
-            template id={ "comment-template-" (epoch) } data-comment-form {
+            template id={ "comment-template-" (epoch) } data-comment-form
+                data-unsent=(strings::unsent_comments()) {
                 (comment(page, &File::default(), Anchor::File))
             }
         }

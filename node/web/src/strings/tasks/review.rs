@@ -90,6 +90,8 @@ catalogue! {
     approval_merges(commit, branch) = "Approve commit {commit} for merging into {branch}.",
         "这将批准把提交 {commit} 合入 {branch}。";
     approval_finishes = "This finishes the task. Nothing is merged.", "这将完成该任务，不会合并任何内容。";
+    unsent_comments = "Some of your comments have not been sent. Discard them and continue?",
+        "你有尚未发送的评论。要放弃这些评论并继续吗？";
     approval_despite_check = "The check has failed.", "检查未通过。";
     approval_despite_comments(count) =
         "This submission has {count} comment. To have it addressed, request changes instead.",
