@@ -25,6 +25,8 @@ async fn unsent_text_is_restored_with_its_version_and_without_secrets() {
     fill(&mut browser, "#composer textarea", "Half a thought");
     browser.open(&url("/notifications"));
     fill(&mut browser, "input[type=url]", "http://127.0.0.1/secret");
+    // Browsers ask before leaving only after real input.
+    browser.press("ArrowDown");
     browser.open(&url("/chat"));
     browser.wait_for("document.querySelector('#composer textarea').value === 'Half a thought'");
     assert_eq!(browser.run("JSON.stringify(sessionStorage).includes('secret')"), false);
