@@ -37,7 +37,7 @@ check_shell_scripts() {
       return 0
     fi
   fi
-  step shellcheck shellcheck "${SHELL_SCRIPTS[@]}"
+  step shellcheck shellcheck --external-sources "${SHELL_SCRIPTS[@]}"
 }
 
 readonly DENY_VERSION=0.19.0 DENY_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/cargo-deny"
