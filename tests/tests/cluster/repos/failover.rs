@@ -110,6 +110,23 @@ async fn task_survives_an_unplugged_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn checkpoint_is_made_during_a_long_tool_call() {
+    let team = Team::with_project(&[], &[]).await;
+    let script = "build() { touch early.txt; await checkpointed; touch late.txt; await finished; }
+                  tool build";
+    let id = team.add_task("Build slowly", script, &[]).await;
+    team.wait_for_checkpoint(&id, "early.txt").await;
+    // The run has had its first checkpoint, and no tool call ends, so only the timer makes another.
+    team.agent.signal("checkpointed");
+    team.wait_for_checkpoint(&id, "late.txt").await;
+
+    team.agent.signal("finished");
+    let task = team.wait_for_stage(&id, "review").await;
+    assert_no_failure(&task);
+    assert_eq!((task.steps("interrupted").len(), team.agent.turns(&id).len()), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn usage_limit_pauses_the_worker_and_moves_the_task() {
     let team = Team::with_project(&[], &[]).await;
     let script = "echo turn $turn >> cart.txt; [ $turn != 1 ] || usage_limit 3600";
