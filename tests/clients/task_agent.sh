@@ -12,6 +12,7 @@
 #   signal NAME       tells the test something
 #   await NAME        blocks until the test sends this signal
 #   usage_limit S     fails with a usage limit that ends in S seconds
+#   model_outage      fails because the model's server is overloaded
 if [ "$1" = --version ]; then
   echo "2.1.0 (Claude Code)"
   exit
@@ -86,6 +87,12 @@ usage_limit() {
   emit "\"type\":\"rate_limit_event\",\"rate_limit_info\":{$limit}"
   emit '"type":"assistant","error":"rate_limit","message":{"content":[]}'
   emit '"type":"result","subtype":"success","is_error":true,"result":"You have hit your limit"'
+  exit 1
+}
+
+model_outage() {
+  emit '"type":"assistant","error":"server_error","message":{"content":[]}'
+  emit '"type":"result","subtype":"success","is_error":true,"result":"API Error: 529 Overloaded"'
   exit 1
 }
 

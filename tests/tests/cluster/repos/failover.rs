@@ -1,4 +1,4 @@
-//! A running task survives its machine, and its agent's usage limit.
+//! A running task survives its machine, its agent's usage limit, and an outage of its model.
 
 use nexus_tests::network::Network;
 use nexus_tests::process::{TIMEOUT, text};
@@ -126,24 +126,36 @@ async fn checkpoint_is_made_during_a_long_tool_call() {
     assert_eq!((task.steps("interrupted").len(), team.agent.turns(&id).len()), (0, 1));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn usage_limit_pauses_the_worker_and_moves_the_task() {
+/// Ends a task's first turn with `failure`, a command of the scripted agent.
+async fn worker_pauses_and_task_moves(failure: &str, reason: &str) {
     let team = Team::with_project(&[], &[]).await;
-    let script = "echo turn $turn >> cart.txt; [ $turn != 1 ] || usage_limit 3600";
-    let id = team.add_task("Add a cart", script, &[]).await;
+    let script = format!("echo turn $turn >> cart.txt; [ $turn != 1 ] || {failure}");
+    let id = team.add_task("Add a cart", &script, &[]).await;
+    let first = team.agent.wait_for_turn(&id, 1).await;
+    team.wait_for(&id, "the interruption", |task| !task.steps("interrupted").is_empty()).await;
+
+    // This comes before the landing, because a pause without a reset time lasts only a minute.
+    let paused = team.add_task("Wait", "touch early", &["--on", &first.machine]).await;
+    let task = team.wait_for(&paused, "the reason", |task| task.waiting().contains("pause")).await;
+    assert_eq!((task.stage(), team.agent.turns(&paused).len()), ("ready", 0));
 
     let task = team.land(&id).await;
     assert_no_failure(&task);
-    assert_has(&task.steps("interrupted").concat(), "usage limit");
-    let turns = team.agent.turns(&id);
-    assert_resumed_elsewhere(&turns[0], &turns[1]);
+    assert_has(&task.steps("interrupted").concat(), reason);
+    assert_resumed_elsewhere(&first, &team.agent.turns(&id)[1]);
     let desk = &team.machines[DESK];
     desk.pull().await;
     assert_eq!(desk.read("cart.txt").unwrap(), "turn 1\nturn 2\n");
+}
 
-    let paused = team.add_task("Wait", "touch early", &["--on", &turns[0].machine]).await;
-    let task = team.wait_for(&paused, "the reason", |task| task.waiting().contains("pause")).await;
-    assert_eq!((task.stage(), team.agent.turns(&paused).len()), ("ready", 0));
+#[tokio::test(flavor = "multi_thread")]
+async fn usage_limit_pauses_the_worker_and_moves_the_task() {
+    Box::pin(worker_pauses_and_task_moves("usage_limit 3600", "usage limit")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn model_outage_pauses_the_worker_and_moves_the_task() {
+    Box::pin(worker_pauses_and_task_moves("model_outage", "cannot reach its model")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
