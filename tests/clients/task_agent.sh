@@ -6,6 +6,7 @@
 #
 #   $task, $machine   the task's id and the machine's name
 #   $turn             the number of prompts in this session, from 1
+#   $model            the value of --model, or "scripted" without one
 #   $prompt           the prompt, as a line of JSON
 #   $answer           the final answer, which it may set
 #   tool COMMAND...   runs a command as a tool call, after which the node makes a checkpoint
@@ -23,8 +24,12 @@ shared=${home%/*}/agent
 folder=$(pwd -P)
 
 resumed=""
+model=scripted
 while [ $# -gt 0 ]; do
-  if [ "$1" = --resume ]; then resumed=$2; fi
+  case "$1" in
+  --resume) resumed=$2 ;;
+  --model=*) model=${1#*=} ;;
+  esac
   shift
 done
 
@@ -102,7 +107,7 @@ remember "${fields%?}"
 turn=$(grep -c '"type":"user"' "$file")
 printf '{"machine":"%s","session":"%s","turn":%s,"pid":%s,"folder":"%s","input":%s}\n' \
   "$machine" "$session" "$turn" $$ "$folder" "$prompt" >>"$shared/turns/$task"
-emit '"type":"system","subtype":"init","model":"scripted"'
+emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\""
 
 answer="Done. All tests pass."
 # shellcheck disable=SC1090 # The test writes the script.

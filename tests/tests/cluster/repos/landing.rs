@@ -188,3 +188,19 @@ async fn running_tasks_that_changed_the_same_file_are_flagged() {
     mini.nexus(&["task", "cancel", &ids[1], "not needed"]).await;
     team.wait_for(&ids[0], "no overlap", |task| task.code()["overlaps"].is_null()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn model_of_a_task_reaches_its_agent_in_every_turn() {
+    let team = Team::with_project(&[], &[]).await;
+    let (mini, script) = (&team.machines[MINI], "echo $model >> models.txt");
+    let id = team.add_task("Note the model", script, &["--on", "lap", "--model", "haiku"]).await;
+    team.wait_for_stage(&id, "review").await;
+    mini.nexus(&["task", "request-changes", &id, "note it again"]).await;
+    assert_eq!(team.agent.wait_for_turn(&id, 2).await.number, 2, "the session is resumed");
+    team.land(&id).await;
+
+    let next = team.add_task("Note the default", script, &["--on", "lap"]).await;
+    team.land(&next).await;
+    mini.pull().await;
+    assert_eq!(mini.read("models.txt").unwrap(), "haiku\nhaiku\nscripted\n");
+}
