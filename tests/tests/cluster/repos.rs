@@ -11,6 +11,7 @@ mod landing;
 mod long_run;
 mod merger;
 mod offers;
+mod transfers;
 mod trap;
 mod workspaces;
 
