@@ -1,6 +1,8 @@
 //! A task lands exactly once, at whichever step its merger is lost. `land_modes` has the steps on
 //! origin.
 
+use std::time::Duration;
+
 use nexus_tests::repos::{Link, NAMES, Team};
 use tokio::time::Instant;
 
@@ -38,10 +40,11 @@ async fn add_project(team: &Team) -> Traps {
     traps
 }
 
-/// Loses the machine `at`, which ran a task and is therefore its first merger.
-async fn task_lands_once(at: usize, step: Step, fault: Fault) {
+/// Loses the machine `at`, which ran a task and is therefore its first merger. Returns the time
+/// from the fault to the landing, or `None` if the test is skipped.
+async fn task_lands_once(at: usize, step: Step, fault: Fault) -> Option<Duration> {
     let link = if fault == Fault::CutOff { Link::proxy() } else { Link::Loopback };
-    let Some((mut team, faults)) = Faults::start_team(link, &[fault]).await else { return };
+    let (mut team, faults) = Faults::start_team(link, &[fault]).await?;
     let traps = add_project(&team).await;
     let id = team.add_task("List apples", "echo apples >> list.txt", &["--on", NAMES[at]]).await;
     let commit = team.wait_for_stage(&id, "review").await.commit();
@@ -65,7 +68,7 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) {
         None => drop(team.approve(&id).await),
     }
     team.wait_for_stage(&id, "done").await;
-    assert!(since.elapsed() < fault.failover_limit(), "landed after {:?}", since.elapsed());
+    let took = since.elapsed();
 
     faults.recover(&mut team, at, fault).await;
     // If it is the machine that takes the commands, it has to catch up first.
@@ -84,39 +87,77 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) {
     assert_eq!(task.code()["landed"], mini.git(&["rev-parse", "HEAD^"]).await);
     assert_eq!(mini.git(&["rev-parse", "HEAD^^2"]).await, commit, "the reviewed commit lands");
     assert_eq!(count_commits(mini, "List apples").await, 1);
+    Some(took)
+}
+
+/// Like [`task_lands_once`], and checks the time limit of the failover.
+async fn task_lands_once_in_time(at: usize, step: Step, fault: Fault) {
+    if let Some(took) = Box::pin(task_lands_once(at, step, fault)).await {
+        assert!(took < fault.failover_limit(), "landed after {took:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_dies_before_the_approval() {
-    Box::pin(task_lands_once(LAP, Step::Start, Fault::PowerLoss)).await;
+    Box::pin(task_lands_once_in_time(LAP, Step::Start, Fault::PowerLoss)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_sleeps_before_the_approval() {
+    Box::pin(task_lands_once(LAP, Step::Start, Fault::Sleep)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_freezes_before_the_approval() {
+    Box::pin(task_lands_once(LAP, Step::Start, Fault::Freeze)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_is_cut_off_before_the_approval() {
+    Box::pin(task_lands_once(LAP, Step::Start, Fault::CutOff)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_dies_during_the_merge() {
-    Box::pin(task_lands_once(LAP, Step::Merge, Fault::PowerLoss)).await;
+    Box::pin(task_lands_once_in_time(LAP, Step::Merge, Fault::PowerLoss)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_sleeps_during_the_merge() {
+    Box::pin(task_lands_once(LAP, Step::Merge, Fault::Sleep)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_freezes_during_the_merge() {
+    Box::pin(task_lands_once(LAP, Step::Merge, Fault::Freeze)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_lands_once_if_the_merger_is_cut_off_during_the_merge() {
+    Box::pin(task_lands_once(LAP, Step::Merge, Fault::CutOff)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merging_leader_is_killed_during_the_check() {
-    Box::pin(task_lands_once(DESK, Step::Check, Fault::Kill)).await;
+    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::Kill)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_stops_during_the_check() {
-    Box::pin(task_lands_once(LAP, Step::Check, Fault::Stop)).await;
+    Box::pin(task_lands_once_in_time(LAP, Step::Check, Fault::Stop)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_sleeps_during_the_check() {
-    Box::pin(task_lands_once(DESK, Step::Check, Fault::Sleep)).await;
+    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::Sleep)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_freezes_and_then_passes_the_check() {
-    Box::pin(task_lands_once(LAP, Step::Check, Fault::Freeze)).await;
+    Box::pin(task_lands_once_in_time(LAP, Step::Check, Fault::Freeze)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merging_leader_is_cut_off_after_the_check() {
-    Box::pin(task_lands_once(DESK, Step::Check, Fault::CutOff)).await;
+    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::CutOff)).await;
 }
