@@ -3,6 +3,7 @@
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{NAMES, Team};
 use nexus_tests::wait;
+use nexus_tests::web::Session;
 use serde_json::json;
 
 use super::trap::Trap;
@@ -144,6 +145,45 @@ async fn cancelled_task_never_lands() {
     for id in &ids[..2] {
         assert!(team.wait_for_stage(id, "cancelled").await.steps("landed").is_empty());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn board_and_review_show_the_position_in_the_merge_queue() {
+    let team = team_with_clones(&[]).await;
+    let check = Trap::new(&team, "check");
+    team.add_repository(&["--check", &check.command()]).await;
+    let older = team.add_task("Add one", "touch one", &[]).await;
+    let newer = team.add_task("Add another", "touch other", &[]).await;
+    // The order of the approvals counts, not that of the tasks.
+    let queue = [newer, older];
+    for id in &queue {
+        team.wait_for_stage(id, "review").await;
+    }
+    check.arm();
+    for id in &queue {
+        team.approve(id).await;
+    }
+    check.caught().await;
+
+    let link = team.available().try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&text(&link["url"])).await;
+    let review = async |id: &str| session.get(&format!("/tasks/{id}/review?submission=1")).await.1;
+    let board = session.get("/tasks").await.1;
+    for (id, position) in queue.iter().zip([1, 2]) {
+        let (_, rest) = board.split_once(&format!("id=\"task-{id}\"")).unwrap();
+        let (card, _) = rest.split_once("</li>").unwrap();
+        assert_has(card, &format!("No. {position} in the queue"));
+        let sentence = format!("Queued to merge into main, at position {position}.");
+        assert_has(&review(id).await, &sentence);
+    }
+
+    check.release();
+    for id in &queue {
+        team.wait_for_stage(id, "done").await;
+        assert_has(&review(id).await, "Merged into main");
+    }
+    let board = session.get("/tasks").await.1;
+    assert!(!board.contains("in the queue"), "{board}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
