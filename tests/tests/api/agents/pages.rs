@@ -1,28 +1,51 @@
 //! The list of agents and an agent's page in the web UI.
 
 use nexus_tests::agent::SESSION;
+use nexus_tests::api::{call, codex};
+use nexus_tests::browser::Browser;
 use nexus_tests::call::Caller;
 use nexus_tests::process::{Node, TIMEOUT, text};
-use nexus_tests::wait;
 use nexus_tests::web::Session;
+use nexus_tests::{skip, wait};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::agents::{Desk, sofa};
+use crate::agents::{Desk, sofa, wait_for_run};
+
+async fn login_link(node: &Node) -> String {
+    text(&node.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"])
+}
 
 async fn sign_in(node: &Node) -> Session {
-    let link = node.nexus(&["open", "--as", "anna", "--json"]).await.json();
-    Session::sign_in(&text(&link["url"])).await
+    Session::sign_in(&login_link(node).await).await
+}
+
+/// Starts the desk, and signs anna in with a browser. Returns `None` if the test is skipped.
+async fn desk_with_browser() -> Option<(Desk, Browser)> {
+    let mut browser = Browser::start().await.map_err(|why| skip("an agent's page", why)).ok()?;
+    let desk = Desk::start().await;
+    browser.set_viewport((1280, 800), false);
+    browser.open(&login_link(&desk.node).await);
+    Some((desk, browser))
+}
+
+fn session_url(desk: &Desk) -> String {
+    format!("{}/agents/claude:{SESSION}@desk", desk.node.http().url())
 }
 
 /// Appends a failed test run with this output to the desk's session.
 fn append_failure(desk: &Desk, output: &str) {
-    let line = |kind: &str, block: Value| json!({"type": kind, "message": {"content": [block]}});
     let input = json!({"command": "make test"});
-    let call = json!({"type": "tool_use", "id": "t", "name": "Bash", "input": input});
-    let output = format!("Exit code 2\n{output}");
-    let result =
-        json!({"type": "tool_result", "tool_use_id": "t", "is_error": true, "content": output});
+    append_call(desk, "Bash", &input, &format!("Exit code 2\n{output}"), true);
+}
+
+/// Appends the call of a tool and its result to the desk's session. The tool's name is their id.
+fn append_call(desk: &Desk, tool: &str, input: &Value, output: &str, is_error: bool) {
+    let line = |kind: &str, block: Value| json!({"type": kind, "message": {"content": [block]}});
+    let call = json!({"type": "tool_use", "id": tool, "name": tool, "input": input});
+    let result = json!({
+        "type": "tool_result", "tool_use_id": tool, "is_error": is_error, "content": output,
+    });
     let mut projects = std::fs::read_dir(desk.home.path().join(".claude/projects")).unwrap();
     let file = projects.next().unwrap().unwrap().path().join(format!("{SESSION}.jsonl"));
     let before = std::fs::read_to_string(&file).unwrap();
@@ -88,4 +111,80 @@ async fn fork_starts_the_agent_with_a_copy_of_the_session() {
         }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transcript_names_the_recipient_of_a_message_sent_through_nexus() {
+    let desk = Desk::start().await;
+    call(&desk.node, &codex("two"), "set_profile", json!({"name": "potter"})).await;
+    // The call has only the recipient's id, and its result has the name.
+    let input = json!({"to": "codex:two", "text": "The kiln is **hot**"});
+    let sent = call(&desk.node, &codex("one"), "send", input.clone()).await;
+    append_call(&desk, "mcp__n2n-nexus__send", &input, &sent.to_string(), false);
+    append_call(&desk, "mcp__mail__send", &input, &sent.to_string(), false);
+    append_call(&desk, "mcp__n2n-nexus__reply", &input, "no such message", true);
+
+    let page = sign_in(&desk.node).await.get(&format!("/agents/claude:{SESSION}")).await.1;
+    let labels = page.split("class=\"tool-label\">").skip(1);
+    let labels: Vec<_> = labels.map(|rest| rest.split_once('<').unwrap().0).collect();
+    assert_eq!(labels, ["Sent to potter:", "mail/send", "Not sent:"], "{page}");
+    assert!(page.contains("<bdi>The kiln is hot</bdi>"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stop_button_ends_the_run() {
+    let Some((desk, mut browser)) = desk_with_browser().await else { return };
+    browser.open(&session_url(&desk));
+    browser.click("#composer textarea");
+    assert_eq!(browser.run("document.querySelector('#stop') === null"), true);
+    browser.type_text("wait for me");
+    browser.click("#composer .primary");
+    browser.wait_for_text(".turn-run", "Look");
+    let run = text(&browser.run("document.querySelector('.turn-run').id"));
+
+    browser.click("#stop button[value=stop]");
+    let path = format!("/api/coding/runs/{run}");
+    let ended = wait_for_run(&desk.node, &path, |run| run["ended_at"].is_number()).await;
+    assert_eq!(ended["status"], "stopped", "{ended}");
+    browser.wait_for_text(".turn-run", "Stopped");
+    browser.wait_for("!document.querySelector('#stop, .turn-running')");
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn times_are_relative_for_a_week_and_in_the_language_of_the_browser() {
+    let Some((desk, mut browser)) = desk_with_browser().await else { return };
+    // The session is from 2026-03-02T09:00:01Z, which is March 1 in some time zones.
+    let day = browser.run("new Date('2026-03-02T09:00:01Z').getDate()").to_string();
+    let times = [
+        ("2026-03-02T09:00:59Z", ["just now", "刚刚"]),
+        ("2026-03-02T09:05:59Z", ["5m ago", "5分钟前"]),
+        ("2026-03-02T12:59:00Z", ["3h ago", "3小时前"]),
+        ("2026-03-08T09:00:01Z", ["6d ago", "6天前"]),
+        ("2026-03-09T09:00:01Z", ["Mar DAY", "3月DAY日"]),
+        ("2027-03-02T09:00:01Z", ["Mar DAY, 2026", "2026年3月DAY日"]),
+    ];
+    let languages = [("en-US", "March DAY, 2026"), ("zh-CN", "2026年3月DAY日")];
+    let time = "document.querySelector('.turn-speaker time')";
+    for (column, (language, tooltip)) in languages.into_iter().enumerate() {
+        browser.set_language(language);
+        browser.run_on_load(&format!(
+            "Object.defineProperty(navigator, 'languages', \
+             {{value: ['{language}'], configurable: true}})"
+        ));
+        for (now, expected) in times {
+            browser.run_on_load(&format!(
+                "Date = class extends Date {{ \
+                 constructor(...all) {{ super(...(all.length ? all : ['{now}'])); }} }}"
+            ));
+            browser.open(&session_url(&desk));
+            // The script adds the tooltip when it rewrites the text.
+            browser.wait_for(&format!("{time}.title"));
+            let shown = text(&browser.run(&format!("{time}.textContent")));
+            assert_eq!(shown, expected[column].replace("DAY", &day), "{language} at {now}");
+        }
+        let title = text(&browser.run(&format!("{time}.title")));
+        assert!(title.contains(&tooltip.replace("DAY", &day)), "{title}");
+    }
+    assert_eq!(browser.errors(), Vec::<String>::new());
 }
