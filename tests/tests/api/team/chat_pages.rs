@@ -6,6 +6,7 @@ use nexus_tests::browser::Browser;
 use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use nexus_tests::web::Session;
+use nexus_tests::webhook::Webhook;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -194,6 +195,73 @@ async fn enter_completes_a_name_and_then_sends() {
     assert_eq!(browser.run("enter({ shiftKey: true }) && enter({ isComposing: true })"), true);
     browser.run("enter({})");
     browser.wait_for("document.querySelector('#message-1 .mention')?.textContent === '@one'");
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+/// Opens the room `dev` as anna, in a browser that has the focus.
+async fn open_room(browser: &mut Browser, node: &Node) {
+    browser.set_viewport((1280, 800), false);
+    browser.open(&login_link(node).await);
+    browser.open(&format!("{}/chat/dev", node.http().url()));
+    let tab = browser.current_tab();
+    browser.show_tab(&tab);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_button_puts_a_code_block_on_the_clipboard() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("the copy button", why),
+    };
+    let (node, _session) = start().await;
+    let one = Agent(&node, "one");
+    one.join(false).await;
+    let code = "if a < b && c {\n\tprintln!(\"hot\");\n}";
+    one.say(&format!("Run `this`:\n\n```sh\nmake\n```\n\n```rust\n{code}\n```")).await.unwrap();
+    open_room(&mut browser, &node).await;
+
+    // The confirmation disappears after a moment, so the test records it.
+    browser.run(
+        "new MutationObserver(([it]) => window.confirmation ??= it.target.dataset.localCopied)\
+         .observe(document.body, {subtree: true, attributeFilter: ['data-local-copied']})",
+    );
+    browser.click(".markdown-code + .markdown-code [data-copy]");
+    browser.wait_for("window.confirmation === 'Copied'");
+    browser.click("#composer textarea");
+    browser.press("Ctrl-v");
+    let pasted = "document.querySelector('#composer textarea').value";
+    browser.wait_for(pasted);
+    assert_eq!(browser.run(pasted), code);
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mention_shown_in_a_focused_room_is_not_sent_to_a_webhook() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("a mention in a focused room", why),
+    };
+    let (node, _session) = start().await;
+    let (one, two) = (Agent(&node, "one"), Agent::start(&node, "two").await);
+    one.join(false).await;
+    anna(&node, &["room", "join", "ops"]).await;
+    two.call("room", json!({"action": "join", "name": "ops"})).await;
+    let webhook = Webhook::start(&[503, 503]).await;
+    anna(&node, &["notify", "add", &webhook.url]).await;
+    browser.record_streams();
+    open_room(&mut browser, &node).await;
+    browser.wait_for("streams.some((it) => it.readyState === 1 && it.url.includes('reading'))");
+
+    // Failures pause the webhook, so that the mention is shown in time on a slow machine too.
+    two.call("send", json!({"to": "anna", "text": "retried"})).await;
+    webhook.wait_for(2).await;
+    one.say("In this room, @anna").await.unwrap();
+    browser.wait_for_text("#chat-log", "In this room");
+    webhook.wait_for(3).await;
+    two.call("send_message", json!({"meetingId": "ops", "message": "Elsewhere, @anna"})).await;
+    let texts = webhook.texts(4).await;
+    assert_eq!(texts[..3], ["retried"; 3]);
+    assert_has(&text(&texts[3]), "Elsewhere");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
 
