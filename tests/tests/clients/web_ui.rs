@@ -2,7 +2,7 @@
 //!
 //! `tour` visits all pages with the data of `day`, and `hostile` with dangerous text. Both use
 //! `inspector` and `crawl`. `demo` keeps the day running. `scenario` takes one task from its first
-//! approval to its merge, and `tabs`, `keys` and `drafts` cover the scripts.
+//! approval to its merge, and `tabs`, `keys`, `drafts` and `line_comments` cover the scripts.
 
 mod crawl;
 mod day;
@@ -11,6 +11,7 @@ mod drafts;
 mod hostile;
 mod inspector;
 mod keys;
+mod line_comments;
 mod scenario;
 mod tabs;
 mod tour;
