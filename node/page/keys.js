@@ -105,7 +105,9 @@ function onShortcut(event) {
 /** @param {KeyboardEvent} event */
 function onKey(event) {
   if (event.defaultPrevented || event.isComposing) return;
-  const field = closest(event, TEXT_FIELDS);
+  // A field of a dialog that has just closed keeps the focus until the next frame.
+  const target = closest(event, TEXT_FIELDS);
+  const field = target && isDisplayed(target) ? target : null;
   const hasCommand = event.ctrlKey || event.metaKey;
   const isInDialog = document.querySelector(".dialog:popover-open, dialog[open]");
   if (hasCommand && event.key.toLowerCase() === "k") {
