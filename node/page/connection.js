@@ -215,6 +215,9 @@ export function startConnection() {
   addEventListener("blur", onAttention);
   setInterval(onAttention, READING_TIMEOUT / 6);
   document.addEventListener("visibilitychange", onAttention);
+  // The browser may keep the stream of a page that was left, and the node would take new items as seen.
+  addEventListener("pagehide", disconnect);
+  addEventListener("pageshow", (event) => event.persisted && announce());
   // Locks exist only on loopback and over TLS. Elsewhere, each tab has its own stream.
   if (!navigator.locks) return lead();
   navigator.locks.request(id, () => {

@@ -118,7 +118,8 @@ async fn only_items_that_the_person_has_not_seen_are_notified() {
 
     browser.use_tab(&hidden);
     browser.open(&format!("{}/tasks", node.http().url()));
-    browser.wait_for("document.hidden && window.lastNotification?.body === 'unseen'");
+    browser.wait_for("document.hidden");
+    browser.wait_for("window.lastNotification?.body === 'unseen'");
     browser.wait_for("document.title === '(3) Tasks · nexus'");
 
     // A reload repeats nothing.
