@@ -67,7 +67,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         action @ ("desktop_on" | "desktop_off") => {
             let is_on = action == "desktop_on";
             if is_on {
-                // It shows this person's items on the screen of whoever sits at the machine.
+                // Anyone at the machine's screen could then read this person's items.
                 visit.check_may_grant()?;
             }
             Box::pin(notifier.set_desktop(person, is_on)).await?;

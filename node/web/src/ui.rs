@@ -110,9 +110,9 @@ pub(crate) fn tabs(label: &str, current: &str, all: &[(&str, String, &str)]) -> 
 /// The moment at which a [`part`] is loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Load {
-    /// When it comes near the screen, which includes opening a `details` element around it.
+    /// Loads it near the viewport. Inside a `details` element, that must be open.
     Visible,
-    /// When its link is clicked.
+    /// Loads it on a click on its link.
     Click,
 }
 

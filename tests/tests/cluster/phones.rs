@@ -83,7 +83,7 @@ impl Home {
     }
 
     /// Connects the hosts by `WireGuard`, as 100.64.0.1 and 100.64.0.2. Returns the node's
-    /// interface, and the processes that stand in for the kernel's module if it has none.
+    /// interface, and the `wireguard-go` processes if the kernel has no such module.
     async fn connect_vpn(&self) -> Result<(String, Vec<Running>), String> {
         // The control sockets of all namespaces are in one folder.
         let names = [1, 2].map(|number| format!("wg{}-{number}", std::process::id()));

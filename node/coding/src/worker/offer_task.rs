@@ -5,7 +5,7 @@
 //!
 //! - The worktree. An offer promises a branch in the owner's clone, and works without a replica.
 //! - Diffs. A result has no commit below state version 9, in a shallow or partial clone, or if an
-//!   open agent submits it. A diff also stands in for a commit whose machines are offline.
+//!   open agent submits it. A diff is also used if a commit's machines are offline.
 //!
 //! A dependency that does not reach the worktree is named in the prompt and in the submission.
 
