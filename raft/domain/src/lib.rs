@@ -173,5 +173,9 @@ pub const VERSION_REPOSITORIES: u32 = 9;
 /// of submitted commits before their review.
 pub const VERSION_NOTIFICATIONS: u32 = 10;
 
+/// The state version that adds agent tokens, reusable invites, containers for tasks, profiles,
+/// broadcasts and retention settings.
+pub const VERSION_CONTAINERS: u32 = 11;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_NOTIFICATIONS;
+pub const SUPPORTED: u32 = VERSION_CONTAINERS;

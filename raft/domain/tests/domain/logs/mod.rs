@@ -10,6 +10,7 @@ pub(crate) mod notifications;
 mod projects;
 pub(crate) mod repos;
 mod v10;
+mod v11;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -37,7 +38,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 17] {
+pub(crate) fn all() -> [Log; 18] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -57,5 +58,6 @@ pub(crate) fn all() -> [Log; 17] {
         Log { prefix: "v10/", entries: v10::log(), shared: 0 },
         Log { prefix: "v10/repos-", entries: repos::log_v10(), shared: 0 },
         Log { prefix: "v10/notifications-", entries: notifications::log(), shared: 0 },
+        Log { prefix: "v11/", entries: v11::log(), shared: 0 },
     ]
 }

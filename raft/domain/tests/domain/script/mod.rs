@@ -105,6 +105,7 @@ impl goldenscript::Runner for Runner {
             "cluster-8" => self.upgraded(8)?,
             "cluster-9" => self.upgraded(9)?,
             "cluster-10" => self.upgraded(10)?,
+            "cluster-11" => self.upgraded(11)?,
             "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
             "two-workers" => self.two_workers(key(&mut args, "version")?.unwrap_or(9))?,
             "deliver" => self.deliver(&mut args)?,
