@@ -33,6 +33,7 @@
 //! `example/` is registered in the same way, under the feature `example-vendor`. The tests in
 //! `node/core/tests/example_vendor` install, run and identify it.
 
+mod acp;
 mod claude;
 mod codex;
 mod cursor;
