@@ -20,6 +20,7 @@
 //! state without the log. A third, `local/`, has this machine's own data, which no snapshot can
 //! spread or overwrite. The price is two write-ahead logs that must stay in order (decision 15).
 
+mod budget;
 pub(crate) mod database_guard;
 pub(crate) mod failpoint;
 pub(crate) mod flush;

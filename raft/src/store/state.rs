@@ -26,6 +26,7 @@ use rocksdb::{Cache, DB, ErrorKind, WriteBatch};
 use tokio::time::Instant;
 
 use super::StoreError;
+use super::budget::Budget;
 use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::folder::{sync_folder, write_file};
@@ -268,7 +269,7 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.view_until(None, query)
+        self.view_within(None, query)
     }
 
     /// Runs a query that may take long, depending on the caller: after [`QUERY_TIMEOUT`] it reads
@@ -280,17 +281,18 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.view_until(Some(Instant::now() + QUERY_TIMEOUT), query)
+        self.view_within(Some(QUERY_TIMEOUT), query)
     }
 
-    fn view_until<T>(
+    fn view_within<T>(
         &self,
-        until: Option<Instant>,
+        limit: Option<Duration>,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let generation = self.current();
         let snapshot = generation.snapshot();
-        let view = View { snapshot: &snapshot, until };
+        let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
+        let view = View { snapshot: &snapshot, budget };
         query(&view)
     }
 }
@@ -341,9 +343,9 @@ fn sweep(root: &Path, keep: u64) -> io::Result<()> {
 /// One unchanging view of the state: a query on it never sees parts of two batches.
 pub struct View<'a> {
     snapshot: &'a rocksdb::Snapshot<'a>,
-    /// The expiry time. While a view exists, the disk keeps everything that was deleted or replaced
+    /// The time limit. While a view exists, the disk keeps everything that was deleted or replaced
     /// since it was opened.
-    until: Option<Instant>,
+    budget: Option<Budget>,
 }
 
 impl std::fmt::Debug for View<'_> {
@@ -354,7 +356,7 @@ impl std::fmt::Debug for View<'_> {
 
 impl View<'_> {
     fn check_time(&self, key: &[u8]) -> Result<(), Fault> {
-        if self.until.is_some_and(|until| Instant::now() >= until) {
+        if self.budget.as_ref().is_some_and(|budget| !budget.allows_read(Instant::now())) {
             let text = format!("the query took longer than {} s", QUERY_TIMEOUT.as_secs());
             return Err(Fault::at(key, text));
         }
@@ -416,18 +418,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
         store.current().put(b"key", b"value").unwrap();
-        let probe = |until| {
-            store.view_until(until, |view| {
+        let probe = |limit| {
+            store.view_within(limit, |view| {
                 let rows = view.scan(KeyRange::prefix(b"k"), Direction::Forward).count();
                 Ok((view.get(b"key")?, rows))
             })
         };
         let value = Some(b"value".to_vec());
         assert_eq!(probe(None), Ok((value.clone(), 1)));
-        assert_eq!(probe(Some(Instant::now() + QUERY_TIMEOUT)), Ok((value, 1)));
-        let late = probe(Some(Instant::now())).unwrap_err();
+        assert_eq!(probe(Some(QUERY_TIMEOUT)), Ok((value, 1)));
+        let late = probe(Some(Duration::ZERO)).unwrap_err();
         assert!(late.what.contains("longer than 5 s"), "{late}");
-        let scanned = store.view_until(Some(Instant::now()), |view| {
+        let scanned = store.view_within(Some(Duration::ZERO), |view| {
             view.scan(KeyRange::prefix(b"k"), Direction::Forward).collect::<Result<Vec<_>, _>>()
         });
         assert!(scanned.is_err(), "{scanned:?}");
