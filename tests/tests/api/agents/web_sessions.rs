@@ -41,6 +41,10 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
     };
     let node = Node::bootstrap("desk").await;
     for _ in 0..2 {
+        // A page of the first session would be refused once the second one has replaced it.
+        let previous = browser.current_tab();
+        browser.new_tab();
+        browser.close_tab(&previous);
         browser.open(&login_link(&node).await);
     }
     assert_eq!(get(&node, "/api/browsers").await["browsers"].as_array().unwrap().len(), 1);
