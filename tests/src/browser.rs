@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 use tungstenite::{Message, WebSocket};
 
+use crate::random::env_number;
 use crate::{command, wait};
 
 /// The timeout for the browser's start and for each command.
@@ -104,7 +105,19 @@ impl Browser {
             notifications: Vec::new(),
         };
         browser.new_tab();
+        if let Some(millis) = env_number("NEXUS_TEST_BROWSER_DELAY") {
+            browser.slow_down(millis);
+        }
         Ok(browser)
+    }
+
+    /// Delays every request, which exposes tests that do not wait.
+    fn slow_down(&mut self, millis: u64) {
+        self.configure("Network.enable", json!({}));
+        let conditions = json!({
+            "offline": false, "latency": millis, "downloadThroughput": -1, "uploadThroughput": -1,
+        });
+        self.configure("Network.emulateNetworkConditions", conditions);
     }
 
     /// Opens an empty tab in front, which hides all others, and makes it the current one.
