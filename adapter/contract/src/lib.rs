@@ -49,6 +49,7 @@ pub mod board;
 pub mod browsers;
 pub mod catalog;
 pub mod chat;
+pub mod client_url;
 pub mod coding;
 pub mod coding_tool;
 pub mod conversations;
