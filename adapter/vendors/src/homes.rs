@@ -31,6 +31,11 @@ impl Homes {
         Self { vendors: crate::all().map(with_folder).collect(), user }
     }
 
+    /// Returns the default folders below a user's home, whatever the environment says.
+    pub fn for_user(user_home: &Path) -> Self {
+        Self::find(user_home, |_| None)
+    }
+
     /// Returns the vendors, in display order.
     pub fn vendors(&self) -> impl Iterator<Item = VendorRef> + Clone {
         self.vendors.iter().map(|(vendor, _)| *vendor)
