@@ -36,13 +36,16 @@
 mod acp;
 mod claude;
 mod codex;
+mod copilot;
 mod cursor;
 pub mod driver;
 #[cfg(feature = "example-vendor")]
 mod example;
+mod gemini;
 mod homes;
 pub mod hooks;
 pub mod install;
+mod qwen;
 #[macro_use]
 mod registry;
 pub mod sessions;

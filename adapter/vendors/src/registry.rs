@@ -13,6 +13,9 @@ macro_rules! with_registry {
             claude::Claude = "Claude Code",
             codex::Codex = "Codex",
             cursor::Cursor = "Cursor",
+            gemini::Gemini = "Gemini CLI",
+            copilot::Copilot = "Copilot CLI",
+            qwen::Qwen = "Qwen Code",
             #[cfg(feature = "example-vendor")]
             example::Example = "Example CLI",
         }

@@ -1,0 +1,58 @@
+//! Gemini CLI.
+
+mod install;
+mod sessions;
+
+use nexus_contract::agents::AgentKind;
+
+use crate::acp::Acp;
+use crate::driver::Driver;
+use crate::install::Installer;
+use crate::sessions::SessionReader;
+use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
+
+static INFO: Info = Info {
+    kind: AgentKind::Gemini,
+    home: ".gemini",
+    // `GEMINI_CLI_HOME` names the parent of the configuration folder.
+    home_variable: None,
+    sessions_folder: "tmp",
+    binary: "gemini",
+    binary_folders: &[],
+    shared_name: None,
+    install_command: "npm install -g @google/gemini-cli",
+    login_command: "gemini",
+    process: ProcessPattern {
+        package: Some("@google/gemini-cli/"),
+        ..ProcessPattern::named(&["gemini"])
+    },
+    environment: EnvironmentRules {
+        nested: &["GEMINI_CLI", "GEMINI_CLI_NO_RELAUNCH", "GEMINI_SESSION_ID"],
+        service: &["GOOGLE_CLOUD_PROJECT", "GOOGLE_CLOUD_LOCATION", "GOOGLE_GEMINI_BASE_URL"],
+        ..EnvironmentRules::own(&["GEMINI_", "GOOGLE_"])
+    },
+};
+
+static DRIVER: Acp = Acp::new(&["--acp"]);
+
+/// The vendor.
+#[derive(Debug)]
+pub(crate) struct Gemini;
+
+impl Vendor for Gemini {
+    fn info(&self) -> &'static Info {
+        &INFO
+    }
+
+    fn sessions(&self) -> &'static dyn SessionReader {
+        &sessions::GeminiSessions
+    }
+
+    fn driver(&self) -> &'static dyn Driver {
+        &DRIVER
+    }
+
+    fn installer(&self) -> &'static dyn Installer {
+        &install::INSTALLER
+    }
+}
