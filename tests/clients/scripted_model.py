@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A model that follows a script, so that real MCP clients can be tested without one.
 
-Claude Code and Codex run as they are; only the model behind them is this program, on loopback. What
+The coding agents run as they are; only the model behind them is this program, on loopback. What
 it "says" comes from a file with a JSON list of steps, one for each request that offers tools:
 
   {"tool": "mcp__n2n-nexus__peers", "input": {}}                      calls a tool (Claude Code)
@@ -11,8 +11,8 @@ it "says" comes from a file with a JSON list of steps, one for each request that
   {"error": 400}                                                      refuses, with this HTTP status
 
 Any step may also have
-  "text": "WORDS"          beside tool calls: said before them (not in a chat completion)
-  "usage": [IN, OUT]       the tokens that the answer reports, instead of one each (likewise)
+  "text": "WORDS"          beside tool calls: said before them
+  "usage": [IN, OUT]       the tokens that the answer reports, instead of one each
   "finish": "length"       the finish reason of a chat completion
   "expect": "REGEX"        the newest tool result must match, or the step is not taken and the
                            script is over: the model says so, and the log has "mismatch"
@@ -25,9 +25,10 @@ Any step may also have
                            woke it. After an error it goes on to refuse instead
   "until": "REGEX"         take the step again and again, until the newest tool result matches
 
-Served: POST /v1/messages (whole and streamed), POST /v1/messages/count_tokens, POST /v1/responses
-and POST /v2/chat/completions (streamed; below another path, so that each is tested alone). A
-request without tools, such as one for a title, takes no step. Each request is one line of --log:
+Served: POST /v1/messages (whole and streamed), POST /v1/messages/count_tokens, POST /v1/responses,
+POST /v2/chat/completions (whole and streamed; below another path, so that each is tested alone) and
+Google's POST /v1beta/models/MODEL:generateContent, :streamGenerateContent and :countTokens. A side
+request, such as one for a title or a summary, takes no step. Each request is one line of --log:
 {"at", "path", "key", "step", "answer", "result", "mismatch"?, "tools", "namespaced_tools",
 "instructions", "input"},
 where "result" is the newest tool result as the client passed it on.
@@ -49,6 +50,8 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 WAIT_SECONDS = 120
+# Qwen Code offers only this tool when it wants JSON.
+SCHEMA_TOOL = "respond_in_schema"
 
 
 def text_of(content):
@@ -65,7 +68,7 @@ def text_of(content):
 
 
 def newest_result(request):
-    """The newest tool result in a request of either API, as text; None before the first."""
+    """The newest tool result in a request of any API, as text; None before the first."""
     newest = None
     for message in request.get("messages") or []:
         content = message.get("content")
@@ -82,12 +85,52 @@ def newest_result(request):
 
 
 def newest_words(request):
-    """What came since the model last spoke, in a request of either API, as text."""
+    """What came since the model last spoke, in a request of any API, as text."""
     items = request.get("messages") or request.get("input") or []
     newest = itertools.takewhile(
         lambda item: not isinstance(item, dict) or item.get("role") != "assistant", reversed(items)
     )
     return json.dumps(list(newest), ensure_ascii=False)
+
+
+def from_google(request):
+    """A request of Google's API in the layout of chat completions, which the script reads."""
+    messages = []
+    for content in request.get("contents") or []:
+        role = "assistant" if content.get("role") == "model" else "user"
+        for part in content.get("parts") or []:
+            if "functionResponse" in part:
+                messages.append({"role": "tool", "content": part["functionResponse"]["response"]})
+            else:
+                messages.append({"role": role, "content": text_of(part)})
+    groups = request.get("tools") or []
+    config = request.get("generationConfig") or {}
+    return {
+        "messages": messages,
+        "tools": [tool for group in groups for tool in group.get("functionDeclarations") or []],
+        "system": text_of((request.get("systemInstruction") or {}).get("parts") or ""),
+        "schema": config.get("responseJsonSchema") or config.get("responseSchema"),
+    }
+
+
+def example_of(schema):
+    """A value that fits a JSON schema. Where there is a choice, it lets the user speak next."""
+    kind = str(schema.get("type")).lower()
+    if "enum" in schema:
+        return "user" if "user" in schema["enum"] else schema["enum"][0]
+    if kind == "object":
+        return {name: example_of(it) for name, it in schema.get("properties", {}).items()}
+    return {"array": [], "boolean": False, "integer": 1, "number": 0}.get(kind, "ok")
+
+
+def side_answer(request):
+    """The step for a request that is no part of a turn; None for the others."""
+    if request.get("schema"):
+        return {"text": json.dumps(example_of(request["schema"]))}
+    tools = [it.get("function", it) for it in request.get("tools") or []]
+    if [it.get("name") for it in tools] == [SCHEMA_TOOL]:
+        return {"tool": SCHEMA_TOOL, "input": example_of(tools[0]["parameters"])}
+    return None if tools else {"text": "ok"}
 
 
 class Script:
@@ -122,8 +165,9 @@ class Script:
 
     def _next(self, request, result):
         with self.lock:
-            if not request.get("tools"):
-                return None, {"text": "ok"}, None
+            aside = side_answer(request)
+            if aside is not None:
+                return None, aside, None
             if self.failed is not None:
                 return None, {}, self.failed
             if self.taken >= len(self.steps):
@@ -303,27 +347,76 @@ def openai_events(request, step):
     yield {"type": "response.completed", "response": done}
 
 
-def chat_chunks(step):
-    """The chunks of a stream of chat completions: texts and arguments come in two pieces."""
-    calls = calls_of(step)
+def chat_completion(request, step):
+    """A whole chat completion."""
+    calls = [
+        {
+            "id": Ids.make("call"),
+            "type": "function",
+            "function": {
+                "name": "__".join(filter(None, [call.get("namespace"), call["tool"]])),
+                "arguments": json.dumps(call.get("input", {})),
+            },
+        }
+        for call in calls_of(step)
+    ]
+    message = {"role": "assistant", "content": step.get("text")}
+    if calls:
+        message["tool_calls"] = calls
+    finish = step.get("finish", "tool_calls" if calls else "stop")
+    tokens_in, tokens_out = step.get("usage", (1, 1))
+    return {
+        "id": Ids.make("chatcmpl"),
+        "object": "chat.completion",
+        "created": int(time.time()),
+        "model": request.get("model", "scripted"),
+        "choices": [{"index": 0, "message": message, "finish_reason": finish}],
+        "usage": {
+            "prompt_tokens": tokens_in,
+            "completion_tokens": tokens_out,
+            "total_tokens": tokens_in + tokens_out,
+        },
+    }
+
+
+def chat_chunks(completion):
+    """The same completion as the chunks of a stream: texts and arguments come in two pieces."""
+    choice = completion["choices"][0]
+    text = choice["message"]["content"]
     deltas = [{"role": "assistant", "reasoning_content": "let me think"}]
-    for index, call in enumerate(calls):
-        name = "__".join(filter(None, [call.get("namespace"), call["tool"]]))
-        arguments = json.dumps(call.get("input", {}))
-        first = {"id": Ids.make("call"), "function": {"name": name, "arguments": arguments[:1]}}
+    if text is not None:
+        deltas += [{"content": text[:1]}, {"content": text[1:]}]
+    for index, call in enumerate(choice["message"].get("tool_calls", [])):
+        arguments = call["function"]["arguments"]
+        first = dict(call, function=dict(call["function"], arguments=arguments[:1]))
         for part in (first, {"function": {"arguments": arguments[1:]}}):
             deltas.append({"tool_calls": [dict(part, index=index)]})
-    if not calls:
-        deltas += [{"content": step["text"][:1]}, {"content": step["text"][1:]}]
+    chunk = dict(completion, object="chat.completion.chunk", usage=None)
     for delta in deltas:
-        yield {"choices": [{"delta": delta, "finish_reason": None}], "usage": None}
-    finish = step.get("finish", "tool_calls" if calls else "stop")
-    yield {"choices": [{"delta": {}, "finish_reason": finish}]}
-    yield {"choices": [], "usage": {"prompt_tokens": 1, "completion_tokens": 1}}
+        yield dict(chunk, choices=[{"index": 0, "delta": delta, "finish_reason": None}])
+    yield dict(chunk, choices=[{"index": 0, "delta": {}, "finish_reason": choice["finish_reason"]}])
+    yield dict(chunk, choices=[], usage=completion["usage"])
+
+
+def google_response(step):
+    """A response of Google's API, which is also the only event of its stream."""
+    parts = [{"text": step["text"]}] if "text" in step else []
+    for call in calls_of(step):
+        parts.append({"functionCall": {"name": call["tool"], "args": call.get("input", {})}})
+    tokens_in, tokens_out = step.get("usage", (1, 1))
+    content = {"role": "model", "parts": parts}
+    return {
+        "candidates": [{"index": 0, "content": content, "finishReason": "STOP"}],
+        "usageMetadata": {
+            "promptTokenCount": tokens_in,
+            "candidatesTokenCount": tokens_out,
+            "totalTokenCount": tokens_in + tokens_out,
+        },
+    }
 
 
 class Handler(BaseHTTPRequestHandler):
-    """All three APIs."""
+    """All four APIs."""
 
     protocol_version = "HTTP/1.1"
     script = None
@@ -357,8 +450,17 @@ class Handler(BaseHTTPRequestHandler):
 
     do_HEAD = do_GET
 
+    def body(self):
+        if "chunked" not in self.headers.get("Transfer-Encoding", ""):
+            return self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        chunks = []
+        while not chunks or chunks[-1]:
+            chunks.append(self.rfile.read(int(self.rfile.readline(), 16)))
+            self.rfile.readline()
+        return b"".join(chunks)
+
     def do_POST(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        body = self.body()
         path = self.path.split("?")[0]
         try:
             request = json.loads(body or b"{}")
@@ -368,7 +470,12 @@ class Handler(BaseHTTPRequestHandler):
         if path.endswith("/messages/count_tokens"):
             self.reply(200, {"input_tokens": 1})
             return
-        if not path.endswith(("/messages", "/responses", "/v2/chat/completions")):
+        if path.endswith(":countTokens"):
+            self.reply(200, {"totalTokens": 1})
+            return
+        if path.endswith((":generateContent", ":streamGenerateContent")):
+            request = from_google(request)
+        elif not path.endswith(("/messages", "/responses", "/v2/chat/completions")):
             self.reply(200, {})
             return
         step = self.script.answer(path, dict(request, key=self.headers.get("Authorization")))
@@ -377,9 +484,15 @@ class Handler(BaseHTTPRequestHandler):
             self.reply(step["error"], {"type": "error", "error": error})
         elif path.endswith("/responses"):
             self.stream(openai_events(request, step))
-        elif path.endswith("/completions"):
-            self.stream(chat_chunks(step))
+        elif path.endswith(":generateContent"):
+            self.reply(200, google_response(step))
+        elif path.endswith(":streamGenerateContent"):
+            self.stream([google_response(step)])
+        elif path.endswith("/completions") and request.get("stream"):
+            self.stream(chat_chunks(chat_completion(request, step)))
             self.wfile.write(b"data: [DONE]\n\n")
+        elif path.endswith("/completions"):
+            self.reply(200, chat_completion(request, step))
         elif request.get("stream"):
             self.stream(anthropic_events(anthropic_message(request, step)))
         else:
