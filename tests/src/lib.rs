@@ -19,6 +19,7 @@ pub mod disk;
 #[cfg(target_os = "linux")]
 mod logind;
 pub mod network;
+pub mod other_agents;
 pub mod process;
 pub mod random;
 pub mod repos;

@@ -20,10 +20,10 @@ const EVENTS: [&str; 5] = ["SessionStart", "UserPromptSubmit", "PreToolUse", "Po
 /// A hook event that these tests install only for Claude Code.
 const SESSION_END: &str = "SessionEnd";
 /// The `PATH` of a client.
-const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(crate) const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The key for the scripted model, which takes any.
-const KEY: &str = "sk-ant-dummy";
+pub(crate) const KEY: &str = "sk-ant-dummy";
 
 /// The installed clients.
 #[derive(Debug, Clone)]
@@ -430,7 +430,7 @@ fn write_new(path: &Path, text: &str) {
     }
 }
 
-fn write(path: &Path, text: &str) {
+pub(crate) fn write(path: &Path, text: &str) {
     let folder = path.parent().expect("a file is in a folder");
     std::fs::create_dir_all(folder).expect("a folder can be made");
     std::fs::write(path, text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
