@@ -6,10 +6,11 @@
 //! # Rationale (decision 19)
 //!
 //! A model must not choose its own identity. Codex names its conversation in each call; Claude Code
-//! names a tool use, which a hook has bound to a conversation. Any other caller is an instance,
-//! named after its host, folder and client so that it survives restarts. An instance id has no
-//! colon, so it cannot pass for a conversation. Two windows of such a client in one folder share
-//! one read position.
+//! names a tool use, which a hook has bound to a conversation. An agent whose calls name nothing is
+//! known by the process or the environment of the MCP server that it started. Any other caller is
+//! an instance, named after its host, folder and client so that it survives restarts. An instance
+//! id has no colon, so it cannot pass for a conversation. Two windows of such a client in one
+//! folder share one read position.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -73,13 +74,13 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
     Claim { caller, conversation, call_id }
 }
 
-/// Returns whether an MCP client, by its `clientInfo`, is known to name a session in its calls.
+/// Returns whether an MCP client, by its `clientInfo`, is known to call from a session.
 pub(crate) fn has_sessions(name: &str, version: &str) -> bool {
     const PREFIXES: [&str; 2] = ["visual studio code", "code - oss"];
     let name = name.to_ascii_lowercase();
     let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
-    let with_hooks = nexus_vendors::all_hooks().map(|hooks| hooks.info().mcp_client);
-    with_hooks.chain(PREFIXES).any(|prefix| name.starts_with(prefix))
+    nexus_vendors::hooks_of_mcp_client(&name).is_some()
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         || (name == "opencode" && major.is_some_and(|major| major >= 2))
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_contract::http::ToolCall;
+use nexus_vendors::hooks::IdentitySource;
 use rmcp::RoleServer;
 use rmcp::service::RequestContext;
 use serde_json::{Map, Value};
@@ -23,6 +24,8 @@ pub(crate) struct StdioBackend {
     client_process: Option<String>,
     /// The session that was current when the client started this process.
     client_session: Option<String>,
+    /// The parent of this process. It is looked up at the start, because orphans get a new one.
+    parent_process: Option<String>,
 }
 
 impl StdioBackend {
@@ -32,13 +35,32 @@ impl StdioBackend {
         let host = options.environment.host();
         let client = host.process.and_then(crate::process::find);
         let client_process = client.map(|client| client.to_string());
+        let parent = options.environment.parent.and_then(crate::process::find);
         Self {
             node,
             options,
             process: Process::random(),
             client_process,
             client_session: host.session,
+            parent_process: parent.map(|parent| parent.to_string()),
         }
+    }
+
+    /// Adds the identity of an agent whose calls carry none. The MCP client's name decides, because
+    /// the environment may also have the variables of another agent that started this one.
+    fn with_server_identity(&self, mut call: ToolCall) -> ToolCall {
+        let is_unnamed = call.caller.is_none() && call.conversation.is_none();
+        let client = call.client_name.as_deref().filter(|_| is_unnamed);
+        let Some(hooks) = client.and_then(nexus_vendors::hooks_of_mcp_client) else { return call };
+        match hooks.info().identity {
+            IdentitySource::ParentProcess => call.client_process.clone_from(&self.parent_process),
+            IdentitySource::Variable(name) => {
+                let session = (self.options.environment.variable)(name);
+                call.conversation = session.map(|id| format!("{}:{id}", hooks.info().agent.id()));
+            }
+            IdentitySource::Call | IdentitySource::ToolUse => {}
+        }
+        call
     }
 }
 
@@ -55,7 +77,7 @@ impl Backend for StdioBackend {
         let client = context.client_info().map(|info| info.name);
         let cwd = &self.options.cwd;
         let instance = self.options.id.clone();
-        Ok(ToolCall {
+        Ok(self.with_server_identity(ToolCall {
             tool: tool.to_owned(),
             args: Value::Object(arguments),
             instance_given: instance.is_some(),
@@ -72,7 +94,7 @@ impl Backend for StdioBackend {
             client_process: self.client_process.clone(),
             client_session: self.client_session.clone(),
             ..ToolCall::default()
-        })
+        }))
     }
 
     async fn execute(

@@ -136,8 +136,7 @@ pub struct ToolCall {
     /// The MCP client's name for itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_name: Option<String>,
-    /// The process of Claude Code that started the MCP server, as [`crate::hook::Process`] writes
-    /// it.
+    /// The agent's process that started the MCP server, as [`crate::hook::Process`] writes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_process: Option<String>,
     /// The conversation for which Claude Code started the MCP server. It may run another one by

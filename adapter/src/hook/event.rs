@@ -7,7 +7,7 @@ use nexus_contract::hook::{
     HookInput, INTERRUPT, POST_TOOL_USE, POST_TOOL_USE_FAILURE, SESSION_START, STOP,
     USER_PROMPT_SUBMIT,
 };
-use nexus_vendors::hooks::{Details, Environment, Hooks};
+use nexus_vendors::hooks::{Details, Environment, Hooks, IdentitySource};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, IgnoredAny, SeqAccess, Visitor};
 use serde_json::Value;
@@ -62,6 +62,8 @@ pub(super) fn read(
     // The other events come with every tool call, and the details have not changed by then.
     let details = if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
         hooks.details(environment, event.transcript_path.as_deref())
+    } else if hooks.info().identity == IdentitySource::ParentProcess {
+        Details { process: environment.parent, ..Details::default() }
     } else {
         Details { process: hooks.host(environment).process, ..Details::default() }
     };

@@ -55,7 +55,9 @@ pub trait Hooks: Debug + Sync {
     }
 
     /// Identifies the caller of an MCP tool; `meta` reads a string from the request's `_meta`.
-    fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity>;
+    fn identify_call(&self, _meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
+        None
+    }
 }
 
 /// Static facts about an agent's hooks.
@@ -65,8 +67,8 @@ pub struct HookInfo {
     pub agent: AgentKind,
     /// The lower-case prefix of the agent's name as an MCP client.
     pub mcp_client: &'static str,
-    /// True if MCP calls name their session. Otherwise a hook binds each tool use to its session.
-    pub names_session_in_calls: bool,
+    /// The link between an MCP call and its session.
+    pub identity: IdentitySource,
     /// True if the agent has no long-running hook, so that nexus must spawn a process that waits.
     pub needs_waiter: bool,
     /// True if the permission dialog appears only after the hook has exited.
@@ -77,6 +79,21 @@ pub struct HookInfo {
     pub tracks_processes: bool,
     /// The advice of `nexus doctor` for a session that nothing wakes.
     pub wake_fix: &'static str,
+}
+
+/// The source from which nexus learns the session of an agent's MCP call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IdentitySource {
+    /// Each call names its session.
+    Call,
+    /// Each call names its tool use, which a hook binds to its session.
+    ToolUse,
+    /// Calls name nothing. The agent's process is the parent of both its hooks and its MCP server,
+    /// and a call belongs to the session that this process last reported at a start, at a prompt
+    /// or before a tool.
+    ParentProcess,
+    /// The agent starts an MCP server for each session, with the session's id in this variable.
+    Variable(&'static str),
 }
 
 /// The environment of a process that an agent started: a hook, or the MCP server.
@@ -156,7 +173,7 @@ pub struct CallIdentity {
 /// The id by which an agent marks its MCP calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallOrigin {
-    /// The id of the session; see [`HookInfo::names_session_in_calls`].
+    /// The id of the session; see [`IdentitySource::Call`].
     Session(String),
     /// The id of the tool use, which a hook reports together with its session.
     ToolUse(String),

@@ -93,6 +93,12 @@ pub fn hooks_by_id(id: &str) -> Option<&'static dyn Hooks> {
     all_hooks().find(|hooks| hooks.info().agent.id() == id)
 }
 
+/// Returns the hooks of the agent that has this name as an MCP client, if it has any.
+pub fn hooks_of_mcp_client(name: &str) -> Option<&'static dyn Hooks> {
+    let name = name.to_ascii_lowercase();
+    all_hooks().find(|hooks| name.starts_with(hooks.info().mcp_client))
+}
+
 /// Returns the agent to assume when a request names none.
 pub fn default_agent() -> AgentKind {
     claude::Claude.info().kind

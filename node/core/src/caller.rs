@@ -1,10 +1,10 @@
 //! Identifies the caller of a tool.
 //!
 //! A call's identity is only a claim. Some agents send the conversation with each call. Others
-//! send only a tool use id, which identifies the conversation if a hook on this machine reported
-//! it. Any other call is attributed to its instance, unless that instance recently had a
-//! conversation. That exception matters only for messaging: other tools accept the instance.
-//! Between machines, the node's certificate is the identity.
+//! send only a tool use id or their process, which identifies the conversation if a hook on this
+//! machine reported it. Any other call is attributed to its instance, unless that instance
+//! recently had a conversation. That exception matters only for messaging: other tools accept the
+//! instance. Between machines, the node's certificate is the identity.
 
 use std::net::IpAddr;
 
@@ -108,13 +108,14 @@ pub fn resolve(
             {
                 Some(other_conversation(named)?)
             }
-            Some(_) | None => None,
+            Some(_) => None,
+            None => named_by_process(call, conversations),
         },
     };
     Ok(match (conversation, instance) {
         (Some(id), instance) => {
             // Only a call that depends on a hook's report can lose its conversation later.
-            if let (Some(instance), Some(http::Caller::ToolUse { .. })) = (instance, &call.caller) {
+            if let Some(instance) = instance.filter(|_| depends_on_hook(call)) {
                 conversations.note_identified(&instance.id);
             }
             let mut caller = Caller::new(call, id);
@@ -155,6 +156,22 @@ fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> 
         let id = conversation_id("clientSession", http::Caller::CLIENT_SESSION_AGENT, session);
         Some(conversations.conversation_of_session(&id.ok()?))
     })
+}
+
+/// Returns the conversation of a call that names only its agent's process. Other agents pass their
+/// process on to any program that they run, so theirs identifies nothing.
+fn named_by_process(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
+    let id = conversations.conversation_of_process(call.client_process.as_deref()?)?;
+    clients::is_known_by_process(&id).then_some(id)
+}
+
+/// Returns whether only a hook's report can tell the conversation of a call.
+fn depends_on_hook(call: &ToolCall) -> bool {
+    match call.caller {
+        Some(http::Caller::ToolUse { .. }) => true,
+        Some(http::Caller::Session { .. }) => false,
+        None => call.conversation.is_none(),
+    }
 }
 
 /// Returns whether the call's instance id is shared by all clients at its address.
@@ -279,7 +296,7 @@ pub fn rate_limit_key(
         Some(http::Caller::Session { session_id }) => {
             Some(format!("{}:{session_id}", http::Caller::SESSION_AGENT.id()))
         }
-        None => call.conversation.clone(),
+        None => call.conversation.clone().or_else(|| named_by_process(call, conversations)),
     };
     let name = bound.or_else(|| call.instance_id.clone());
     let name = name.unwrap_or_else(|| format!("address:{}", from.to_canonical()));

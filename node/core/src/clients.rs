@@ -10,6 +10,7 @@
 use nexus_contract::agents::AgentKind;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::Client;
+use nexus_vendors::hooks::IdentitySource;
 
 /// The agents that have a value of their own in the log. A new agent needs no entry.
 const FROZEN_CLIENTS: [(AgentKind, Client); 2] =
@@ -33,6 +34,12 @@ pub fn agent_with_hooks(id: &str) -> Option<AgentKind> {
 /// Returns whether a caller is a conversation of an agent with hooks.
 pub fn has_hooks(id: &str) -> bool {
     agent_with_hooks(id).is_some()
+}
+
+/// Returns whether the calls of a conversation are identified by its agent's process.
+pub(crate) fn is_known_by_process(id: &str) -> bool {
+    let hooks = agent_with_hooks(id).and_then(nexus_vendors::hooks_of);
+    hooks.is_some_and(|hooks| hooks.info().identity == IdentitySource::ParentProcess)
 }
 
 /// Explains why an agent with hooks cannot use `listen` if the log records it as

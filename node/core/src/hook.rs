@@ -39,7 +39,7 @@ use nexus_contract::hook::{
 use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::command::{Client, Status};
 use nexus_domain::limits;
-use nexus_vendors::hooks::HookInfo;
+use nexus_vendors::hooks::{HookInfo, IdentitySource};
 
 use crate::caller;
 use crate::presence::{Activity, HookEvent, Presence};
@@ -194,8 +194,15 @@ impl ParsedHook {
     fn tool_use_to_bind(&self) -> Option<&str> {
         let is_mcp =
             self.input.tool_name.as_deref().is_none_or(|name| name.starts_with(MCP_PREFIX));
-        let binds = self.kind == Kind::BeforeTool && !self.hooks.names_session_in_calls && is_mcp;
-        self.input.tool_use_id.as_deref().filter(|_| binds)
+        let binds = self.kind == Kind::BeforeTool && self.hooks.identity == IdentitySource::ToolUse;
+        self.input.tool_use_id.as_deref().filter(|_| binds && is_mcp)
+    }
+
+    /// Returns the process whose next call belongs to the conversation, if calls name nothing else.
+    /// The node may have missed the start and the prompt.
+    fn process_to_bind(&self) -> Option<&str> {
+        let binds = self.kind == Kind::BeforeTool && !self.is_from_subagent();
+        self.process().filter(|_| binds && self.hooks.identity == IdentitySource::ParentProcess)
     }
 }
 
@@ -265,6 +272,9 @@ pub fn handle(
     };
     if let Some(tool_use) = event.tool_use_to_bind() {
         presence.bind(tool_use, event.process(), &event.id);
+    }
+    if let Some(process) = event.process_to_bind() {
+        presence.note_process(process, &event.id);
     }
     if event.kind == Kind::AfterTool
         && let Some(tool_use) = &event.input.tool_use_id

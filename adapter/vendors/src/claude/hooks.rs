@@ -11,7 +11,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{INFO, status};
-use crate::hooks::{CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Host, Wake};
+use crate::hooks::{
+    CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Host, IdentitySource, Wake,
+};
 
 /// Number of bytes at the end of a transcript that are searched for a title.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -35,7 +37,7 @@ const ROSTER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Claude,
     mcp_client: "claude-code",
-    names_session_in_calls: false,
+    identity: IdentitySource::ToolUse,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: true,

@@ -11,7 +11,9 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
 
 use super::INFO;
-use crate::hooks::{CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Wake};
+use crate::hooks::{
+    CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, IdentitySource, Wake,
+};
 
 /// Number of bytes at the start of a rollout that tell how Codex was started.
 const HEAD_BYTES: u64 = 2 * 1024;
@@ -21,7 +23,7 @@ const CODEX_EXEC: &str = "\"source\":\"exec\"";
 static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Codex,
     mcp_client: "codex",
-    names_session_in_calls: true,
+    identity: IdentitySource::Call,
     needs_waiter: true,
     delays_dialog: true,
     // Codex would show its model the reason in place of the tool's output.

@@ -5,12 +5,14 @@ use std::path::Path;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
 
-use crate::hooks::{CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Wake};
+use crate::hooks::{
+    CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, IdentitySource, Wake,
+};
 
 static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Example,
     mcp_client: "example-cli",
-    names_session_in_calls: true,
+    identity: IdentitySource::Call,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: false,

@@ -10,6 +10,7 @@ use nexus_contract::coding::{RunUpdate, SendRequest, Stopped};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
+use nexus_vendors::hooks::IdentitySource;
 use tokio::sync::Mutex;
 
 use super::launcher::{RunLauncher, age};
@@ -131,7 +132,8 @@ impl RunControl {
     pub(crate) fn check_not_delegated(&self, caller: &str) -> Result<(), ApiError> {
         let session = self.context.presence.session_of(caller);
         let names_session = |agent| {
-            nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().names_session_in_calls)
+            nexus_vendors::hooks_of(agent)
+                .is_some_and(|hooks| hooks.info().identity == IdentitySource::Call)
         };
         let is_unknown = caller.starts_with("mcp-");
         let may_be_caller = |run: &Run| {
