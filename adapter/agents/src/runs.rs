@@ -303,7 +303,7 @@ impl Runs {
     /// if the agent has no such server, or if it is being watched already.
     pub fn watch_approvals(&self, agent: AgentKind) {
         let shared = Arc::clone(&self.0);
-        let has_server = shared.programs.homes().vendor(agent).driver().server().is_some();
+        let has_server = nexus_vendors::driver_of(agent).is_some_and(|it| it.server().is_some());
         if has_server && lock(&shared.watched).insert(agent) {
             self.0.jobs.spawn("questions in terminals", async move {
                 shared::forward_approvals(&shared, agent).await;

@@ -8,7 +8,7 @@
 //! | Capability | Trait | Used by |
 //! | --- | --- | --- |
 //! | list and parse sessions | [`sessions::SessionReader`] | `nexus_agents::sessions` |
-//! | run a turn | [`driver::Driver`] | `nexus_agents::runs` |
+//! | run a turn (optional) | [`driver::Driver`] | `nexus_agents::runs` |
 //! | edit the agent's settings | [`install::Installer`] | `nexus install`, `nexus doctor` |
 //! | hooks (optional) | [`hooks::Hooks`] | `nexus_adapter::hook`, the node |
 //! | move a session (optional) | [`transfer::Transfer`] | `nexus_agents::transfer` |
@@ -18,7 +18,7 @@
 //!
 //! 1. Create a folder beside `example/`, a small vendor with hooks to copy from, and declare it
 //!    with `mod` below. Its `mod.rs` fills in an [`Info`] and implements [`Vendor`]; `sessions.rs`
-//!    and `driver.rs` implement the two required traits. For an agent with an `mcpServers` JSON
+//!    and `driver.rs` implement the first two traits. For an agent with an `mcpServers` JSON
 //!    file and no hooks, [`install::McpJson`] is the whole installer.
 //! 2. Add a line to `registry.rs`.
 //!
@@ -81,6 +81,16 @@ with_registry!(define_vendors);
 /// Returns the vendor of an agent, if it is registered.
 pub fn of(agent: AgentKind) -> Option<VendorRef> {
     all().find(|vendor| vendor.kind() == agent)
+}
+
+/// Returns the driver of an agent, if nexus can start it.
+pub fn driver_of(agent: AgentKind) -> Option<&'static dyn driver::Driver> {
+    of(agent)?.driver()
+}
+
+/// Returns true if nexus can start an agent. The others work only in their own terminals.
+pub fn can_start(agent: AgentKind) -> bool {
+    driver_of(agent).is_some()
 }
 
 /// Returns the hooks of an agent, if it has any.

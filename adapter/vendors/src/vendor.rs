@@ -20,8 +20,8 @@ pub trait Vendor: Debug + Sync {
     /// Returns the parser of the agent's session files.
     fn sessions(&self) -> &'static dyn SessionReader;
 
-    /// Returns the driver that runs turns.
-    fn driver(&self) -> &'static dyn Driver;
+    /// Returns the driver that runs turns, if nexus can start the agent.
+    fn driver(&self) -> Option<&'static dyn Driver>;
 
     /// Returns the installer that connects the agent to nexus.
     fn installer(&self) -> &'static dyn Installer;

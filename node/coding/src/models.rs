@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use nexus_agents::endpoints::{Endpoint, EndpointError};
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::Runs;
+use nexus_agents::runs::{RunError, Runs};
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::endpoints::{EndpointRequest, EndpointView};
 use nexus_contract::{ApiError, Reason};
@@ -117,9 +117,10 @@ impl Models {
     /// Checks that an agent of this name can be started here.
     pub(crate) fn check_installed(&self, name: &str) -> Result<(), ApiError> {
         let (agent, _) = self.resolve(name)?;
-        let missing = || {
-            ApiError::because(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
-        };
+        if !nexus_vendors::can_start(agent) {
+            return Err(ApiError::because(Reason::NotSupported, RunError::NoDriver(agent)));
+        }
+        let missing = || ApiError::because(Reason::NotInstalled, RunError::NoProgram(agent));
         self.programs.cli(agent).map(drop).ok_or_else(missing)
     }
 

@@ -50,7 +50,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         shared.change(&task.run, |record| record.note(remark.to_owned()));
     }
     if let Some(parent) = request.fork_of.as_deref() {
-        let driver = work.vendor().driver();
+        let driver = work.driver();
         if !driver.can_fork() {
             return Outcome::Failed(format!("{} cannot fork a session", request.agent));
         }
@@ -69,7 +69,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         drop(work.inputs);
         return background.run(&task, work.until).await;
     }
-    let is_known = work.vendor().driver().rejects_unknown_sessions();
+    let is_known = work.driver().rejects_unknown_sessions();
     if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
         restart("the session cannot be resumed here, so a new one was started");
         return work.attempt(None, &continued()).await.outcome();
@@ -95,10 +95,14 @@ impl Runner<'_> {
         self.shared.programs.homes().vendor(self.task.request.agent)
     }
 
+    fn driver(&self) -> &'static dyn Driver {
+        self.vendor().driver().expect("a request for an agent without a driver is refused")
+    }
+
     /// Uses the shared server if it has the session open. Otherwise starts the agent, and retries
     /// with the fallback driver if the agent does not support the protocol.
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
-        let (agent, driver) = (self.task.request.agent, self.vendor().driver());
+        let (agent, driver) = (self.task.request.agent, self.driver());
         if let Some(session) = session
             && let Some(server) =
                 shared::connect_if_open(&self.shared.programs, agent, session).await
@@ -216,7 +220,9 @@ impl Runner<'_> {
             return Ok(None);
         }
         if is_strict && !driver.can_confine() {
-            let able = nexus_vendors::names_with(|vendor| vendor.driver().can_confine(), " or ");
+            let can_confine =
+                |vendor: VendorRef| vendor.driver().is_some_and(|it| it.can_confine());
+            let able = nexus_vendors::names_with(can_confine, " or ");
             return Err(format!(
                 "this version of {agent} cannot be restricted, which read-only runs and runs for \
                  others require: use a current version of {able}"

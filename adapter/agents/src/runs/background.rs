@@ -44,7 +44,7 @@ struct Position {
 impl<'a> BackgroundSession<'a> {
     /// Finds a session, if it is in the background.
     pub(super) fn find(shared: &'a Shared, agent: AgentKind, id: &'a str) -> Option<Self> {
-        let ui = shared.programs.homes().vendor(agent).driver().background()?;
+        let ui = shared.programs.homes().vendor(agent).driver()?.background()?;
         let sessions = Arc::new(Sessions::new(shared.programs.homes().clone()));
         let job = sessions.in_background().remove(id)?;
         let program = shared.programs.cli(agent)?;

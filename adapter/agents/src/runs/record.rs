@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
-use nexus_vendors::VendorRef;
 use nexus_vendors::driver::Event;
 use tokio::sync::watch;
 
@@ -135,9 +134,9 @@ impl Record {
         self.run.outage = self.run.outage.filter(|_| status == RunStatus::Failed);
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
-        let repeats = |vendor: VendorRef| vendor.driver().repeats_answer_at_end();
+        let driver = nexus_vendors::driver_of(self.run.agent);
         let has_answer =
-            status == RunStatus::Done && nexus_vendors::of(self.run.agent).is_some_and(repeats);
+            status == RunStatus::Done && driver.is_some_and(|it| it.repeats_answer_at_end());
         let text = if has_answer { &self.run.output } else { &self.run.error };
         let event = self.event(kind, text.clone());
         let took = Duration::try_from_secs_f64(now - self.run.started_at).unwrap_or_default();

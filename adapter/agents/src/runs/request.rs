@@ -96,6 +96,12 @@ pub enum RunError {
         .0.display()
     )]
     Outside(PathBuf),
+    /// The agent has no driver.
+    #[error(
+        "nexus cannot start {0}, which has no interface for approvals: start it in a terminal and \
+         send it a message, or choose another agent"
+    )]
+    NoDriver(AgentKind),
     /// The agent is not installed.
     #[error("{0} is not installed on the agent's machine{hint}", hint = install_hint(*.0))]
     NoProgram(AgentKind),
@@ -137,6 +143,9 @@ impl RunRequest {
         if let Some(id) = self.session_id.iter().chain(&self.fork_of).find(|id| !is_session_id(id))
         {
             return Err(RunError::NoSession(id.chars().take(SESSION_CHARACTERS_MAX).collect()));
+        }
+        if !nexus_vendors::can_start(self.agent) {
+            return Err(RunError::NoDriver(self.agent));
         }
         if !programs.may_have(self.agent) {
             return Err(RunError::NoProgram(self.agent));

@@ -112,7 +112,7 @@ impl Listener for Terminals<'_> {
 /// Returns the agent's shared server and its socket, if the socket exists.
 fn locate(programs: &Programs, agent: AgentKind) -> Option<(&'static dyn SharedServer, PathBuf)> {
     let homes = programs.homes();
-    let server = homes.vendor(agent).driver().server()?;
+    let server = homes.vendor(agent).driver()?.server()?;
     Some((server, server.socket(homes.of(agent))?))
 }
 

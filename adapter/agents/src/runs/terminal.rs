@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_command_is_detected_after_control_characters() {
-        let ui = nexus_vendors::all().find_map(|vendor| vendor.driver().background()).unwrap();
+        let ui = nexus_vendors::all().find_map(|vendor| vendor.driver()?.background()).unwrap();
         assert!(["/clear", " !ls", "\x03\n/exit"].into_iter().all(|text| is_command(ui, text)));
         assert!(!is_command(ui, "look at /srv!"));
     }

@@ -72,8 +72,8 @@ impl Vendor for Claude {
         &sessions::ClaudeSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &driver::ClaudeDriver
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&driver::ClaudeDriver)
     }
 
     fn installer(&self) -> &'static dyn Installer {

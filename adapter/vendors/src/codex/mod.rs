@@ -50,8 +50,8 @@ impl Vendor for Codex {
         &sessions::CodexSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &driver::CodexDriver
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&driver::CodexDriver)
     }
 
     fn installer(&self) -> &'static dyn Installer {

@@ -48,8 +48,8 @@ impl Vendor for Cursor {
         &sessions::CursorSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &driver::CursorDriver
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&driver::CursorDriver)
     }
 
     fn installer(&self) -> &'static dyn Installer {

@@ -9,7 +9,7 @@ use crate::cursor::driver::CursorDriver;
 use nexus_contract::agents::{AgentKind, Phase};
 
 fn of(agent: AgentKind) -> &'static dyn Driver {
-    crate::of(agent).unwrap().driver()
+    crate::driver_of(agent).unwrap()
 }
 
 fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) -> Turn<'a> {

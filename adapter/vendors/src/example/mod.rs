@@ -42,8 +42,8 @@ impl Vendor for Example {
         &sessions::ExampleSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &driver::ExampleDriver
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&driver::ExampleDriver)
     }
 
     fn installer(&self) -> &'static dyn Installer {

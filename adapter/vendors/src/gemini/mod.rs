@@ -48,8 +48,8 @@ impl Vendor for Gemini {
         &sessions::GeminiSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &DRIVER
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&DRIVER)
     }
 
     fn installer(&self) -> &'static dyn Installer {

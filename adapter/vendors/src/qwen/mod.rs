@@ -47,8 +47,8 @@ impl Vendor for Qwen {
         &sessions::QwenSessions
     }
 
-    fn driver(&self) -> &'static dyn Driver {
-        &DRIVER
+    fn driver(&self) -> Option<&'static dyn Driver> {
+        Some(&DRIVER)
     }
 
     fn installer(&self) -> &'static dyn Installer {

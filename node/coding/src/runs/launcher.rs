@@ -283,6 +283,7 @@ pub(super) fn age(now_millis: u64, seconds: f64) -> Duration {
 fn api_error(error: RunError) -> ApiError {
     match error {
         RunError::NoProgram(_) => ApiError::because(Reason::NotInstalled, error),
+        RunError::NoDriver(_) => ApiError::because(Reason::NotSupported, error),
         RunError::TooLong(_) => ApiError::new(ErrorCode::TooLarge, error),
         RunError::NoSession(_) => ApiError::because(Reason::NoSession, error),
         RunError::Outside(_) => ApiError::because(Reason::NotAllowed, error),

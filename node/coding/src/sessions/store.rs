@@ -73,7 +73,8 @@ impl SessionStore {
 
     /// Returns whether a session has a file, among the agents that have background sessions.
     pub(crate) fn has_file(&self, id: &str) -> bool {
-        let mut vendors = nexus_vendors::all().filter(|it| it.driver().background().is_some());
+        let mut vendors = nexus_vendors::all()
+            .filter(|vendor| vendor.driver().is_some_and(|it| it.background().is_some()));
         vendors.any(|vendor| self.sessions.changed(vendor.kind(), id).is_some())
     }
 }

@@ -215,7 +215,7 @@ impl WorkerSettings {
     /// Checks that this machine can start an agent for tasks.
     pub(crate) fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
         let (kind, _) = self.models.resolve(agent)?;
-        let is_unconfined = nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
+        let is_unconfined = nexus_vendors::driver_of(kind).is_some_and(|it| !it.can_confine());
         if is_unconfined && !skips_approvals {
             return Err(ApiError::invalid(format!(
                 "{kind} cannot be restricted to a task's worktree: choose another agent, or give \

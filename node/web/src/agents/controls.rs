@@ -98,7 +98,7 @@ pub(super) fn dialogs(page: &Page<'_>) -> Markup {
 
 fn can_fork(page: &Page<'_>) -> bool {
     let session = &page.found.session;
-    let is_able = nexus_vendors::of(session.agent).is_some_and(|it| it.driver().can_fork());
+    let is_able = nexus_vendors::driver_of(session.agent).is_some_and(|it| it.can_fork());
     is_able && session.resumable && session.moved_to.is_none()
 }
 
@@ -143,6 +143,9 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
         let text = html! { a href=(there) { (strings::moved_to(ui::isolated(machine))) } };
         return ui::callout(Tone::Neutral, &text);
     }
+    if !nexus_vendors::can_start(session.agent) {
+        return html! { @if page.agent.is_registered { (note_composer(page.visit, page.agent)) } };
+    }
     let is_busy = page.found.runs.iter().any(|run| run.status == RunStatus::Running);
     let extra = html! {
         @if session.open {
@@ -169,7 +172,7 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
     Composer { to: &to, action, label: &label, names: &[], extra }.render()
 }
 
-/// Renders the composer of an agent without a transcript, which gets direct messages.
+/// Renders the composer of an agent that only gets direct messages.
 pub(super) fn note_composer(visit: &Visit<'_>, agent: &Agent) -> Markup {
     let extra = html! {
         (ui::hidden("back", &visit.address.path()))

@@ -67,7 +67,9 @@ fn choices(machine: &AgentMachine) -> Vec<(String, String)> {
         let is_installed = machine.agents.iter().any(|it| it.id == kind && it.cli.is_some());
         machine.trouble.is_none() && is_installed && (machine.is_this || is_permitted)
     };
-    let kinds = AgentKind::ALL.into_iter().filter(|kind| can_start(*kind));
+    let kinds = AgentKind::ALL
+        .into_iter()
+        .filter(|kind| nexus_vendors::can_start(*kind) && can_start(*kind));
     let has_models = kinds
         .clone()
         .any(|kind| nexus_vendors::of(kind).is_some_and(|vendor| vendor.endpoints().is_some()));

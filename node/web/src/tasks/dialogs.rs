@@ -129,7 +129,8 @@ fn project_field(choices: &Choices, current: &str) -> Markup {
 }
 
 fn placement_fields(choices: &Choices, current: &Placement) -> Markup {
-    let agents = AgentKind::ALL.iter().map(|kind| (kind.id(), kind.name())).collect();
+    let kinds = AgentKind::ALL.into_iter().filter(|kind| nexus_vendors::can_start(*kind));
+    let agents = kinds.map(|kind| (kind.id(), kind.name())).collect();
     let machines = choices.machines.iter().map(|name| (name.as_str(), name.as_str())).collect();
     let model = current.model.as_deref().unwrap_or_default();
     html! {

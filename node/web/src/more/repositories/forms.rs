@@ -29,7 +29,10 @@ pub(super) async fn agents(visit: &Visit<'_>) -> Vec<(String, String)> {
     let (router, request) = (&visit.node().agents.router, AgentRequest::Overview { fresh: false });
     // Without the list, the default is still offered.
     let here = router.ask::<AgentsView>(visit.person, None, request).await.unwrap_or_default();
-    let installed = here.agents.into_iter().filter(|agent| agent.cli.is_some());
+    let installed = here
+        .agents
+        .into_iter()
+        .filter(|agent| agent.cli.is_some() && nexus_vendors::can_start(agent.id));
     let added = here.endpoints.into_iter().map(|it| (it.name.clone(), it.name));
     installed.map(|agent| (agent.id.id().to_owned(), agent.name)).chain(added).collect()
 }
