@@ -45,6 +45,8 @@ mod gemini;
 mod homes;
 pub mod hooks;
 pub mod install;
+mod opencode;
+mod pi;
 mod qwen;
 #[macro_use]
 mod registry;

@@ -14,8 +14,10 @@ macro_rules! with_registry {
             codex::Codex = "Codex",
             cursor::Cursor = "Cursor",
             gemini::Gemini = "Gemini CLI",
+            opencode::Opencode = "OpenCode",
             copilot::Copilot = "Copilot CLI",
             qwen::Qwen = "Qwen Code",
+            pi::Pi = "pi",
             #[cfg(feature = "example-vendor")]
             example::Example = "Example CLI",
         }
