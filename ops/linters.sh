@@ -27,8 +27,8 @@ check_browser_scripts() {
     --target es2022 --module es2022 "${BROWSER_SCRIPTS[@]}"
 }
 
-readonly SHELL_SCRIPTS=(ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot ops/smoke-test
-  tests/clients/task_agent.sh)
+readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
+  ops/smoke-test tests/clients/task_agent.sh)
 check_shell_scripts() {
   if ! command -v shellcheck >/dev/null 2>&1; then
     if [[ -z "${clients:-}" ]] || ! command -v apt-get >/dev/null 2>&1 \

@@ -13,6 +13,7 @@ pub mod approval;
 pub mod browser;
 pub mod call;
 pub mod command;
+pub mod containers;
 #[cfg(target_os = "linux")]
 pub mod desktop;
 pub mod disk;
