@@ -199,6 +199,7 @@ impl Command {
             Self::Board(command) if command.needs_repositories_version() => {
                 crate::VERSION_REPOSITORIES
             }
+            Self::Repo(command) if command.needs_containers_version() => crate::VERSION_CONTAINERS,
             Self::Repo(command) if command.needs_notifications_version() => {
                 crate::VERSION_NOTIFICATIONS
             }

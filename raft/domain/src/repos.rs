@@ -3,10 +3,12 @@
 //! A repository that a person has added has a target branch and a merge queue. One that is known
 //! only from `task offer` has neither, and merely lets its tasks' results travel as commits.
 //!
-//! `holders` adds and removes repositories, `refs` moves the head and checks commits and branch
-//! names, and `truncation` makes every command fit an entry. The refs of a task are part of the
-//! task, so [`crate::tasks`] applies the commands that change them, and runs the merge queue.
+//! `holders` adds and removes repositories, `containers` sets their containers, `refs` moves the
+//! head and checks commits and branch names, and `truncation` makes every command fit an entry. The
+//! refs of a task are part of the task, so [`crate::tasks`] applies the commands that change them,
+//! and runs the merge queue.
 
+mod containers;
 mod holders;
 mod refs;
 mod truncation;
@@ -17,12 +19,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::RepoCommand;
+pub use crate::command::repos::{Container, NetworkAccess};
 use crate::command::repos::{RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
+pub use crate::repos::containers::is_image_name;
 pub(crate) use crate::repos::holders::{detach_offer, forget_member, release_unused};
 pub(crate) use crate::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
@@ -52,6 +56,9 @@ pub struct Repository {
     /// repository with a target has none until it is added again.
     #[n(3)]
     pub holders: Vec<Holder>,
+    /// The container of its agents and commands. State version 11.
+    #[n(4)]
+    pub container: Option<Container>,
 }
 
 impl Repository {
@@ -103,6 +110,10 @@ pub struct Holder {
     /// The reason why the machine cannot start tasks, as it last reported. State version 10.
     #[n(4)]
     pub problem: Option<WorkerProblem>,
+    /// True if the machine's owner has agreed only to containers; `None` means false. No other
+    /// machine can change this. State version 11.
+    #[n(5)]
+    pub needs_container: Option<bool>,
 }
 
 /// Returns a repository.

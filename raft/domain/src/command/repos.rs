@@ -48,6 +48,58 @@ pub struct RepoSettings {
     pub land: LandMode,
 }
 
+/// The containers in which a repository's agents and commands run. State version 11.
+///
+/// Any machine can change this, so it only takes away from what a machine's owner allows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Container {
+    /// The image's name. If absent, `devcontainer.json` on the target branch describes the image.
+    #[n(0)]
+    pub image: Option<String>,
+    /// The limit of processor time, in thousandths of a core.
+    #[n(1)]
+    pub millicores: Option<u32>,
+    /// The limit of memory.
+    #[n(2)]
+    pub memory_mib: Option<u32>,
+    /// The limit of processes and threads.
+    #[n(3)]
+    pub processes: Option<u32>,
+    /// The containers that get the machine's container network.
+    #[n(4)]
+    pub network: NetworkAccess,
+}
+
+/// The containers of a repository that have a network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum NetworkAccess {
+    /// Those of agents, setup, commit hooks and checks.
+    #[default]
+    #[n(0)]
+    All,
+    /// Only those of agents, which have to reach their model.
+    #[n(1)]
+    Agent,
+    /// None.
+    #[n(2)]
+    None,
+}
+
+/// A person's choice about containers, made while adding a repository. State version 11.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ContainerChoice {
+    /// The repository gets this container, and the proposing machine runs nothing outside one.
+    #[n(0)]
+    Set(#[n(0)] Container),
+    /// The repository stays as it is, and the proposing machine runs nothing outside a container.
+    #[n(1)]
+    Keep,
+    /// The repository loses its container, and the proposing machine may do without one.
+    #[n(2)]
+    Remove,
+}
+
 /// A commit, and the machines that had it on disk when a ref moved to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Stored {
@@ -92,6 +144,9 @@ pub struct AddRepo {
     /// True if the agents run commands without asking for approval.
     #[n(9)]
     pub skips_approvals: bool,
+    /// The choice about containers. If absent, the earlier ones stay.
+    #[n(10)]
+    pub container: Option<ContainerChoice>,
 }
 
 /// One run of a repository's check.
@@ -432,6 +487,11 @@ impl RepoCommand {
             self,
             Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. }
         )
+    }
+
+    /// Returns whether the command needs state version 11.
+    pub(super) fn needs_containers_version(&self) -> bool {
+        matches!(self, Self::Add(add) if add.container.is_some())
     }
 
     /// Returns the kind of sender that may propose this command.

@@ -10,6 +10,14 @@ pub const BRANCH_BYTES_MAX: usize = 200;
 pub const COMMAND_CHARS_MAX: usize = 2_000;
 /// The longest timeout of a check: a day, like the longest assignment.
 pub const CHECK_SECONDS_MAX: u32 = 24 * 60 * 60;
+/// Bytes of the name of a container's image, including its registry and digest.
+pub const IMAGE_BYTES_MAX: usize = 400;
+/// The lowest limit of processor time that engines accept.
+pub const MILLICORES_MIN: u32 = 10;
+/// The lowest limit of memory with which a container starts.
+pub const MEMORY_MIB_MIN: u32 = 16;
+/// The lowest limit of processes with which a container starts.
+pub const PROCESSES_MIN: u32 = 16;
 /// Other agents of one offer, and pauses of one machine.
 pub const AGENTS_MAX: usize = 32;
 /// Tasks in one merge queue, which is part of its repository's row.

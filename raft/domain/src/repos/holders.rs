@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::{
     Holder, Repository, Target, active_tasks, all, check_branch, check_commit, check_holder,
-    existing, repository, save, tasks_of,
+    containers, existing, repository, save, tasks_of,
 };
 use crate::command::board::Offer;
 use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
@@ -39,6 +39,7 @@ pub(super) fn add(
         return Err(Rejection::invalid("branch", rule).into());
     }
     add.settings.as_ref().map_or(Ok(()), check_settings)?;
+    add.container.as_ref().map_or(Ok(()), containers::check)?;
     let mut repo = load_or_create(context.state, &add.repo, &name)?;
     check_name_is_free(context.state, &add.repo, &name)?;
     check_no_other_offer(context.state, &add.repo, &name)?;
@@ -49,6 +50,9 @@ pub(super) fn add(
         // The machine reports a problem again if the new clone or agent has it too.
         (holder.is_added, holder.problem) = (true, None);
     });
+    if let Some(choice) = &add.container {
+        containers::apply(&mut repo, context.node, choice);
+    }
     save(context, &repo)?;
     let detail = format!("on {}, at most {} at a time", add.branch, add.max_agents);
     events::record(context, "repo.add", Some(name.clone()), Some(detail))?;
@@ -150,7 +154,7 @@ pub(super) fn remove(
     }
     repo.holders.retain(|holder| holder.node != node);
     if is_last {
-        repo.target = None;
+        (repo.target, repo.container) = (None, None);
     }
     save(context, &repo)?;
     events::record(context, "repo.remove", Some(repo.name), None)?;

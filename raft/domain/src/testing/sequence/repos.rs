@@ -82,6 +82,7 @@ impl Sequence {
             other_agents: vec!["claude".into()],
             max_agents: u32::try_from(self.random.below(5)).unwrap_or_default(),
             skips_approvals: false,
+            container: None,
         }))
     }
 

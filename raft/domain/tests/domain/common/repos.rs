@@ -3,8 +3,8 @@
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::board::Evidence;
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
-    WorkerProblem,
+    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, Pause, RepoSettings,
+    Report, Stored, Submission, WorkerProblem,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -105,8 +105,8 @@ fn add() -> BoxedStrategy<AddRepo> {
         },
     );
     let place = (commit(), text(), text(), text(), commit());
-    (place, option::of(settings), text(), texts(), 0..6u32)
-        .prop_map(|(place, settings, agent, other_agents, max_agents)| {
+    (place, option::of(settings), text(), texts(), 0..6u32, option::weighted(0.2, container()))
+        .prop_map(|(place, settings, agent, other_agents, max_agents, container)| {
             let (repo, name, folder, branch, head) = place;
             AddRepo {
                 repo,
@@ -119,9 +119,17 @@ fn add() -> BoxedStrategy<AddRepo> {
                 other_agents,
                 max_agents,
                 skips_approvals: false,
+                container,
             }
         })
         .boxed()
+}
+
+fn container() -> BoxedStrategy<ContainerChoice> {
+    let set = (option::of(text()), option::of(0..100u32)).prop_map(|(image, memory_mib)| {
+        ContainerChoice::Set(Container { image, memory_mib, ..Container::default() })
+    });
+    prop_oneof![set, Just(ContainerChoice::Keep), Just(ContainerChoice::Remove)].boxed()
 }
 
 fn report() -> BoxedStrategy<Report> {

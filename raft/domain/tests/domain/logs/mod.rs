@@ -5,6 +5,7 @@
 
 mod base;
 pub(crate) mod bus;
+mod containers;
 pub(crate) mod meetings;
 pub(crate) mod notifications;
 mod projects;
@@ -38,7 +39,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 18] {
+pub(crate) fn all() -> [Log; 19] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -59,5 +60,6 @@ pub(crate) fn all() -> [Log; 18] {
         Log { prefix: "v10/repos-", entries: repos::log_v10(), shared: 0 },
         Log { prefix: "v10/notifications-", entries: notifications::log(), shared: 0 },
         Log { prefix: "v11/", entries: v11::log(), shared: 0 },
+        Log { prefix: "v11/containers-", entries: containers::log(), shared: 0 },
     ]
 }

@@ -119,6 +119,7 @@ fn add(land: LandMode) -> Call {
         other_agents: vec!["opencode".into()],
         max_agents: 2,
         skips_approvals: true,
+        container: None,
     };
     (ANNA, Command::Repo(RepoCommand::Add(Box::new(add))))
 }

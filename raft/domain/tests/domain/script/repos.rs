@@ -7,8 +7,8 @@
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
-    WorkerProblem,
+    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, NetworkAccess,
+    Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{self, Code, Task, Work};
 use nexus_domain::{MemoryStore, repos};
@@ -129,7 +129,28 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         other_agents: list(args, "agents", ""),
         max_agents: key(args, "most")?.unwrap_or(1),
         skips_approvals: false,
+        container: container(args)?,
     })
+}
+
+/// Parses `container=` (an image, `devcontainer`, `keep` or `remove`) and its limits.
+fn container(args: &mut ArgumentConsumer<'_>) -> Result<Option<ContainerChoice>> {
+    let Some(word) = args.take_key("container") else { return Ok(None) };
+    Ok(Some(match word {
+        "keep" => ContainerChoice::Keep,
+        "remove" => ContainerChoice::Remove,
+        image => ContainerChoice::Set(Container {
+            image: (image != "devcontainer").then(|| text(image)),
+            millicores: key(args, "millicores")?,
+            memory_mib: key(args, "memory")?,
+            processes: key(args, "processes")?,
+            network: match args.take_key("network") {
+                Some("agent") => NetworkAccess::Agent,
+                Some("none") => NetworkAccess::None,
+                _ => NetworkAccess::All,
+            },
+        }),
+    }))
 }
 
 fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
@@ -220,6 +241,13 @@ pub(super) fn query(
         "repos" => {
             for repo in repos::all(state)? {
                 lines.push(describe_repo(state, &repo)?);
+            }
+        }
+        "containers" => {
+            for repo in repos::all(state)? {
+                let needing = repo.holders.iter().filter(|it| it.needs_container == Some(true));
+                let nodes: Vec<_> = needing.map(|holder| holder.node).collect();
+                lines.push(format!("{} {:?} needed_by={nodes:?}", repo.name, repo.container));
             }
         }
         "code" | "waits" | "overlaps" | "brief" | "last-check" => {
