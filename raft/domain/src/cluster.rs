@@ -8,6 +8,7 @@ mod invites;
 mod rebuild;
 mod removal;
 mod signers;
+mod temporary;
 mod voters;
 
 use alloc::format;
@@ -19,12 +20,13 @@ use minicbor::{Decode, Encode};
 pub(crate) use crate::cluster::invites::expire_invite;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
-pub use crate::cluster::invites::{Invite, InviteState, invite, invites};
+pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
 pub use crate::cluster::rebuild::{NewCluster, rebuild};
 pub(crate) use crate::cluster::removal::continue_removal;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::removal::removed_node;
 pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
+pub use crate::cluster::temporary::{Temporary, expired_members};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::voters;
 use crate::command::{ClusterCommand, Role, Timing};
@@ -113,6 +115,9 @@ pub struct Member {
     /// The node that invited it; `None` for the first.
     #[n(12)]
     pub invited_by: Option<NodeId>,
+    /// Set if it joined with a reusable invite.
+    #[n(13)]
+    pub temporary: Option<Temporary>,
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -179,8 +184,13 @@ pub(crate) fn run(
         }
         ClusterCommand::Invite { id, secret_hash, role, ttl } => {
             let wanted = invites::NewInvite { id, secret_hash, role: *role, ttl: *ttl };
-            invites::open(context, &wanted)
+            invites::open(context, &wanted, None)
         }
+        ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse } => {
+            let wanted = invites::NewInvite { id, secret_hash, role: Role::Learner, ttl: *ttl };
+            invites::open(context, &wanted, Some(*reuse))
+        }
+        ClusterCommand::Expire { node } => temporary::expire(context, *node),
         ClusterCommand::Withdraw { id } => invites::withdraw(context, id),
         ClusterCommand::Burn { id } => invites::burn(context, id),
         ClusterCommand::Admit { invite, public_key, name, host } => {
@@ -191,7 +201,7 @@ pub(crate) fn run(
             describe(context, name, host, addresses)
         }
         ClusterCommand::Voters { voters } => voters::record(context, voters),
-        ClusterCommand::Remove { node } => removal::remove(context, *node),
+        ClusterCommand::Remove { node } => removal::remove(context, *node, "node.remove"),
         ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
@@ -238,6 +248,7 @@ impl Machine<'_> {
             joined_at: context.now.at,
             joined_tick: context.now.tick,
             invited_by: None,
+            temporary: None,
         }
     }
 }
@@ -290,6 +301,11 @@ fn admit(
     machine.check()?;
     let mut invite = invites::usable(context, invite)?;
     let members = members(context.state)?;
+    let known = members.iter().find(|member| member.public_key == machine.public_key);
+    if let (Some(member), Some(_)) = (known, invite.reusable) {
+        // A machine that missed its answer does not use the invite a second time.
+        return Ok(Reply::Admitted { node: member.id, name: member.name.clone() });
+    }
     if let Some(node) = invite.used_by {
         let same = members
             .iter()
@@ -299,7 +315,6 @@ fn admit(
             None => Err(invites::used(&invite)),
         };
     }
-    let known = members.iter().find(|member| member.public_key == machine.public_key);
     if let Some(member) = known {
         // The machine missed its answer and came back with another code: it is already a member.
         invite.mark_used(member.id);
@@ -317,6 +332,10 @@ fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, context.index, name.clone(), invite.role);
     member.invited_by = Some(invite.by);
+    member.temporary = invite.reusable.map(|reusable| Temporary {
+        invite: invite.id.clone(),
+        absence_ticks_max: reusable.limits.absence_ticks_max,
+    });
     invite.mark_used(member.id);
     tables::INVITES.put(context.state, &invite.id, &invite)?;
     tables::MEMBERS.put(context.state, member.id, &member)?;

@@ -33,7 +33,7 @@ pub use crate::command::agents::AgentCommand;
 pub use crate::command::board::BoardCommand;
 pub use crate::command::bus::BusCommand;
 pub use crate::command::chat::{Category, ChatCommand, Room};
-pub use crate::command::cluster::{ClusterCommand, Role, Timing};
+pub use crate::command::cluster::{ClusterCommand, Reuse, Role, Timing};
 pub use crate::command::conversations::{Change, Client, ConversationCommand, Status};
 pub use crate::command::decisions::DecisionCommand;
 pub use crate::command::documents::DocumentCommand;
@@ -215,14 +215,13 @@ impl Command {
             Self::System(command) if command.needs_teams_version() => crate::VERSION_TEAMS,
             Self::Agents(_) => crate::VERSION_AGENTS,
             Self::System(command) if command.needs_agents_version() => crate::VERSION_AGENTS,
-            Self::Cluster(command) if command.needs_signers_version() => crate::VERSION_SIGNERS,
+            Self::Cluster(command) => command.needs(),
             Self::Revise(_) => crate::VERSION_REVISIONS,
             Self::Task(command) if command.has_title_or_text() => crate::VERSION_REVISIONS,
             Self::Conversation(command) if command.needs_revisions_version() => {
                 crate::VERSION_REVISIONS
             }
             Self::System(_)
-            | Self::Cluster(_)
             | Self::Conversation(_)
             | Self::Chat(_)
             | Self::Project(_)

@@ -20,8 +20,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::cluster::{self, InviteState};
-use crate::command::DueKind;
 use crate::command::presence::NodeState;
+use crate::command::{DueKind, Role};
 use crate::conversations;
 use crate::digest;
 use crate::due::{self, Due};
@@ -182,6 +182,9 @@ fn members(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !names.insert(member.name.clone()) {
             found.push(format!("node {id}: its name {} is given twice", member.name));
         }
+        if member.temporary.is_some() && member.role != Role::Learner {
+            found.push(format!("node {id}: is temporary and may vote"));
+        }
         if !keys.insert(member.public_key) {
             found.push(format!("node {id}: its key is another member's too"));
         }
@@ -256,6 +259,11 @@ fn invites(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let id = &invite.id;
         if (invite.state == InviteState::Used) != invite.used_by.is_some() {
             found.push(format!("invite {id}: {:?} by {:?}", invite.state, invite.used_by));
+        }
+        if let Some(reusable) = invite.reusable
+            && (reusable.limits.uses_max == Some(reusable.uses)) != invite.used_by.is_some()
+        {
+            found.push(format!("invite {id}: is {:?} with {reusable:?}", invite.state));
         }
         let mut armed = 0_usize;
         for timer in cluster::timers(&invite) {

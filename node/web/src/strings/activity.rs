@@ -57,6 +57,8 @@ catalogue! {
     invite_created(id) = "The invite {id} was created", "邀请 {id} 已创建";
     invite_revoked(id) = "The invite {id} was revoked", "邀请 {id} 已撤销";
     machine_demoted(name) = "{name} stopped counting towards the majority", "{name} 不再计入多数";
+    machine_expired(name) = "{name} was removed after being offline for too long",
+        "{name} 因离线时间过长已被移除";
     machine_joined(name) = "{name} joined the cluster", "{name} 已加入集群";
     machine_offline(name) = "{name} went offline", "{name} 已离线";
     machine_online(name) = "{name} is back online", "{name} 已重新上线";

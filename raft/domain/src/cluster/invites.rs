@@ -1,6 +1,6 @@
-//! Single-use invites with an expiry. A used invite is kept until it expires, so that a machine
-//! that missed the reply gets the same one again. It is kept for another day, so that people can
-//! see its outcome.
+//! Invites with an expiry, for one machine or reusable. A used invite is kept until it expires, so
+//! that a machine that missed the reply gets the same one again. It is kept for another day, so
+//! that people can see its outcome.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::temporary;
 use crate::clock::Clock;
-use crate::command::{DueKind, Role};
+use crate::command::{DueKind, Reuse, Role};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
@@ -26,7 +27,7 @@ pub enum InviteState {
     /// The invite can be used.
     #[n(0)]
     Open,
-    /// A machine joined with it.
+    /// As many machines as it admits have joined with it.
     #[n(1)]
     Used,
     /// The invite was withdrawn.
@@ -64,14 +65,34 @@ pub struct Invite {
     /// Its state.
     #[n(7)]
     pub state: InviteState,
-    /// The node that joined with it.
+    /// The node whose join used it up.
     #[n(8)]
     pub used_by: Option<NodeId>,
+    /// Set if several machines may join with it.
+    #[n(9)]
+    pub reusable: Option<Reusable>,
+}
+
+/// The limits of a reusable invite, and its use so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reusable {
+    /// The limits that its creator chose.
+    #[n(0)]
+    pub limits: Reuse,
+    /// The number of machines that have joined with it.
+    #[n(1)]
+    pub uses: u32,
 }
 
 impl Invite {
-    /// Marks the invite as used by a node.
+    /// Records a node's join, and closes the invite if it admits no further machine.
     pub(super) fn mark_used(&mut self, node: NodeId) {
+        if let Some(Reusable { limits, uses }) = &mut self.reusable {
+            *uses = uses.saturating_add(1);
+            if limits.uses_max.is_none_or(|uses_max| *uses < uses_max) {
+                return;
+            }
+        }
         self.state = InviteState::Used;
         self.used_by = Some(node);
     }
@@ -128,6 +149,7 @@ pub(super) struct NewInvite<'a> {
 pub(super) fn open(
     context: &mut Context<'_, impl Store>,
     wanted: &NewInvite<'_>,
+    reuse: Option<Reuse>,
 ) -> Result<Reply, CommandError> {
     let NewInvite { id, secret_hash, role, ttl } = *wanted;
     let short = (1..=limits::INVITE_ID_BYTES_MAX).contains(&id.len());
@@ -142,6 +164,10 @@ pub(super) fn open(
         let rule = "must be from one millisecond to 30 days";
         return Err(Rejection::invalid("ttl", rule).into());
     }
+    if let Some(reuse) = reuse {
+        temporary::check_limits(reuse)?;
+    }
+    temporary::check_may_invite(context)?;
     let others = invites(context.state)?;
     if others.iter().any(|other| other.id == id) {
         return Err(Rejection::conflict(format!(
@@ -168,6 +194,7 @@ pub(super) fn open(
         by: context.node,
         state: InviteState::Open,
         used_by: None,
+        reusable: reuse.map(|limits| Reusable { limits, uses: 0 }),
     };
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.expiry_timer())?;

@@ -17,9 +17,11 @@ use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{agents, conversations, events, repos, requests, tables, tasks};
 
+/// Removes a member, and records that as the event `action`.
 pub(super) fn remove(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
+    action: &str,
 ) -> Result<Reply, CommandError> {
     let member = existing(context.state, node)?;
     if members(context.state)?.len() == 1 {
@@ -35,7 +37,7 @@ pub(super) fn remove(
     }
     // The event names the actor, so it has to be recorded before the row is deleted.
     let detail = format!("node {node}");
-    events::record(context, "node.remove", Some(member.name), Some(detail))?;
+    events::record(context, action, Some(member.name), Some(detail))?;
     forget(context, node)?;
     Ok(Reply::Done)
 }

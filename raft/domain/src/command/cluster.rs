@@ -38,6 +38,17 @@ pub enum Timing {
     Relaxed,
 }
 
+/// The limits of a reusable invite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reuse {
+    /// The ticks of absence after which a member that joined with the invite is removed.
+    #[n(0)]
+    pub absence_ticks_max: u64,
+    /// The number of machines that may join; `None` for any number.
+    #[n(1)]
+    pub uses_max: Option<u32>,
+}
+
 /// Commands about nodes and invites.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterCommand {
@@ -167,6 +178,31 @@ pub enum ClusterCommand {
         #[cbor(n(2), with = "minicbor::bytes")]
         link: Vec<u8>,
     },
+    /// Opens an invite that admits any number of temporary members. State version 11.
+    #[n(12)]
+    InviteReusable {
+        /// The public part of the code, six characters.
+        #[n(0)]
+        id: String,
+        /// SHA-256 of the secret.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        secret_hash: Vec<u8>,
+        /// The validity, in ticks (milliseconds).
+        #[n(2)]
+        ttl: u64,
+        /// The limits of the invite and of its members.
+        #[n(3)]
+        reuse: Reuse,
+    },
+    /// Removes a temporary member that has been away for too long. Leader only; state version 11.
+    ///
+    /// This is not a timer, because a removal may change more rows than a `Fire`.
+    #[n(13)]
+    Expire {
+        /// The node's id.
+        #[n(0)]
+        node: NodeId,
+    },
 }
 
 impl ClusterCommand {
@@ -174,6 +210,7 @@ impl ClusterCommand {
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Invite { .. }
+            | Self::InviteReusable { .. }
             | Self::Withdraw { .. }
             | Self::Describe { .. }
             | Self::Remove { .. }
@@ -184,14 +221,18 @@ impl ClusterCommand {
             | Self::Admit { .. }
             | Self::Burn { .. }
             | Self::Voters { .. }
-            | Self::Appoint { .. } => Origin::Leader,
+            | Self::Appoint { .. }
+            | Self::Expire { .. } => Origin::Leader,
         }
     }
 
-    /// Returns whether the command needs state version 3.
-    pub(super) fn needs_signers_version(&self) -> bool {
+    /// Returns the state version that this command needs.
+    pub(super) fn needs(&self) -> u32 {
         match self {
-            Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => true,
+            Self::InviteReusable { .. } | Self::Expire { .. } => crate::VERSION_CONTAINERS,
+            Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => {
+                crate::VERSION_SIGNERS
+            }
             Self::Found { .. }
             | Self::Invite { .. }
             | Self::Withdraw { .. }
@@ -200,7 +241,7 @@ impl ClusterCommand {
             | Self::Remove { .. }
             | Self::SetTiming { .. }
             | Self::Burn { .. }
-            | Self::Voters { .. } => false,
+            | Self::Voters { .. } => crate::FIRST_VERSION,
         }
     }
 
@@ -219,6 +260,8 @@ impl ClusterCommand {
             Self::Appoint { .. } => "appoint",
             Self::HoldKey { .. } => "hold_key",
             Self::ReplaceAuthority { .. } => "replace_authority",
+            Self::InviteReusable { .. } => "invite_reusable",
+            Self::Expire { .. } => "expire_member",
         }
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn describe(
     detail: String,
 ) -> Result<Option<String>, Fault> {
     let reworded = match action {
-        "node.remove" => return Ok(None),
+        "node.remove" | "node.expire" => return Ok(None),
         "run.begin" => run_start(state, &detail)?,
         _ => reword(action, &detail),
     };

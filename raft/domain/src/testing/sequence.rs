@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 use crate::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
-    Role, Room, Status, SystemCommand, Timing,
+    Reuse, Role, Room, Status, SystemCommand, Timing,
 };
 use crate::entry::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 use crate::store::MemoryStore;
@@ -156,7 +156,11 @@ impl Sequence {
                 self.nodes.push(Node { id, boot: 1, nonce: id, counter: 0, below: 0 });
             }
         }
-        if done && let Command::Cluster(ClusterCommand::Remove { node }) = entry.proposal.command {
+        if done
+            && let Command::Cluster(
+                ClusterCommand::Remove { node } | ClusterCommand::Expire { node },
+            ) = entry.proposal.command
+        {
             // A removed node occasionally keeps proposing.
             let silent = self.random.chance(80);
             self.nodes.retain(|known| known.id != node || !silent);
@@ -407,6 +411,11 @@ impl Sequence {
                 let role = *self.random.one(&[Role::Auto, Role::Voter]).unwrap_or(&Role::Learner);
                 let secret_hash = vec![7; self.length(2).saturating_add(31)];
                 let ttl = self.random.below(30 * 60 * 60 * 1000);
+                if ttl.is_multiple_of(4) {
+                    let uses_max = ttl.is_multiple_of(8).then_some(2);
+                    let reuse = Reuse { absence_ticks_max: 60_000, uses_max };
+                    return ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse };
+                }
                 ClusterCommand::Invite { id, secret_hash, role, ttl }
             }
             35..=59 => {
@@ -429,6 +438,10 @@ impl Sequence {
             89..=93 => {
                 let position = self.some_node();
                 let node = self.nodes.get(position).map_or(0, |node| node.id);
+                let expired = cluster::expired_members(&self.state, self.tick).unwrap_or_default();
+                if expired.contains(&node) {
+                    return ClusterCommand::Expire { node };
+                }
                 ClusterCommand::Remove { node }
             }
             94 => {

@@ -72,6 +72,8 @@ fn number(command: &Command) -> usize {
         Command::Cluster(ClusterCommand::Appoint { .. }) => COMMANDS - 4,
         Command::Cluster(ClusterCommand::HoldKey { .. }) => COMMANDS - 3,
         Command::Cluster(ClusterCommand::ReplaceAuthority { .. }) => COMMANDS - 2,
+        Command::Cluster(ClusterCommand::InviteReusable { .. }) => usize::MAX - 1,
+        Command::Cluster(ClusterCommand::Expire { .. }) => usize::MAX,
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Revise(_) => COMMANDS - 1,
         Command::Agents(command) => COMMANDS - 5 - logs::v4::number(command),
@@ -144,7 +146,7 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS_BEFORE_10 + logs::notifications::COMMANDS,
+        COMMANDS_BEFORE_10 + logs::notifications::COMMANDS + logs::nodes::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -242,6 +242,7 @@ fn about_machines(action: &str, name: &str) -> Option<String> {
         "invite.open" => strings::invite_created(name),
         "invite.withdraw" => strings::invite_revoked(name),
         "node.demote" => strings::machine_demoted(name),
+        "node.expire" => strings::machine_expired(name),
         "node.join" => strings::machine_joined(name),
         "node.offline" => strings::machine_offline(name),
         "node.online" => strings::machine_online(name),

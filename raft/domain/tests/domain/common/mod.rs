@@ -10,7 +10,7 @@ mod work;
 
 use nexus_domain::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
-    Role, Room, Status, SystemCommand, Timing,
+    Reuse, Role, Room, Status, SystemCommand, Timing,
 };
 use nexus_domain::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use proptest::collection::vec;
@@ -94,6 +94,13 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         (text(), bytes(), role, number()).prop_map(|(id, secret_hash, role, ttl)| {
             ClusterCommand::Invite { id, secret_hash, role, ttl }
         }),
+        (text(), bytes(), number(), number(), any::<Option<u32>>()).prop_map(
+            |(id, secret_hash, ttl, absence_ticks_max, uses_max)| {
+                let reuse = Reuse { absence_ticks_max, uses_max };
+                ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse }
+            }
+        ),
+        number().prop_map(|node| ClusterCommand::Expire { node }),
         text().prop_map(|id| ClusterCommand::Withdraw { id }),
         text().prop_map(|id| ClusterCommand::Burn { id }),
         (text(), bytes(), text(), text()).prop_map(|(invite, public_key, name, host)| {

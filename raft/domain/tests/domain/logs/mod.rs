@@ -7,6 +7,7 @@ mod base;
 pub(crate) mod bus;
 mod containers;
 pub(crate) mod meetings;
+pub(crate) mod nodes;
 pub(crate) mod notifications;
 mod projects;
 pub(crate) mod repos;
@@ -39,7 +40,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 19] {
+pub(crate) fn all() -> [Log; 20] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -61,5 +62,6 @@ pub(crate) fn all() -> [Log; 19] {
         Log { prefix: "v10/notifications-", entries: notifications::log(), shared: 0 },
         Log { prefix: "v11/", entries: v11::log(), shared: 0 },
         Log { prefix: "v11/containers-", entries: containers::log(), shared: 0 },
+        Log { prefix: "v11/nodes-", entries: nodes::log(), shared: 0 },
     ]
 }

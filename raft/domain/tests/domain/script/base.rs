@@ -3,8 +3,8 @@
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{
-    Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind, Role,
-    Status, SystemCommand, Timing,
+    Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind, Reuse,
+    Role, Status, SystemCommand, Timing,
 };
 use nexus_domain::{MemoryStore, due};
 
@@ -128,6 +128,8 @@ fn cluster_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option
             },
             ttl: key(args, "ttl")?.unwrap_or(60_000),
         },
+        "invite-reusable" => reusable_invite(args)?,
+        "expire-member" => ClusterCommand::Expire { node: position(args, "node")? },
         "withdraw" => ClusterCommand::Withdraw { id: position(args, "id")? },
         "burn" => ClusterCommand::Burn { id: position(args, "id")? },
         "admit" => ClusterCommand::Admit {
@@ -173,6 +175,18 @@ fn cluster_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option
         },
         _ => return Ok(None),
     })))
+}
+
+fn reusable_invite(args: &mut ArgumentConsumer<'_>) -> Result<ClusterCommand> {
+    Ok(ClusterCommand::InviteReusable {
+        id: position(args, "id")?,
+        secret_hash: vec![7; 32],
+        ttl: key(args, "ttl")?.unwrap_or(60_000),
+        reuse: Reuse {
+            absence_ticks_max: key(args, "absence")?.unwrap_or(10_000),
+            uses_max: key(args, "uses")?,
+        },
+    })
 }
 
 pub(super) fn status(word: &str) -> Status {

@@ -1,0 +1,94 @@
+//! Temporary members: workers that joined with a reusable invite. State version 11.
+//!
+//! They are learners, so they never vote and never get the authority's key. They cannot invite, so
+//! revoking their invite stops all joins that it allowed. The leader removes one that has been away
+//! for longer than its invite says, which moves its tasks like any other removal.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{Member, existing, member, members, removal};
+use crate::command::Reuse;
+use crate::command::presence::NodeState;
+use crate::context::{CommandError, Context};
+use crate::conversations::nodes;
+use crate::entry::NodeId;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Read, Store};
+
+/// The terms of a temporary membership. They outlast the invite.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Temporary {
+    /// The id of the invite with which the member joined.
+    #[n(0)]
+    pub invite: String,
+    /// The ticks of absence after which the member is removed.
+    #[n(1)]
+    pub absence_ticks_max: u64,
+}
+
+/// Returns the temporary members that have been away for too long at this tick.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn expired_members(state: &impl Read, tick: u64) -> Result<Vec<NodeId>, Fault> {
+    let mut expired = Vec::new();
+    for member in members(state)? {
+        if is_expired(state, &member, tick)? {
+            expired.push(member.id);
+        }
+    }
+    Ok(expired)
+}
+
+fn is_expired(state: &impl Read, member: &Member, tick: u64) -> Result<bool, Fault> {
+    let Some(temporary) = &member.temporary else { return Ok(false) };
+    let row = nodes::row(state, member.id)?;
+    let away_since = match row.state {
+        NodeState::Asleep | NodeState::Down => row.since,
+        // The leader records no state for a member that has never started.
+        NodeState::Up if member.boot == 0 => member.joined_tick,
+        NodeState::Up => return Ok(false),
+    };
+    Ok(tick.saturating_sub(away_since) >= temporary.absence_ticks_max)
+}
+
+/// Removes a temporary member, unless it came back after the leader proposed this.
+pub(super) fn expire(
+    context: &mut Context<'_, impl Store>,
+    node: NodeId,
+) -> Result<Reply, CommandError> {
+    let member = existing(context.state, node)?;
+    if !is_expired(context.state, &member, context.now.tick)? {
+        let what = format!("node {node}: its membership has not expired");
+        return Err(Rejection::conflict(what).into());
+    }
+    removal::remove(context, node, "node.expire")
+}
+
+/// Validates the limits of a new reusable invite.
+pub(super) fn check_limits(reuse: Reuse) -> Result<(), Rejection> {
+    if !(1..=limits::INVITE_TICKS_MAX).contains(&reuse.absence_ticks_max) {
+        let rule = "must be from one millisecond to 30 days";
+        return Err(Rejection::invalid("removeAfter", rule));
+    }
+    if reuse.uses_max == Some(0) {
+        return Err(Rejection::invalid("uses", "must be at least 1"));
+    }
+    Ok(())
+}
+
+/// Refuses an invite that a temporary member proposes.
+pub(super) fn check_may_invite(context: &Context<'_, impl Store>) -> Result<(), CommandError> {
+    if member(context.state, context.node)?.is_some_and(|member| member.temporary.is_some()) {
+        let what = "this machine joined with a reusable invite, so it cannot invite others; run \
+                    `nexus invite` on a permanent machine";
+        return Err(Rejection::forbidden(what).into());
+    }
+    Ok(())
+}
