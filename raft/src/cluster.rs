@@ -2,6 +2,7 @@
 //!
 //! `readiness` reports whether a leader has a quorum, and `lag` the slowest member's progress.
 
+pub(crate) mod invites;
 pub(crate) mod lag;
 mod readiness;
 mod streams;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_domain::command::{ClusterCommand, Role};
+use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, Fault, NodeId, digest};
 use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
@@ -21,7 +22,6 @@ use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::{CertificateStatus, Core};
-use crate::identity::{Fingerprint, InviteCode, InviteRole};
 use crate::jobs::{duties, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, leadership, ticks, timing};
 use crate::membership::{runner, signers};
@@ -53,17 +53,6 @@ pub struct Cluster {
     pub(crate) core: Arc<Core>,
     /// The UDP socket, which a node on the in-memory network does not have.
     pub(crate) quic: Option<QuicTransport>,
-}
-
-/// A new invite. Its creator sees it only once.
-#[derive(Debug)]
-pub struct Invitation {
-    /// The code to enter on the other machine; it is shown once and stored nowhere.
-    pub code: InviteCode,
-    /// The public part of the code.
-    pub id: String,
-    /// The expiry time, in milliseconds since 1970.
-    pub expires_at_millis: u64,
 }
 
 /// Statistics of a node's log and snapshot on disk.
@@ -252,36 +241,6 @@ impl Cluster {
     /// Waits until a quorum has confirmed a read, and returns whether it did so in time.
     pub async fn ready(&self, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.core.confirm()).await.unwrap_or(false)
-    }
-
-    /// Creates an invite and returns its code.
-    ///
-    /// # Errors
-    /// See [`ProposeError`].
-    pub async fn invite(&self, role: Role, ttl: Duration) -> Result<Invitation, ProposeError> {
-        let fingerprint = Fingerprint::of_certificate(&lock(&self.core.certified_by))
-            .map_err(|error| ProposeError::Fatal(error.to_string()))?;
-        let kind = match role {
-            Role::Voter => InviteRole::Voter,
-            Role::Learner => InviteRole::Learner,
-            Role::Auto => InviteRole::Auto,
-        };
-        let code = InviteCode::generate(kind, fingerprint)
-            .map_err(|error| ProposeError::Fatal(error.to_string()))?;
-        let id = code.id().to_owned();
-        let ttl = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-        let secret_hash = code.secret_hash().0.to_vec();
-        self.act(ClusterCommand::Invite { id: id.clone(), secret_hash, role, ttl }).await?;
-        let expires_at_millis = self.core.clock.wall_millis().saturating_add(ttl);
-        Ok(Invitation { code, id, expires_at_millis })
-    }
-
-    /// Withdraws an open invite.
-    ///
-    /// # Errors
-    /// See [`ProposeError`].
-    pub async fn withdraw(&self, id: &str) -> Result<(), ProposeError> {
-        self.act(ClusterCommand::Withdraw { id: id.to_owned() }).await
     }
 
     /// Removes a member for good; its key is refused as soon as the removal is applied.
