@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_domain::command::{ClusterCommand, Role};
+use nexus_domain::command::{ClusterCommand, Reuse, Role};
 use nexus_rt::lock;
 
 use crate::calls::propose::ProposeError;
@@ -26,19 +26,43 @@ impl Cluster {
     /// # Errors
     /// See [`ProposeError`].
     pub async fn invite(&self, role: Role, ttl: Duration) -> Result<Invitation, ProposeError> {
-        let fingerprint = Fingerprint::of_certificate(&lock(&self.core.certified_by))
-            .map_err(|error| ProposeError::Fatal(error.to_string()))?;
         let kind = match role {
             Role::Voter => InviteRole::Voter,
             Role::Learner => InviteRole::Learner,
             Role::Auto => InviteRole::Auto,
         };
-        let code = InviteCode::generate(kind, fingerprint)
+        let command = |id, secret_hash, ttl| ClusterCommand::Invite { id, secret_hash, role, ttl };
+        self.open_invite(kind, ttl, command).await
+    }
+
+    /// Creates an invite that admits temporary members, and returns its code.
+    ///
+    /// # Errors
+    /// See [`ProposeError`].
+    pub async fn invite_reusable(
+        &self,
+        reuse: Reuse,
+        ttl: Duration,
+    ) -> Result<Invitation, ProposeError> {
+        let command =
+            |id, secret_hash, ttl| ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse };
+        self.open_invite(InviteRole::Learner, ttl, command).await
+    }
+
+    /// Generates a code, and proposes the command for its id, its secret's hash and its validity.
+    async fn open_invite(
+        &self,
+        role: InviteRole,
+        ttl: Duration,
+        command: impl FnOnce(String, Vec<u8>, u64) -> ClusterCommand,
+    ) -> Result<Invitation, ProposeError> {
+        let fingerprint = Fingerprint::of_certificate(&lock(&self.core.certified_by))
+            .map_err(|error| ProposeError::Fatal(error.to_string()))?;
+        let code = InviteCode::generate(role, fingerprint)
             .map_err(|error| ProposeError::Fatal(error.to_string()))?;
         let id = code.id().to_owned();
         let ttl = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-        let secret_hash = code.secret_hash().0.to_vec();
-        self.act(ClusterCommand::Invite { id: id.clone(), secret_hash, role, ttl }).await?;
+        self.act(command(id.clone(), code.secret_hash().0.to_vec(), ttl)).await?;
         let expires_at_millis = self.core.clock.wall_millis().saturating_add(ttl);
         Ok(Invitation { code, id, expires_at_millis })
     }

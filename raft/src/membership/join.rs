@@ -90,7 +90,16 @@ impl Core {
         };
         let hash: [u8; 32] = invite.secret_hash.as_slice().try_into().unwrap_or_default();
         if !SecretHash(hash).matches(&request.secret) {
-            return self.count_wrong_secret(&request.invite).await;
+            // The id of a reusable invite is public for weeks, so burning it would let anybody on
+            // the LAN stop all workers from joining.
+            if invite.reusable.is_none() {
+                self.count_wrong_secret(&request.invite).await;
+            }
+            return JoinAnswer::Refused(
+                "invite code: its secret is wrong; copy the whole code, or make a new one with \
+                 `nexus invite`"
+                    .to_owned(),
+            );
         }
         let listens: Vec<SocketAddr> =
             request.addresses.iter().filter_map(|address| address.parse().ok()).collect();
@@ -114,7 +123,7 @@ impl Core {
         }
     }
 
-    async fn count_wrong_secret(self: &Arc<Self>, invite: &str) -> JoinAnswer {
+    async fn count_wrong_secret(self: &Arc<Self>, invite: &str) {
         let wrong = {
             let mut counts = lock(&self.wrong_secrets);
             let count = counts.entry(invite.to_owned()).or_default();
@@ -129,11 +138,6 @@ impl Core {
                 tracing::warn!(invite, "invite could not be burned: {error}");
             }
         }
-        JoinAnswer::Refused(
-            "invite code: its secret is wrong; copy the whole code, or make a new one with \
-             `nexus invite`"
-                .to_owned(),
-        )
     }
 
     async fn welcome(self: &Arc<Self>, node: NodeId, name: String) -> JoinAnswer {

@@ -6,12 +6,15 @@
 //! acknowledgement, but not within ten seconds of having been recorded as up: an unstable link
 //! costs two entries each time, and a stable cluster costs none. A member that announces a sleep is
 //! recorded as asleep until it responds again. One that announces a shutdown is recorded as down.
+//!
+//! A temporary member is removed once its recorded absence is too long, if this leader has itself
+//! found it silent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use nexus_domain::command::ConversationCommand;
 use nexus_domain::command::presence::{NodeChange, NodeState};
+use nexus_domain::command::{ClusterCommand, ConversationCommand};
 use nexus_domain::conversations::NodeRecord;
 use nexus_domain::{Actor, Command, NodeId};
 use nexus_rt::lock;
@@ -27,6 +30,10 @@ const DOWN_AFTER: Duration = UP_WITHIN;
 
 /// The time for which a member may still be heard after it has announced a sleep or shutdown.
 const ASLEEP_WITHIN: Duration = Duration::from_secs(3);
+
+/// The time that a leader waits for a temporary member that it has never heard, before it removes
+/// that member. The member may be starting, or may have come back while there was no leader.
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +53,11 @@ impl Observation {
     fn new(observed: Liveness, silence: Option<Duration>) -> Self {
         let Liveness { up, heard, since, .. } = observed;
         Self { up, heard, since: since.elapsed(), silence: silence.unwrap_or(Duration::MAX) }
+    }
+
+    /// Returns whether this leader has found the member absent, and so may remove it.
+    fn confirms_absence(self) -> bool {
+        !self.up && (self.heard || self.since >= FIRST_CONTACT_TIMEOUT)
     }
 }
 
@@ -110,6 +122,26 @@ impl Core {
         let changes = changes(started, &seen, &recorded, tick);
         if !changes.is_empty() {
             self.propose_states(changes).await;
+        }
+    }
+
+    /// Removes the temporary members that have been away for too long.
+    pub(super) async fn remove_expired_members(&self) {
+        let (tick, _) = self.stamp();
+        let expired = self.state.view(|view| nexus_domain::cluster::expired_members(view, tick));
+        // The planner reads the same state right after this, and reports the fault.
+        for node in expired.unwrap_or_default() {
+            let observed = lock(&self.liveness).get(&node).copied();
+            if !observed.is_some_and(|it| Observation::new(it, None).confirms_absence()) {
+                continue;
+            }
+            let command = Command::Cluster(ClusterCommand::Expire { node });
+            let proposed = self.propose(Request { actor: Actor::Node, id: None, command }).await;
+            if let Err(error) = proposed {
+                tracing::debug!(node, "membership: expiry not recorded: {error}");
+                return;
+            }
+            tracing::info!(node, "membership: removed a temporary member");
         }
     }
 
@@ -183,6 +215,14 @@ mod tests {
         ] {
             assert_eq!(state_to_record(seen, recorded, 20_000), expected, "{what}");
         }
+    }
+
+    #[test]
+    fn new_leader_waits_before_it_removes_a_temporary_member() {
+        assert!(!seen(true, true, 99_999).confirms_absence());
+        assert!(!seen(false, false, 59_999).confirms_absence());
+        assert!(seen(false, false, 60_000).confirms_absence());
+        assert!(seen(false, true, 0).confirms_absence());
     }
 
     #[test]

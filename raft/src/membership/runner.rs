@@ -50,6 +50,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         core.update_liveness();
         core.record_voters().await;
         core.record_member_states().await;
+        core.remove_expired_members().await;
         if core.take_next_step().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
