@@ -15,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::documents::Replaced;
-pub use crate::http::invites::{InviteList, InviteRequest, InviteState, InviteView, NewInvite};
+pub use crate::http::invites::{
+    InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
+};
 use crate::mail::Receipt;
 use crate::marks::is_false;
 use crate::validate::ValueKind;
@@ -356,6 +358,9 @@ pub struct MemberView {
     /// True if it was invited as a learner, so that it never gets a vote.
     #[serde(default)]
     pub never_votes: bool,
+    /// True if it joined with a reusable invite, and so is removed when it stays offline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub temporary: bool,
 }
 
 /// The cluster as the leader sees it. If no leader answers, it is this node's own view, marked as

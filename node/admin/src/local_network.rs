@@ -51,6 +51,7 @@ mod tests {
             since: None,
             clock_ahead_millis: None,
             never_votes: false,
+            temporary: false,
         }
     }
 

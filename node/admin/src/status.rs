@@ -28,6 +28,7 @@ pub async fn view(context: &Context) -> ClusterView {
     for member in &mut view.members {
         let row = rows.iter().find(|row| row.id == member.id);
         member.never_votes = row.is_some_and(|row| row.role == nexus_raft::Role::Learner);
+        member.temporary = row.is_some_and(|row| row.temporary.is_some());
     }
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);
@@ -139,6 +140,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         since: (member.since > 0).then(|| time::text(member.since)),
         clock_ahead_millis: member.clock_ahead_millis,
         never_votes: false,
+        temporary: false,
     }
 }
 
@@ -318,10 +320,17 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         // An earlier removal is about to finish.
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
-    Ok(Done::new(format!(
+    let mut report = format!(
         "Removed {}. Its data folder can no longer be used with this cluster.",
         member.name
-    )))
+    );
+    if let Some(cluster::Temporary { invite, .. }) = &member.temporary {
+        report.push_str(&format!(
+            " It can join again while its invite is open: `nexus invite revoke {invite}` prevents \
+             that."
+        ));
+    }
+    Ok(Done::new(report))
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use nexus_contract::http::{
     ClusterView, Done, InviteList, InviteRequest, InviteState, InviteView, MemberState, NewInvite,
-    PATH_CLUSTER, PATH_INVITES, Role,
+    PATH_CLUSTER, PATH_INVITES, ReusableView, Role,
 };
-use nexus_node_config::value::seconds;
+use nexus_node_config::value::{seconds, whole_number};
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
 
@@ -24,8 +24,9 @@ Examples:
   nexus invite --mine           invite a machine of your own
   nexus invite --voter          invite a machine that is usually online
   nexus invite --ttl 15m        create a code that expires in 15 minutes
+  nexus invite --reusable       create one code for workers that come and go
   nexus invite list             show the invites, and who used them
-  nexus invite revoke k3f9qa    revoke an unused code";
+  nexus invite revoke k3f9qa    revoke a code";
 
 /// Arguments of `nexus invite`.
 #[derive(Debug, clap::Args)]
@@ -48,9 +49,22 @@ pub struct InviteArgs {
     /// always-on third machine
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["voter", "learner"])]
     role: Option<RoleArg>,
-    /// Let the code expire after this time, such as 15m, 2h or 7d
-    #[arg(long, default_value = "1h", value_parser = seconds, allow_negative_numbers = true)]
-    ttl: u64,
+    /// Let the code expire after this time, such as 15m, 2h or 30d [default: 1h, or 7d with
+    /// --reusable]
+    #[arg(long, visible_alias = "for", value_parser = seconds, allow_negative_numbers = true)]
+    ttl: Option<u64>,
+    /// Let many machines join with the code, as temporary workers: they keep a copy of the data,
+    /// never become voters, cannot invite, and are removed when they stay offline
+    #[arg(long, conflicts_with_all = ["mine", "voter", "role"])]
+    reusable: bool,
+    /// With --reusable: allow at most this many joins
+    #[arg(long, value_name = "N", requires = "reusable")]
+    #[arg(value_parser = whole_number, allow_negative_numbers = true)]
+    uses: Option<u64>,
+    /// With --reusable: remove a machine that has been offline for this time [default: 1h]
+    #[arg(long, value_name = "TIME", requires = "reusable")]
+    #[arg(value_parser = seconds, allow_negative_numbers = true)]
+    remove_after: Option<u64>,
     #[command(flatten)]
     local: LocalArgs,
     /// Print the result as JSON
@@ -70,7 +84,7 @@ enum RoleArg {
 enum InviteVerb {
     /// List the invites, and the machines that joined with them
     List(LocalArgs),
-    /// Revoke an unused invite code
+    /// Revoke an invite code. Machines that have joined with it stay in the cluster
     #[command(alias = "withdraw")]
     Revoke(RevokeArgs),
 }
@@ -98,7 +112,7 @@ pub async fn run(args: InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
 async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let mut mine = args.mine;
-    if !mine && prompt::is_interactive(out) {
+    if !mine && !args.reusable && prompt::is_interactive(out) {
         // Fails before the question if no node runs.
         node.get::<ClusterView>(PATH_CLUSTER).await?;
         out.note("Your own machines can use each other's agents, and so run any command as you.");
@@ -111,12 +125,21 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
         None if args.voter || mine => Some(Role::Voter),
         None => None,
     };
-    let request = InviteRequest { role, ttl_seconds: Some(args.ttl), mine };
+    let request = InviteRequest {
+        role,
+        ttl_seconds: args.ttl,
+        mine,
+        reusable: args.reusable,
+        uses: args.uses,
+        remove_after_seconds: args.remove_after,
+    };
     let made: NewInvite = node.post(PATH_INVITES, &request).await?;
-    if mine && !made.mine {
+    if (mine && !made.mine) || (args.reusable && made.reusable.is_none()) {
         // The code is never shown, so the invite is harmless even if it stays open.
         node.delete::<Done>(&format!("{PATH_INVITES}/{}", made.id)).await.ok();
-        let text = "the running node is too old for --mine: run `nexus restart`, then try again";
+        let flag = if mine { "--mine" } else { "--reusable" };
+        let text =
+            format!("the running node is too old for {flag}: run `nexus restart`, then try again");
         return Err(anyhow::anyhow!(text).into());
     }
     // The code exists, and works even if this request fails.
@@ -125,6 +148,8 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     if out.is_json() {
         out.value(&made);
+    } else if let Some(reusable) = made.reusable {
+        show_reusable(&made, reusable, out);
     } else {
         show(&made, matches!(args.role, Some(RoleArg::Witness)), out);
     }
@@ -164,6 +189,34 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
         "`nexus invite list` shows who joined, and `nexus invite revoke {}` revokes the code",
         made.id
     ));
+}
+
+fn show_reusable(made: &NewInvite, reusable: ReusableView, out: &mut Out) {
+    let machines = match reusable.uses_max {
+        None => "any number of machines".to_owned(),
+        Some(1) => "one machine".to_owned(),
+        Some(uses_max) => format!("up to {uses_max} machines"),
+    };
+    out.note(&format!(
+        "This invite code lets {machines} join until {}. Each gets a copy of the cluster's data, \
+         so keep the code as secret as a password. A machine is removed after {} offline.",
+        local_text(&made.expires_at),
+        duration_text(reusable.remove_after_seconds)
+    ));
+    out.note("\nStart `nexus up` with these variables:\n");
+    out.line(&format!("  NEXUS_JOIN={}", made.code));
+    out.line(&format!("  NEXUS_SEEDS={}", made.addresses.join(",")));
+    out.hint(&format!(
+        "`nexus invite list` shows who joined, and `nexus invite revoke {}` revokes the code",
+        made.id
+    ));
+}
+
+/// Formats a duration as flags take it, in the largest unit that divides it.
+fn duration_text(seconds: u64) -> String {
+    let mut units = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter();
+    let (size, unit) = units.find(|(size, _)| seconds.is_multiple_of(*size)).unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / size)
 }
 
 /// Returns a warning if no online member holds the key that admits machines.
@@ -216,14 +269,22 @@ fn row(invite: &InviteView) -> Vec<String> {
         InviteState::Withdrawn => "revoked",
         InviteState::Burned => "closed: wrong secrets",
     };
+    let state = match invite.reusable {
+        Some(ReusableView { uses, uses_max: Some(max), .. }) => {
+            format!("{state} (uses: {uses} of {max})")
+        }
+        Some(ReusableView { uses, .. }) => format!("{state} (uses: {uses})"),
+        None => state.to_owned(),
+    };
     let role = match invite.role {
+        Some(_) if invite.reusable.is_some() => "temporary",
         Some(Role::Voter) => "voter",
         Some(Role::Learner) => "learner",
         None => "auto",
     };
     vec![
         invite.id.clone(),
-        state.to_owned(),
+        state,
         role.to_owned(),
         age_cell(&invite.created_at),
         date_cell(&invite.expires_at),

@@ -173,6 +173,7 @@ mod tests {
             since: None,
             clock_ahead_millis: None,
             never_votes: name == "copy",
+            temporary: false,
         };
         let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
         ClusterView {

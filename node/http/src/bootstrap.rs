@@ -3,8 +3,9 @@
 //!
 //! Binaries for other platforms come from `ops/package` archives in `programs/` of the data folder.
 //!
-//! The server listens on the LAN, on the cluster's port number, only while an invite is open. The
-//! binaries and scripts that it serves are not secret: the invite code is only in the command.
+//! The server listens on the LAN, on the cluster's port number, only while a single-use invite is
+//! open. The binaries and scripts that it serves are not secret: the invite code is only in the
+//! command.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -29,6 +29,10 @@ impl Shared {
     /// If the cluster's port cannot be opened, or the log refuses the invite.
     pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
         let created = invites::create(&self.node.cluster, &self.node.lan, request).await?;
+        if created.reusable.is_some() {
+            // Workers have nexus in their image, and the download port must not stay open for days.
+            return Ok(created);
+        }
         if created.mine {
             // After a failure nobody gets the code, so the invite cannot be used.
             self.node.agents.own_machines.add_invite(&created.id)?;

@@ -112,6 +112,7 @@ mod tests {
             since: None,
             clock_ahead_millis: clock,
             never_votes: false,
+            temporary: false,
         }
     }
 

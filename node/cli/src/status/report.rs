@@ -103,7 +103,12 @@ fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
         MemberState::Down => "offline",
         MemberState::Joining => "joining",
     };
-    let mark = if member.name == view.node { " (this machine)" } else { "" };
+    let mark = match (member.name == view.node, member.temporary) {
+        (true, true) => " (this machine, temporary)",
+        (true, false) => " (this machine)",
+        (false, true) => " (temporary)",
+        (false, false) => "",
+    };
     [
         member.id.to_string(),
         format!("{}{mark}", member.name),
@@ -136,6 +141,7 @@ mod tests {
             since: None,
             clock_ahead_millis: None,
             never_votes: false,
+            temporary: false,
         };
         let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
         let quorum = voters().count() / 2 + 1;

@@ -123,6 +123,7 @@ fn row(member: &MemberView, cluster: &ClusterView) -> Markup {
                 }
             }
             div.row-meta {
+                @if member.temporary { (ui::badge(Tone::Neutral, strings::temporary())) }
                 @if is_older { (ui::badge(Tone::Attention, strings::needs_upgrade())) }
                 @if let (Some(since), false) = (&member.since, member.state == MemberState::Up) {
                     (ui::time(since))
@@ -179,6 +180,7 @@ fn invite_row(invite: &InviteView) -> Markup {
             span.row-title { (ui::text(&invite.id)) }
             span.row-detail { (strings::expires()) " " (ui::time(&invite.expires_at)) }
             form.row-meta method="post" action=(PATH) {
+                @if invite.reusable.is_some() { (ui::badge(Tone::Neutral, strings::reusable())) }
                 (ui::hidden("id", &invite.id))
                 button.small name="do" value="withdraw" { (strings::revoke()) }
             }

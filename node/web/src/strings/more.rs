@@ -92,6 +92,8 @@ catalogue! {
         off for a machine that is often offline.",
         "计入多数的机器须有过半在线才能保存更改。经常离线的机器请勿勾选。";
     create_invite = "Create an invite", "创建邀请";
+    temporary = "Temporary", "临时";
+    reusable = "Reusable", "可重复使用";
     open_invites = "Open invites", "未使用的邀请";
     without_nexus = "On a machine without nexus", "在未安装 nexus 的机器上";
     downloads_binary = "This downloads the binary from this machine, and joins the cluster.",
