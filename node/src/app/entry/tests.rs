@@ -1,7 +1,10 @@
 //! Tests of the plan for each combination of folder, settings and command line.
 
+use std::io::ErrorKind;
+
 use nexus_node_config::{Flags, Folder};
 
+use super::error::full_hint;
 use super::*;
 
 fn config(expected: Option<&str>, flags: Flags) -> (tempfile::TempDir, Config) {
