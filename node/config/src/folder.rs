@@ -13,6 +13,10 @@ use serde::{Deserialize, Serialize};
 const LOCK_FILE: &str = "lock";
 /// The folder in which a restore or recovery builds the new cluster.
 pub const REBUILD_FOLDER: &str = "refounding";
+/// The file that makes a data folder a member's.
+const MEMBER_FILE: &str = "member";
+/// The start of the name under which old data is kept.
+const ASIDE_PREFIX: &str = "before-";
 /// The number of random bytes in the token.
 const TOKEN_BYTES: usize = 32;
 
@@ -247,13 +251,26 @@ impl Folder {
     /// Renames the folder, and creates a new one with the same settings and token. Returns the old
     /// folder's new path, whose name includes `verb`.
     ///
+    /// A folder that cannot be renamed, such as a container's volume, keeps its old contents in a
+    /// subfolder.
+    ///
     /// # Errors
-    /// If the folder cannot be renamed.
+    /// If the data cannot be moved.
     pub fn set_aside(&self, verb: &str, stamp: &str) -> Result<PathBuf, FolderError> {
-        let mut name = self.0.as_os_str().to_owned();
-        name.push(format!(".before-{verb}-{stamp}"));
-        let aside = PathBuf::from(name);
-        std::fs::rename(&self.0, &aside).map_err(file_error(&self.0, "moved aside"))?;
+        use ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
+        let name = format!("{ASIDE_PREFIX}{verb}-{stamp}");
+        let mut beside = self.0.as_os_str().to_owned();
+        beside.push(format!(".{name}"));
+        let moved = match std::fs::rename(&self.0, &beside) {
+            Ok(()) => Ok(PathBuf::from(beside)),
+            Err(error)
+                if matches!(error.kind(), ResourceBusy | PermissionDenied | ReadOnlyFilesystem) =>
+            {
+                self.move_into_subfolder(&name)
+            }
+            Err(error) => Err(error),
+        };
+        let aside = moved.map_err(file_error(&self.0, "moved aside"))?;
         self.create()?;
         for file in ["settings.json", TOKEN_FILE] {
             let (from, to) = (aside.join(file), self.0.join(file));
@@ -267,11 +284,27 @@ impl Folder {
         Ok(aside)
     }
 
+    /// Moves the folder's contents into a new subfolder, and returns its path.
+    pub(crate) fn move_into_subfolder(&self, name: &str) -> std::io::Result<PathBuf> {
+        let aside = self.0.join(name);
+        std::fs::create_dir(&aside)?;
+        if let Err(error) = move_contents(&self.0, &aside) {
+            // The first error is the one to report.
+            move_contents(&aside, &self.0).ok();
+            return Err(error);
+        }
+        Ok(aside)
+    }
+
     /// Undoes [`Self::set_aside`], and removes the replacement folder, which holds only copies.
     ///
     /// # Errors
     /// If the folder cannot be renamed.
     pub fn put_back(&self, aside: &Path) -> Result<(), FolderError> {
+        if aside.parent() == Some(self.path()) {
+            let moved = move_contents(aside, &self.0).and_then(|()| std::fs::remove_dir(aside));
+            return moved.map_err(file_error(aside, "put back"));
+        }
         let mut name = aside.as_os_str().to_owned();
         name.push(".refused");
         let refused = PathBuf::from(name);
@@ -289,6 +322,24 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+/// Moves a node's data to another folder. Data that was set aside stays, and so does the file
+/// system's own `lost+found`.
+///
+/// A folder that has the member file must have all the rest, so that a node refuses to start after
+/// an interrupted move. That file therefore leaves the data folder first, and returns last.
+fn move_contents(from: &Path, to: &Path) -> std::io::Result<()> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(from)? {
+        let name = entry?.file_name();
+        if name != "lost+found" && !name.to_string_lossy().starts_with(ASIDE_PREFIX) {
+            names.push(name);
+        }
+    }
+    let is_leaving = to.starts_with(from);
+    names.sort_by_key(|name| (name == MEMBER_FILE) != is_leaving);
+    names.iter().try_for_each(|name| std::fs::rename(from.join(name), to.join(name)))
 }
 
 /// A lock on the folder, released when it is dropped or the process exits.

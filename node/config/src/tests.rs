@@ -231,6 +231,27 @@ fn set_aside_keeps_data_and_copies_settings_and_token() {
 }
 
 #[test]
+fn data_in_a_volume_is_set_aside_and_put_back_within_it() {
+    let (temp, folder) = folder("{}");
+    let names = |path: &Path| {
+        let entries = std::fs::read_dir(path).unwrap();
+        let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
+        names.sort();
+        names
+    };
+    for name in ["log", "lost+found", "before-join-earlier"] {
+        std::fs::create_dir(temp.path().join(name)).unwrap();
+    }
+    std::fs::write(temp.path().join("member"), "x").unwrap();
+    let before = names(temp.path());
+    let aside = folder.move_into_subfolder("before-join-now").unwrap();
+    assert_eq!(names(&aside), ["log", "member", "settings.json"]);
+    assert_eq!(names(temp.path()), ["before-join-earlier", "before-join-now", "lost+found"]);
+    folder.put_back(&aside).unwrap();
+    assert_eq!(names(temp.path()), before);
+}
+
+#[test]
 fn write_error_includes_its_cause() {
     let temp = tempfile::tempdir().unwrap();
     let file = temp.path().join("file");
