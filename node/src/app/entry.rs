@@ -61,6 +61,18 @@ async fn refusal(cluster: &Cluster, limit: Duration) -> Option<Status> {
     None
 }
 
+/// Returns whether a code is from this node's cluster. A node that gets its code at every start may
+/// have one of an authority that was replaced since.
+fn is_own_code(cluster: &Cluster, code: &InviteCode) -> Result<bool, EntryError> {
+    let known = cluster.read_local(|view| Ok((cluster::info(view)?, cluster::signers(view)?)));
+    let (info, signers) = known.map_err(EntryError::Read)?;
+    let former = signers.former.into_iter().map(|former| former.authority);
+    let mut authorities = info.map(|info| info.authority).into_iter().chain(former);
+    Ok(authorities.any(|authority| {
+        Fingerprint::of_certificate(&authority.into()).is_ok_and(|own| own == code.authority())
+    }))
+}
+
 /// The action to take with a folder.
 #[derive(Debug, PartialEq, Eq)]
 enum Plan {
@@ -314,24 +326,18 @@ impl Parts<'_> {
         // The old members are usually gone, or in the new cluster.
         let quiet = self.config.discard.then(QuietConnections::begin);
         let cluster = self.open(Start::Resume).await?;
-        let code_is_from_this_cluster = || -> Result<bool, EntryError> {
-            let info = cluster.read_local(|view| cluster::info(view)).map_err(EntryError::Read)?;
-            let authority = info.map(|info| info.authority).unwrap_or_default();
-            let own = Fingerprint::of_certificate(&authority.as_slice().into()).ok();
-            Ok(own == Some(code.authority()))
-        };
         let counts = cluster.read_local(|view| {
             Ok((cluster::members(view)?.len(), chat::last_id(view, &Room::Global)?))
         });
         let (members, messages) = counts.map_err(EntryError::Read)?;
         // With others, the cluster may have replaced its authority while this machine was away.
-        let refusal = if members > 1 || code_is_from_this_cluster()? {
+        let refusal = if members > 1 || is_own_code(&cluster, code)? {
             let limit = if self.config.discard { REFUSAL_WAIT } else { REFUSAL_WAIT_SHORT };
             refusal(&cluster, limit).await
         } else {
             None
         };
-        let is_own = code_is_from_this_cluster()?;
+        let is_own = is_own_code(&cluster, code)?;
         let was_removed = refusal.is_some_and(|status| is_own || status.is_removed);
         if was_removed {
             out.note("This machine was removed from its cluster. Joining with the invite code.");
