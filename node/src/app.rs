@@ -22,6 +22,7 @@
 mod carried_messages;
 mod carried_replicas;
 mod entry;
+mod expiry;
 #[cfg(feature = "testing")]
 pub(crate) mod in_memory;
 mod port;
@@ -383,6 +384,7 @@ impl Running {
                 if again { StopReason::Restart } else { StopReason::Requested }
             }
             () = signals.next() => StopReason::Requested,
+            message = expiry::removal(&self.node.cluster) => StopReason::Fatal(message),
             message = async {
                 match fatal.wait_for(Option::is_some).await {
                     Ok(message) => message.clone().unwrap_or_default(),

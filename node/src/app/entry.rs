@@ -30,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::carried_messages::carry_over;
 use super::carried_replicas::carry_replicas;
+use super::expiry::is_temporary;
 use super::raft_config;
 use crate::telemetry::QuietConnections;
 pub(crate) use error::EntryError;
@@ -45,6 +46,8 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(30);
 const REFUSAL_WAIT: Duration = Duration::from_secs(5);
 /// The same wait for a node that gets a code at every start, as from a service manager.
 const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
+/// The same wait for a temporary member, whose membership has often expired.
+const REFUSAL_WAIT_TEMPORARY: Duration = Duration::from_secs(15);
 /// The poll interval during those waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -315,6 +318,17 @@ impl Parts<'_> {
         format!("nexus up --data '{data}' --join {}{flags} --discard", code.encode())
     }
 
+    /// Returns the time to wait for a refusal by another member.
+    fn refusal_wait(&self, cluster: &Cluster) -> Duration {
+        if is_temporary(cluster) == Some(true) {
+            REFUSAL_WAIT_TEMPORARY
+        } else if self.config.discard {
+            REFUSAL_WAIT
+        } else {
+            REFUSAL_WAIT_SHORT
+        }
+    }
+
     /// Resumes the folder's cluster if the code is from it. Otherwise leaves that cluster, if no
     /// data is lost or the user passed `--discard`.
     async fn resume_or_join(
@@ -332,8 +346,7 @@ impl Parts<'_> {
         let (members, messages) = counts.map_err(EntryError::Read)?;
         // With others, the cluster may have replaced its authority while this machine was away.
         let refusal = if members > 1 || is_own_code(&cluster, code)? {
-            let limit = if self.config.discard { REFUSAL_WAIT } else { REFUSAL_WAIT_SHORT };
-            refusal(&cluster, limit).await
+            refusal(&cluster, self.refusal_wait(&cluster)).await
         } else {
             None
         };

@@ -86,8 +86,8 @@ impl EntryError {
                      code"
                 };
                 Some(format!(
-                    "an invite code works only once, and expires: create a new one with `nexus \
-                     invite` on a machine of the cluster ({then})"
+                    "an invite code expires, and works only once unless it is reusable: create a \
+                     new one with `nexus invite` on a machine of the cluster ({then})"
                 ))
             }
             Self::Stopped { was_undone: true } => Some(UNDONE_HINT.to_owned()),
