@@ -25,6 +25,7 @@ mod entry;
 mod expiry;
 #[cfg(feature = "testing")]
 pub(crate) mod in_memory;
+mod invite_files;
 mod port;
 #[cfg(feature = "conformance")]
 mod shifted_clock;
@@ -228,6 +229,8 @@ impl App {
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
+        let files = config.invite_files.clone();
+        jobs.spawn("invite files", invite_files::write(Arc::clone(&node), files, jobs.token()));
         let daily = DailyBackups {
             context: node.context.clone(),
             replicas: Arc::clone(&node.agents.repos.replicas),

@@ -57,10 +57,13 @@ pub struct Flags {
     #[arg(long, value_name = "ADDR:PORT", value_parser = value::cluster)]
     pub cluster: Option<SocketAddr>,
     /// Join a cluster with an invite code from `nexus invite`
-    #[arg(long, value_name = "CODE")]
+    #[arg(long, value_name = "CODE", env = "NEXUS_JOIN", hide_env_values = true)]
     pub join: Option<String>,
+    /// Write an invite code for a voter to this file, unless the file exists (repeatable)
+    #[arg(long = "invite-file", value_name = "FILE")]
+    pub invite_files: Vec<PathBuf>,
     /// Address of a machine in the cluster, for networks without multicast (repeatable)
-    #[arg(long = "seed", value_name = "HOST:PORT")]
+    #[arg(long = "seed", value_name = "HOST:PORT", env = "NEXUS_SEEDS", value_delimiter = ',')]
     pub seeds: Vec<Seed>,
     /// Do not announce this machine or search for others with multicast DNS
     #[arg(long)]
@@ -256,6 +259,8 @@ pub struct Config {
     pub seeds: Vec<GivenSeed>,
     /// The invite code to join with.
     pub join: Option<nexus_transport::identity::InviteCode>,
+    /// The files that get an invite code for a voter, unless they exist.
+    pub invite_files: Vec<PathBuf>,
     /// Creates a new cluster even if the settings expect another one.
     pub new: bool,
     /// Leaves the current cluster to join that of the invite code.
@@ -343,6 +348,7 @@ impl Config {
             desktop: Desktop::from_environment(),
             seeds,
             join,
+            invite_files: flags.invite_files,
             new: flags.new,
             discard: flags.discard,
             mine: flags.mine,

@@ -3,8 +3,8 @@
 //! The folder, the settings and the command line are compared before anything is created. A folder
 //! is never emptied, only set aside.
 //!
-//! An empty folder is refused if the settings name a cluster, unless `--new` is given. Otherwise a
-//! node that lost its data would silently start a cluster of its own.
+//! An empty folder is refused if the settings name a cluster or an `--invite-file` exists, unless
+//! `--new` is given. Otherwise a node that lost its data would silently start a cluster of its own.
 
 mod error;
 
@@ -98,7 +98,12 @@ fn plan(state: &FolderState, config: &Config) -> Result<Plan, EntryError> {
             (None, Some(cluster)) if !config.new => {
                 Err(EntryError::MissingData { path: path(), cluster: cluster.clone() })
             }
-            (None, _) => Ok(Plan::Create),
+            (None, _) => match config.invite_files.iter().find(|file| file.exists()) {
+                Some(file) if !config.new => {
+                    Err(EntryError::InviteFileExists { path: path(), file: file.clone() })
+                }
+                Some(_) | None => Ok(Plan::Create),
+            },
         },
         // The folder keeps the key and the code of a join that was begun.
         FolderState::Joining { .. } => {
@@ -151,7 +156,8 @@ pub(super) async fn enter(
             if config.new {
                 Settings::change(&config.folder.settings(), &[("clusterId", Value::Null)])?;
             }
-            if config.seeds.iter().any(|given| given.field == "--seed") {
+            let is_intended = config.new || !config.invite_files.is_empty();
+            if !is_intended && config.seeds.iter().any(|given| given.field == "--seed") {
                 out.warning(
                     "--seed was given without --join: this machine starts its own cluster, and \
                      does not contact that address. To join another cluster, stop the node and add \

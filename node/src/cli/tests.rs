@@ -52,6 +52,8 @@ fn documented_command_lines_parse() {
         "nexus up --data /x --name desk --http 127.0.0.1:0 --cluster 127.0.0.1:0 --no-mdns",
         "nexus up --join CODE --seed 10.0.0.1:5689 --seed desk --discard --log json",
         "nexus up --new",
+        "nexus up --join-file /invites/two --seed one,three",
+        "nexus up --invite-file /invites/two --invite-file /invites/three",
         "nexus down --data /x",
         "nexus invite",
         "nexus invite --voter --ttl 15m --json",

@@ -1,5 +1,7 @@
 //! `nexus up`: runs the node until it stops.
 
+mod join_file;
+
 use std::ffi::OsString;
 use std::pin::pin;
 use std::process::Command;
@@ -42,6 +44,10 @@ pub(crate) struct UpArgs {
     data: Option<std::path::PathBuf>,
     #[command(flatten)]
     flags: Flags,
+    /// Without --join, take the invite code from this file. A machine that is in no cluster waits
+    /// for the file, and creates a cluster only if the file says `new`
+    #[arg(long, value_name = "FILE", env = "NEXUS_JOIN_FILE", conflicts_with = "new")]
+    join_file: Option<std::path::PathBuf>,
     /// Run the node in the background
     #[arg(long)]
     detach: bool,
@@ -59,7 +65,15 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     // Caches the binary's path before an upgrade can replace the file.
     binaries::own_path().map_err(anyhow::Error::new)?;
-    let config = Config::load(folder, args.flags).map_err(|error| {
+    let mut signals = Signals::listen();
+    let mut flags = args.flags;
+    if let Some(file) = args.join_file.filter(|_| flags.join.is_none()) {
+        tokio::select! {
+            applied = join_file::apply(&file, &folder, &mut flags, out) => applied?,
+            () = signals.next() => return Ok(Exit::Done),
+        }
+    }
+    let config = Config::load(folder, flags).map_err(|error| {
         if error.is_usage() {
             Failure::Usage(nexus_rt::error_chain(&error))
         } else {
@@ -70,7 +84,6 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     for warning in config.warnings.iter().chain(&old_data) {
         out.warning(warning);
     }
-    let mut signals = Signals::listen();
     if let Err(error) = nexus_rt::platform::raise_open_file_limit() {
         tracing::warn!("cannot raise the limit of open files: {error}");
     }

@@ -23,6 +23,12 @@ pub(crate) enum EntryError {
     )]
     MissingData { path: PathBuf, cluster: String },
     #[error(
+        "data folder {} is empty, but an earlier start wrote {}: was the folder moved or lost?",
+        path.display(),
+        file.display()
+    )]
+    InviteFileExists { path: PathBuf, file: PathBuf },
+    #[error(
         "data folder {} belongs to cluster {found}, but its settings expect cluster {expected}",
         path.display()
     )]
@@ -65,6 +71,11 @@ impl EntryError {
                 "if the data was moved, pass its folder with --data, or move it back. To rejoin \
                  without it, run `nexus invite` on another machine, then `nexus up --join CODE` \
                  here. To create a new cluster, run `nexus up --new`"
+            )),
+            Self::InviteFileExists { .. } => Some(String::from(
+                "to rejoin the cluster, run `nexus invite --voter` on another machine, and pass \
+                 the code in NEXUS_JOIN or --join. To create a new cluster, delete the files of \
+                 --invite-file",
             )),
             Self::UnfinishedRestore(path) => Some(format!(
                 "run `nexus restore FILE` again, or delete {} to start without the backup",

@@ -38,6 +38,19 @@ fn empty_folder_creates_a_cluster_unless_one_is_expected() {
 }
 
 #[test]
+fn empty_folder_creates_no_second_cluster_after_writing_invites() {
+    let invites = tempfile::tempdir().unwrap();
+    let file = invites.path().join("two");
+    let (_temp, first) =
+        config(None, Flags { invite_files: vec![file.clone()], ..Flags::default() });
+    assert_eq!(plan(&FolderState::Empty, &first).unwrap(), Plan::Create);
+    std::fs::write(file, "code").unwrap();
+    let error = plan(&FolderState::Empty, &first).unwrap_err();
+    assert!(error.hint().unwrap().contains("NEXUS_JOIN"), "{error}");
+    assert_eq!(plan(&member("c"), &first).unwrap(), Plan::Resume);
+}
+
+#[test]
 fn full_disk_is_found_in_nested_errors() {
     let full = || std::io::Error::from(ErrorKind::StorageFull);
     let deep = std::io::Error::other(anyhow::Error::new(full()).context("file cannot be written"));

@@ -1,0 +1,38 @@
+//! `--invite-file`: writes invite codes for machines that wait for them with `--join-file`.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_contract::http::{InviteRequest, Role};
+use nexus_node_admin::invites;
+use nexus_node_config::folder::replace_file;
+use nexus_node_http::node::Node;
+use tokio_util::sync::CancellationToken;
+
+/// The delay before an invite is requested again.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// Writes a voter's code to each of the files that does not exist.
+pub(super) async fn write(node: Arc<Node>, files: Vec<PathBuf>, token: CancellationToken) {
+    let request = InviteRequest { role: Some(Role::Voter), ..InviteRequest::default() };
+    let work = async {
+        for file in &files {
+            if file.exists() {
+                continue;
+            }
+            let code = loop {
+                match invites::create(&node.cluster, &node.lan, &request).await {
+                    Ok(invite) => break invite.code,
+                    Err(error) => tracing::warn!("--invite-file: no invite yet: {error}"),
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            };
+            match replace_file(file, format!("{code}\n").as_bytes(), 0o600) {
+                Ok(()) => tracing::info!(file = %file.display(), "wrote an invite code"),
+                Err(error) => tracing::error!("--invite-file: {}", nexus_rt::error_chain(&error)),
+            }
+        }
+    };
+    token.run_until_cancelled(Box::pin(work)).await;
+}
