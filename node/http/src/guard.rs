@@ -20,6 +20,7 @@ const HOST_NAMES: &[&str] = &["localhost", "host.docker.internal"];
 pub struct Guard {
     token: String,
     url: String,
+    browser_url: String,
     allowed_hosts: Vec<String>,
     local_trust: LocalTrust,
 }
@@ -43,7 +44,8 @@ impl Guard {
         local_trust: LocalTrust,
     ) -> Self {
         let allowed_hosts = allowed_hosts.iter().map(|name| name.to_lowercase()).collect();
-        Self { token, url: url.to_owned(), allowed_hosts, local_trust }
+        let browser_url = url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
+        Self { token, url: url.to_owned(), browser_url, allowed_hosts, local_trust }
     }
 
     /// Proves that this node knows the token, to a client that has not sent it yet.
@@ -74,9 +76,10 @@ impl Guard {
         constant_time_eq(token.trim().as_bytes(), self.token.as_bytes())
     }
 
-    /// Returns the node's URL.
+    /// Returns the node's URL for links. For a node that listens on all interfaces, as in a
+    /// container, it names loopback, because browsers refuse the unspecified address.
     pub fn url(&self) -> &str {
-        &self.url
+        &self.browser_url
     }
 
     /// Checks a web UI request. Browsers authenticate with a cookie, which they also send with
@@ -284,6 +287,17 @@ mod tests {
         }
         let none = code(&guard, &Method::GET, PATH_HEALTH, &[], LOCAL);
         assert_eq!(none, Some(ErrorCode::ForeignHost));
+    }
+
+    #[test]
+    fn links_name_loopback_instead_of_all_interfaces() {
+        for (bound, linked) in [
+            ("http://0.0.0.0:5688", "http://127.0.0.1:5688"),
+            ("http://[::]:5688", "http://[::1]:5688"),
+            ("http://10.0.0.0:5688", "http://10.0.0.0:5688"),
+        ] {
+            assert_eq!(Guard::new("right".into(), bound, &[], LocalTrust::Token).url(), linked);
+        }
     }
 
     #[test]
