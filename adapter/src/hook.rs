@@ -23,7 +23,6 @@ use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
 pub use entry::{Invocation, main};
-use http::Connection;
 pub use output::{block, context, deny_tool, end_turn, with_system_message};
 
 /// Prefix of every text that nexus gives a model, which identifies such prompts.
@@ -81,7 +80,8 @@ impl Hook {
             if input.hook_event_name == SESSION_END { SESSION_END_TIMEOUT } else { TIMEOUT };
         let call = HookCall { client: self.hooks.info().agent, input };
         let Some(answer) = self
-            .post::<_, HookAnswer>(PATH_HOOK, &call, timeout)
+            .post::<HookAnswer>(PATH_HOOK, &call, timeout, None)
+            .ok()
             .or_else(|| closed::answer(&self.node.data, &call.input))
         else {
             return Outcome::Done;
@@ -103,16 +103,5 @@ impl Hook {
             Some(WaitKind::Idle) => wait::spawn_waiter(&call.input),
             Some(WaitKind::Monitor) | None => Outcome::Done,
         }
-    }
-
-    /// Posts a body to the node; `None` if there is no answer, whatever the reason.
-    fn post<B, A>(&self, path: &str, body: &B, timeout: Duration) -> Option<A>
-    where
-        B: serde::Serialize,
-        A: serde::de::DeserializeOwned,
-    {
-        let body = serde_json::to_vec(body).ok()?;
-        let mut connection = Connection::open(&self.node, timeout).ok()?;
-        serde_json::from_slice(&connection.post(path, &body).ok()?).ok()
     }
 }

@@ -20,6 +20,7 @@
 //! Only [`environment`] reads the environment: callers pass what they found there in
 //! [`stdio::Options`] and [`endpoint::EndpointSource`].
 
+mod blocking_http;
 pub mod caller;
 pub mod client;
 pub mod doctor;

@@ -14,7 +14,8 @@ use nexus_rt::{Backoff, Clock as _, SystemClock, platform};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Connection, Hook, Outcome, TIMEOUT};
+use super::http::has_exited;
+use super::{Hook, Outcome, TIMEOUT};
 use crate::process;
 
 /// Size limit of the event, which may include a file to be written.
@@ -74,14 +75,8 @@ impl Hook {
         let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
         let mut backoff = Backoff::new(RECONNECT_DELAYS.0, RECONNECT_DELAYS.1);
         while SystemClock.boot_millis() < deadline {
-            let answer = serde_json::to_vec(&call).ok().and_then(|body| {
-                let connection = Connection::open(&self.node, timeout).ok()?;
-                let answer = connection.while_running(client.clone()).post(PATH_ASK, &body).ok()?;
-                serde_json::from_slice::<AskAnswer>(&answer).ok()
-            });
-            let Some(answer) = answer else {
-                if client.as_ref().is_some_and(|client| process::is_running(client) == Some(false))
-                {
+            let Ok(answer) = self.post::<AskAnswer>(PATH_ASK, &call, timeout, client.as_ref()) else {
+                if has_exited(client.as_ref()) {
                     return Outcome::Done;
                 }
                 super::wait::sleep(backoff.next());
@@ -110,7 +105,7 @@ impl Hook {
         call.idle_seconds = Some((SystemClock.wall_millis() / 1_000).saturating_sub(pressed));
         let deadline = SystemClock.boot_millis().saturating_add(ASK_TIMEOUT_MILLIS);
         while last_key()? == pressed && SystemClock.boot_millis() < deadline {
-            let answer: AskAnswer = self.post(PATH_ASK, &call, TIMEOUT)?;
+            let answer: AskAnswer = self.post(PATH_ASK, &call, TIMEOUT, None).ok()?;
             if answer.ended {
                 return answer.output;
             }

@@ -10,7 +10,7 @@ use nexus_contract::http::PATH_WAIT;
 use nexus_rt::{Backoff, Clock as _, SystemClock};
 use nexus_vendors::hooks::Wake;
 
-use super::http::Connection;
+use super::http::has_exited;
 use super::{Hook, event, output};
 use crate::process;
 
@@ -100,8 +100,7 @@ impl<'a> Wait<'a> {
         while SystemClock.boot_millis() < self.deadline {
             let Some(answer) = self.poll() else {
                 // The node is down or has restarted. Retry, unless the client has exited.
-                let has_ended = |client| process::is_running(client) == Some(false);
-                if self.client.as_ref().is_some_and(has_ended) {
+                if has_exited(self.client.as_ref()) {
                     return None;
                 }
                 sleep(self.pause.next());
@@ -120,11 +119,8 @@ impl<'a> Wait<'a> {
     }
 
     fn poll(&self) -> Option<WaitAnswer> {
-        let body = serde_json::to_vec(&self.call).ok()?;
         let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
-        let connection = Connection::open(&self.hook.node, timeout).ok()?;
-        let answer = connection.while_running(self.client.clone()).post(PATH_WAIT, &body).ok()?;
-        serde_json::from_slice(&answer).ok()
+        self.hook.post(PATH_WAIT, &self.call, timeout, self.client.as_ref()).ok()
     }
 
     /// Tells the node that the last notification reached the model.
