@@ -19,6 +19,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         data: variable("NEXUS_ROOT").unwrap_or_else(|| ".".into()).into(),
         endpoint: variable("NEXUS_ENDPOINT"),
         token: variable("NEXUS_TOKEN"),
+        remote: None,
     };
     let instance = variable("NEXUS_INSTANCE_ID");
     let around = Environment::default();

@@ -7,8 +7,11 @@
 //!
 //! Nothing is sent on a connection before the node has authenticated itself on it
 //! ([`crate::proof`]).
+//!
+//! With an agent token, tool calls go to [`crate::remote`] instead, and other requests are refused.
 
 mod connect;
+mod with_token;
 
 use std::error::Error;
 use std::sync::{Arc, Mutex};
@@ -27,6 +30,7 @@ use tokio::time::Instant;
 use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::ProofError;
 use connect::ProofLayer;
+pub use with_token::needs_own_node;
 
 /// The default timeout for a response. The node itself gives up on a write after ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -122,8 +126,8 @@ impl ClientError {
             // The node will serve calls in a moment; or it does not know how the call ended, and
             // repeating the request id will tell.
             ClientError::Refused(error) => {
-                use ErrorCode::{Starting, Stopping, UnknownOutcome};
-                matches!(error.code, Starting | Stopping | UnknownOutcome)
+                use ErrorCode::{NodeUnreachable, Starting, Stopping, UnknownOutcome};
+                matches!(error.code, NodeUnreachable | Starting | Stopping | UnknownOutcome)
                     || (maybe_executed && error.code.is_retryable())
             }
         }
@@ -191,6 +195,9 @@ impl LocalNode {
 
     /// Returns the connection pool for the node's current endpoint.
     fn pool(&self) -> Result<Pool, ClientError> {
+        if self.source.remote.is_some() {
+            return Err(needs_own_node("do this, since it can only call tools").into());
+        }
         let failed = |error: &dyn Error| {
             self.not_reachable(self.source.location(), with_causes(error), false)
         };
@@ -219,6 +226,9 @@ impl LocalNode {
     /// # Errors
     /// Fails if the node is not reachable, or refuses the request.
     pub async fn call(&self, call: &ToolCall) -> Result<Map<String, Value>, ClientError> {
+        if let Some(remote) = &self.source.remote {
+            return Ok(with_token::call(Arc::clone(remote), call, self.timeout).await?);
+        }
         let answer: Result<ToolAnswer, ClientError> = self.post(http::PATH_CALL, call).await;
         match answer {
             Ok(answer) => Ok(answer.result),

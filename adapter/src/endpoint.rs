@@ -1,10 +1,14 @@
-//! Finds the local node: at a given address, or through the data folder.
+//! Finds the local node: at a given address, or through the data folder. An agent token replaces
+//! both.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use nexus_contract::http::EndpointFile;
 use serde::Deserialize;
+
+use crate::remote::Remote;
 
 /// The file in the data folder that holds a running node's address.
 pub const ENDPOINT_FILE: &str = "endpoint.json";
@@ -23,6 +27,8 @@ pub struct EndpointSource {
     pub endpoint: Option<String>,
     /// The token, if the user gave one (`NEXUS_TOKEN`).
     pub token: Option<String>,
+    /// The cluster of an agent token (`NEXUS_URL`). If it is set, the other fields are unused.
+    pub remote: Option<Arc<Remote>>,
 }
 
 impl std::fmt::Debug for EndpointSource {
@@ -31,6 +37,7 @@ impl std::fmt::Debug for EndpointSource {
         out.debug_struct("EndpointSource")
             .field("data", &self.data)
             .field("endpoint", &self.endpoint)
+            .field("remote", &self.remote)
             .finish_non_exhaustive()
     }
 }
@@ -86,6 +93,9 @@ pub enum EndpointError {
     /// The given address is not a valid node address.
     #[error("invalid endpoint {0:?}: give http://ADDRESS:PORT")]
     Unusable(String),
+    /// The client has an agent token in place of a node.
+    #[error("there is no local node, because NEXUS_URL is set")]
+    AgentToken,
 }
 
 impl EndpointSource {
@@ -110,7 +120,13 @@ impl EndpointSource {
 
     /// Returns a source that reads a data folder.
     pub fn folder(data: impl Into<PathBuf>) -> Self {
-        Self { data: data.into(), endpoint: None, token: None }
+        Self { data: data.into(), endpoint: None, token: None, remote: None }
+    }
+
+    /// Returns a source that uses an agent token.
+    #[must_use]
+    pub fn with_agent_token(remote: Remote) -> Self {
+        Self { remote: Some(Arc::new(remote)), ..Self::folder("") }
     }
 
     /// Returns the node's last known endpoint. The node may have exited since.
@@ -118,6 +134,9 @@ impl EndpointSource {
     /// # Errors
     /// Fails if no address is known, or a file cannot be read.
     pub fn resolve(&self) -> Result<Endpoint, EndpointError> {
+        if self.remote.is_some() {
+            return Err(EndpointError::AgentToken);
+        }
         let (address, pid) = match &self.endpoint {
             Some(given) => (given.clone(), None),
             None => {

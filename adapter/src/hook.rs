@@ -3,7 +3,8 @@
 //!
 //! An agent runs it at every step of a turn, so it must be fast and must never block the agent. It
 //! has no async runtime, every wait has a deadline, and after any failure the agent continues as if
-//! there were no hook (decision 11). It keeps no state; only [`closed`] reads a file of the node.
+//! there were no hook (decision 11). It keeps no state, except the cache of [`crate::remote`];
+//! only [`closed`] reads a file of the node.
 
 mod ask;
 pub mod closed;
@@ -17,7 +18,7 @@ mod wait;
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use nexus_contract::hook::{HookAnswer, HookCall, INTERRUPT, SESSION_END, WaitKind};
+use nexus_contract::hook::{HookAnswer, HookCall, INTERRUPT, SESSION_END, SESSION_START, WaitKind};
 use nexus_contract::http::PATH_HOOK;
 use nexus_vendors::hooks::{Environment, Hooks};
 
@@ -79,13 +80,7 @@ impl Hook {
         let timeout =
             if input.hook_event_name == SESSION_END { SESSION_END_TIMEOUT } else { TIMEOUT };
         let call = HookCall { client: self.hooks.info().agent, input };
-        let Some(answer) = self
-            .post::<HookAnswer>(PATH_HOOK, &call, timeout, None)
-            .ok()
-            .or_else(|| closed::answer(&self.node.data, &call.input))
-        else {
-            return Outcome::Done;
-        };
+        let Some(answer) = self.report(&call, timeout) else { return Outcome::Done };
         if let Some(text) = answer.output {
             // A write fails only if the client has exited.
             writeln!(output, "{text}").and_then(|()| output.flush()).ok();
@@ -103,5 +98,25 @@ impl Hook {
             Some(WaitKind::Idle) => wait::spawn_waiter(&call.input),
             Some(WaitKind::Monitor) | None => Outcome::Done,
         }
+    }
+
+    /// Reports an event, and returns the node's answer or a substitute for it.
+    fn report(&self, call: &HookCall, timeout: Duration) -> Option<HookAnswer> {
+        let post = || self.post::<HookAnswer>(PATH_HOOK, call, timeout, None);
+        let Some(remote) = &self.node.remote else {
+            return post().ok().or_else(|| closed::answer(&self.node.data, &call.input));
+        };
+        if call.input.hook_event_name != SESSION_START {
+            return post().ok();
+        }
+        // A session that was compacted starts again in the middle of a turn.
+        if call.input.source.as_deref() != Some("compact") {
+            remote.return_to_socket();
+        }
+        // Nothing else would tell the user that the agent gets no messages.
+        Some(post().unwrap_or_else(|error| HookAnswer {
+            output: Some(with_system_message(None, format!("nexus: {error}"))),
+            wait: None,
+        }))
     }
 }

@@ -14,6 +14,9 @@
 //! 4. The result is returned as structured content and as the same JSON in text; an error is
 //!    returned as text that begins with its code.
 //!
+//! With an agent token in `NEXUS_URL`, [`remote`] takes the place of the local node in step 3, and
+//! for hooks.
+//!
 //! [`hook`] is the program that agents run at each step of a turn. Everything that differs between
 //! agents, including the installers, is in `nexus_vendors`.
 //!
@@ -33,6 +36,7 @@ mod lost_responses;
 pub mod process;
 mod prompts;
 pub mod proof;
+pub mod remote;
 mod resources;
 mod server;
 pub mod stdio;

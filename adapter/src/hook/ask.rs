@@ -75,12 +75,17 @@ impl Hook {
         let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
         let mut backoff = Backoff::new(RECONNECT_DELAYS.0, RECONNECT_DELAYS.1);
         while SystemClock.boot_millis() < deadline {
-            let Ok(answer) = self.post::<AskAnswer>(PATH_ASK, &call, timeout, client.as_ref()) else {
-                if has_exited(client.as_ref()) {
+            let answer = match self.post::<AskAnswer>(PATH_ASK, &call, timeout, client.as_ref()) {
+                Ok(answer) => answer,
+                Err(_) if has_exited(client.as_ref()) => return Outcome::Done,
+                // A node that refuses an agent token does so again.
+                Err(error) if self.node.remote.is_some() && !error.code.is_retryable() => {
                     return Outcome::Done;
                 }
-                super::wait::sleep(backoff.next());
-                continue;
+                Err(_) => {
+                    super::wait::sleep(backoff.next());
+                    continue;
+                }
             };
             backoff.reset();
             if let Some(text) = answer.output {

@@ -9,6 +9,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_rt::terminal;
 
 use super::{Hook, Mode, Outcome};
+use crate::endpoint::EndpointSource;
 use crate::environment;
 
 /// The exit code that makes an agent start a turn with the hook's standard error.
@@ -48,7 +49,15 @@ impl Invocation {
     /// Runs the hook. A failure never blocks the client.
     #[must_use]
     pub fn run(self) -> ExitCode {
-        let node = environment::node(self.data, self.endpoint);
+        let node = match environment::remote() {
+            Ok(Some(remote)) => Some(EndpointSource::with_agent_token(remote)),
+            Ok(None) => environment::node(self.data, self.endpoint),
+            Err(error) => {
+                // A write fails only if the client has exited.
+                writeln!(std::io::stderr().lock(), "nexus: {error}").ok();
+                None
+            }
+        };
         let Some((hooks, node)) = nexus_vendors::hooks_of(self.client).zip(node) else {
             return ExitCode::SUCCESS;
         };

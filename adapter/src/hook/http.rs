@@ -1,4 +1,4 @@
-//! The requests of hooks.
+//! The requests of hooks: to the local node, or with an agent token to any node.
 
 use std::io::{Error, ErrorKind};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use crate::blocking_http::{self, Connection, Deadline, Response};
 use crate::endpoint::EndpointSource;
 use crate::process;
 use crate::proof::Challenge;
+use crate::remote::{Request, Unanswered};
 
 /// Interval for checking that the agent still runs while the node is silent.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,8 +40,19 @@ impl Hook {
         timeout: Duration,
         client: Option<&Process>,
     ) -> Result<Response, ApiError> {
-        post_locally(&self.node, path, body, Deadline::after(timeout), client)
-            .map_err(|error| ApiError::new(ErrorCode::NodeUnreachable, error))
+        let Some(remote) = &self.node.remote else {
+            return post_locally(&self.node, path, body, Deadline::after(timeout), client)
+                .map_err(|error| ApiError::new(ErrorCode::NodeUnreachable, error));
+        };
+        let is_abandoned = &|| has_exited(client);
+        let request = Request { path, body: Some(body), timeout, is_repeatable: true, is_abandoned };
+        remote.send(&request).map(|answer| answer.response).map_err(Unanswered::into_api_error)
+    }
+
+    /// Returns whether an error says that the agent token is revoked, expired or unknown. The token
+    /// of a local node is read again for each request, so its refusal may pass.
+    pub(super) fn is_token_invalid(&self, error: &ApiError) -> bool {
+        self.node.remote.is_some() && error.code == ErrorCode::Unauthorized
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use nexus_contract::ApiError;
 use nexus_contract::hook::{HookInput, Process, WAIT_SECONDS, WaitAnswer, WaitCall, WaitKind};
 use nexus_contract::http::PATH_WAIT;
 use nexus_rt::{Backoff, Clock as _, SystemClock};
@@ -98,13 +99,15 @@ impl<'a> Wait<'a> {
     /// Waits for the next notification; `None` if there will be no more.
     fn next(&mut self) -> Option<(String, u64)> {
         while SystemClock.boot_millis() < self.deadline {
-            let Some(answer) = self.poll() else {
-                // The node is down or has restarted. Retry, unless the client has exited.
-                if has_exited(self.client.as_ref()) {
-                    return None;
+            let answer = match self.poll() {
+                Ok(answer) => answer,
+                Err(error) if self.hook.is_token_invalid(&error) => return None,
+                Err(_) if has_exited(self.client.as_ref()) => return None,
+                // The node is down or has restarted.
+                Err(_) => {
+                    sleep(self.pause.next());
+                    continue;
                 }
-                sleep(self.pause.next());
-                continue;
             };
             self.pause.reset();
             (self.call.shown, self.call.failed) = (None, None);
@@ -118,15 +121,15 @@ impl<'a> Wait<'a> {
         None
     }
 
-    fn poll(&self) -> Option<WaitAnswer> {
+    fn poll(&self) -> Result<WaitAnswer, ApiError> {
         let timeout = Duration::from_secs(WAIT_SECONDS).saturating_add(TIMEOUT_MARGIN);
-        self.hook.post(PATH_WAIT, &self.call, timeout, self.client.as_ref()).ok()
+        self.hook.post(PATH_WAIT, &self.call, timeout, self.client.as_ref())
     }
 
     /// Tells the node that the last notification reached the model.
     fn finish(mut self, shown: u64) {
         self.call.shown = Some(shown);
-        self.poll();
+        self.poll().ok();
     }
 }
 
@@ -167,7 +170,7 @@ impl Hook {
                 return outcome;
             }
             wait.call.failed = Some(number);
-            wait.poll();
+            wait.poll().ok();
             wait.call.failed = None;
             sleep(retry.next());
         }

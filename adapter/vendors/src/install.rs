@@ -26,6 +26,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::catalog::ToolSet;
+use nexus_contract::client_url::ENV_URL;
 
 use crate::VendorRef;
 pub use duplicates::{Duplicate, UserServers, duplicates};
@@ -35,6 +36,20 @@ pub use hooks::hook_binary;
 pub use known_folders::{known_folders, remember_folder};
 pub use leftovers::{Leftover, leftovers};
 pub use mcp_json::McpJson;
+
+/// The small binary for machines without a node. It takes `mcp` and `hook` as `nexus` does.
+pub const CLIENT_BINARY: &str = "nexus-client";
+/// The variables that a client with an agent token reads, besides `HOME`. An agent that filters the
+/// environment of its MCP servers must pass them on.
+pub const TOKEN_CLIENT_VARIABLES: [&str; 7] = [
+    ENV_URL,
+    "NEXUS_NO_MDNS",
+    "HTTPS_PROXY",
+    "https_proxy",
+    "NO_PROXY",
+    "no_proxy",
+    "XDG_CACHE_HOME",
+];
 
 /// Connects one agent to nexus. `folder` is a configuration folder of the agent.
 pub trait Installer: Sync {

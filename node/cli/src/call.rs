@@ -205,7 +205,7 @@ mod tests {
         });
         let data = tempfile::tempdir().unwrap();
         let endpoint = Some(format!("http://{address}"));
-        let source = EndpointSource { data: data.path().to_owned(), endpoint, token: None };
+        let source = EndpointSource { endpoint, ..EndpointSource::folder(data.path()) };
         let node = LocalNode::new(source);
         let request_id = given.map(str::to_owned);
         let call = ToolCall { tool: tool.to_owned(), request_id, ..ToolCall::default() };

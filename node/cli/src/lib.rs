@@ -63,7 +63,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use error::Invocation;
-use nexus_adapter::{ClientError, EndpointSource, LocalNode};
+use nexus_adapter::{ClientError, EndpointSource, LocalNode, environment};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;
@@ -102,8 +102,12 @@ impl LocalArgs {
     /// Returns the source of the node's address and token.
     ///
     /// # Errors
-    /// If there is no data folder, or `NEXUS_TOKEN` is malformed.
+    /// If there is no data folder, or `NEXUS_TOKEN` or `NEXUS_URL` is malformed.
     pub fn source(&self) -> Result<EndpointSource, Failure> {
+        let remote = environment::remote().map_err(|error| Failure::Usage(error.to_string()))?;
+        if let Some(remote) = remote {
+            return Ok(EndpointSource::with_agent_token(remote));
+        }
         let endpoint = self.given_endpoint();
         let data = self.folder()?.path().to_owned();
         let token = nexus_node_config::token_given();
@@ -115,7 +119,7 @@ impl LocalArgs {
                     .to_owned(),
             ));
         }
-        Ok(EndpointSource { data, endpoint, token })
+        Ok(EndpointSource { data, endpoint, token, remote: None })
     }
 
     /// Returns the client of the node.
