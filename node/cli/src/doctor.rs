@@ -6,6 +6,8 @@ mod repos;
 
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
+use nexus_client::doctor::{LABEL_WIDTH, show};
+use nexus_client::install::options::agent_parser;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::conversations::PeersOutput;
 use nexus_contract::hook::HookStatus;
@@ -14,15 +16,10 @@ use nexus_contract::http::{
 };
 use nexus_node_config::VERSION;
 use nexus_vendors::install::{self, ProblemKind, Setup};
-use serde_json::{Value, json};
 
-use crate::install::options::agent_parser;
 use crate::install::{environment, without_discover};
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, kill_hint};
-
-/// The width of a finding's label, with the space after it.
-const LABEL_WIDTH: usize = 9;
 
 /// Arguments of `nexus doctor`.
 #[derive(Debug, clap::Args)]
@@ -187,36 +184,4 @@ fn unreachable(error: ClientError, local: &LocalArgs) -> Finding {
         return Finding::bad("nexus is not running", fix);
     }
     Finding::bad(error.into_api_error(None).to_string(), fix)
-}
-
-fn show(found: &[Finding], out: &mut Out) {
-    if out.is_json() {
-        let all: Vec<Value> = found
-            .iter()
-            .map(|finding| {
-                json!({"grade": word(finding.severity), "text": finding.text, "cure": finding.fix})
-            })
-            .collect();
-        let ok = found.iter().all(|finding| finding.severity != Severity::Bad);
-        out.value(&json!({"ok": ok, "findings": all}));
-        return;
-    }
-    for finding in found {
-        let label =
-            if finding.severity == Severity::Bad { "error" } else { word(finding.severity) };
-        out.paragraph(&format!("{label:<LABEL_WIDTH$}{}", finding.text), LABEL_WIDTH);
-        if let Some(fix) = &finding.fix {
-            // Not wrapped: a fix may be a command to copy.
-            out.line(&format!("{:<LABEL_WIDTH$}-> {fix}", ""));
-        }
-    }
-}
-
-/// Returns the value of `grade` in JSON.
-fn word(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Good => "ok",
-        Severity::Warning => "warning",
-        Severity::Bad => "wrong",
-    }
 }

@@ -2,10 +2,10 @@
 //! no logging, and never reports a failure to the client.
 
 use nexus_adapter::hook::{Invocation, Mode};
+use nexus_client::install::options::agent_parser;
 use nexus_contract::agents::AgentKind;
 
 use crate::LocalArgs;
-use crate::install::options::agent_parser;
 
 /// Arguments of `nexus hook`.
 #[derive(Debug, clap::Args)]

@@ -180,6 +180,40 @@ impl Out {
     }
 }
 
+impl nexus_client::Output for Out {
+    fn is_json(&self) -> bool {
+        self.json
+    }
+
+    fn json(&mut self, value: &serde_json::Value) {
+        self.value(value);
+    }
+
+    fn line(&mut self, text: &str) {
+        Self::line(self, text);
+    }
+
+    fn paragraph(&mut self, text: &str, indent: usize) {
+        Self::paragraph(self, text, indent);
+    }
+
+    fn note(&mut self, text: &str) {
+        Self::note(self, text);
+    }
+
+    fn hint(&mut self, text: &str) {
+        Self::hint(self, text);
+    }
+
+    fn warning(&mut self, text: &str) {
+        Self::warning(self, text);
+    }
+
+    fn error(&mut self, text: &str) {
+        Self::error(self, text);
+    }
+}
+
 /// Formats a past time for a table: as an age on a terminal, and in full in a pipe.
 pub(crate) fn time_cell(millis: u64) -> String {
     if terminal_width(std::io::stdout()).is_some() {

@@ -3,13 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use nexus_adapter::doctor::{self, Finding};
+use nexus_client::install::connected_folders;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::conversations::{Profile, Status};
 use nexus_contract::hook::{ConversationHookStatus, HookStatus, WaitKind};
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, Duplicate, Setup};
-
-use crate::install::connected_folders;
 
 /// Checks a client in each folder where it is connected. `project` is the user's working directory.
 pub(super) fn check(client: VendorRef, setup: &Setup, project: &Path) -> Vec<Finding> {

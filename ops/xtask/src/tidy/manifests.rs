@@ -17,6 +17,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-vendors", &["nexus-contract", "nexus-rt"]),
     ("nexus-agents", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-adapter", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
+    ("nexus-client", &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-ops", &["nexus-raft", "nexus-domain", "nexus-rt"]),
     ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-rt"]),
     (
@@ -30,7 +31,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nexus-agents",
         ],
     ),
-    ("nexus-node-cli", &["nexus-node-config"]),
+    ("nexus-node-cli", &["nexus-node-config", "nexus-client"]),
     ("nexus-node-core", &["nexus-node-config", "nexus-raft"]),
     ("nexus-node-repos", &["nexus-node-core"]),
     ("nexus-node-search", &["nexus-node-core"]),

@@ -11,9 +11,7 @@ use nexus_vendors::VendorRef;
 pub(super) const ALL: &str = "all";
 
 /// Parses the id of an agent whose vendor passes a filter.
-pub(crate) fn agent_parser(
-    filter: fn(VendorRef) -> bool,
-) -> impl TypedValueParser<Value = AgentKind> {
+pub fn agent_parser(filter: fn(VendorRef) -> bool) -> impl TypedValueParser<Value = AgentKind> {
     let ids = nexus_vendors::all().filter(|vendor| filter(*vendor)).map(|vendor| vendor.id());
     PossibleValuesParser::new(ids).try_map(|id| id.parse::<AgentKind>())
 }
