@@ -156,6 +156,7 @@ mod tests {
             program: "/nowhere/nexus".into(),
             environment: std::collections::BTreeMap::default(),
             tools: None,
+            uses_agent_token: false,
         };
         let folder = home.path().join(".claude");
         assert!(client(claude, &folder, &setup).is_empty(), "there is nothing to try");

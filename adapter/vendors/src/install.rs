@@ -155,6 +155,8 @@ pub struct Setup {
     pub environment: BTreeMap<String, String>,
     /// The tool set to write into the MCP server entry. `None` keeps an earlier choice.
     pub tools: Option<ToolSet>,
+    /// True if the MCP server needs [`TOKEN_CLIENT_VARIABLES`] from the agent's environment.
+    pub uses_agent_token: bool,
 }
 
 /// The changes for one agent.
@@ -317,6 +319,11 @@ pub fn uninstall(client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, 
     let mut plan = client.installer().uninstall(folder, home)?;
     leftovers::restore_instructions(&mut plan, client, folder)?;
     Ok(plan)
+}
+
+/// Returns whether a binary is `nexus-client`.
+fn is_client_binary(program: &Path) -> bool {
+    program.file_stem().is_some_and(|name| name == CLIENT_BINARY)
 }
 
 fn check_home(home: &Path) -> Result<(), InstallError> {

@@ -66,12 +66,14 @@ impl Installer for CodexInstaller {
         }
         let config = at.join(CONFIG);
         let text = files::read_text(&config)?.unwrap_or_default();
-        let server = TomlServer { server: Server::new(setup), trusted: Vec::new() };
+        let server = TomlServer { server: Server::for_toml(setup), trusted: Vec::new() };
         if let Some(change) = files::put(&config, &server)? {
             let what = format!("add the MCP server{}", change.replacement_note());
             plan.steps.push(change.step(what, server.manual_fix(&text)));
         }
-        let has_ours = ["nexus hook ", "nexus-hook "].iter().any(|command| text.contains(command));
+        let has_ours = ["nexus hook ", "nexus-hook ", "nexus-client hook "]
+            .iter()
+            .any(|command| text.contains(command));
         if has_ours || hooks::has_n2n_nexus(&text) {
             plan.notes.push(format!(
                 "remove the hooks of nexus or n2n-nexus from {}: they would run in addition to \

@@ -1,5 +1,7 @@
 //! Recognises nexus and n2n-nexus by a server's command line, because users choose their own names.
 
+use super::CLIENT_BINARY;
+
 /// The program that nexus replaces, and the name of its package.
 const PREDECESSOR: &str = "n2n-nexus";
 /// Commands that launch another command named on the same line.
@@ -34,7 +36,7 @@ fn is_nexus(words: &[&str], is_after_launcher: bool) -> bool {
         return is_nexus(rest, true);
     }
     match name {
-        "nexus" => rest.first() == Some(&"mcp"),
+        "nexus" | CLIENT_BINARY => rest.first() == Some(&"mcp"),
         PREDECESSOR => true,
         // Node.js is given a file of the package.
         _other => is_after_launcher && first.split(['/', '\\']).any(|part| part == PREDECESSOR),
@@ -74,6 +76,7 @@ mod tests {
             (&["/opt/my tools/nexus", "mcp", "--tools", "core"], true),
             (&["env", "NEXUS_ROOT=/x", "nexus", "mcp"], true),
             (&["nexus mcp"], true),
+            (&["/usr/local/bin/nexus-client", "mcp"], true),
             (&["bash", "-lc", "NEXUS_ROOT=/x exec '/usr/bin/nexus' mcp"], true),
             (&["n2n-nexus"], true),
             (&["npx", "-y", "n2n-nexus@latest", "mcp"], true),

@@ -7,7 +7,7 @@ use jsonc_parser::json as input;
 use serde_json::Value;
 
 use super::files::{EditError, Entries, Scope};
-use super::{Setup, json, quoted};
+use super::{CLIENT_BINARY, Setup, is_client_binary, json, quoted};
 
 /// The key of all hooks, and of a group's handlers.
 const HOOKS: &str = "hooks";
@@ -68,10 +68,11 @@ pub(crate) fn hook_binary_command(setup: &Setup) -> String {
     }
 }
 
-/// Returns the program `nexus-hook`, if it is installed beside nexus.
+/// Returns the program `nexus-hook`, if it is installed beside nexus. `nexus-client` starts quickly
+/// itself, and is often copied alone.
 pub fn hook_binary(nexus: &Path) -> Option<PathBuf> {
     let name = format!("{HOOK_BINARY}{}", std::env::consts::EXE_SUFFIX);
-    Some(nexus.with_file_name(name)).filter(|program| program.is_file())
+    Some(nexus.with_file_name(name)).filter(|hook| !is_client_binary(nexus) && hook.is_file())
 }
 
 fn shell_command(program: &Path, setup: &Setup) -> String {
@@ -234,7 +235,7 @@ impl Program {
             let [program, word] = pair else { return None };
             let program = program.trim_matches(['"', '\'']).rsplit(['/', '\\']).next()?;
             match (program.split('.').next()?, *word) {
-                ("nexus", "hook") => Some(Self::Nexus),
+                ("nexus" | CLIENT_BINARY, "hook") => Some(Self::Nexus),
                 (HOOK_BINARY, agent) if crate::hooks_by_id(agent).is_some() => Some(Self::Nexus),
                 ("n2n-nexus", "hook") => Some(Self::N2nNexus),
                 _other => None,

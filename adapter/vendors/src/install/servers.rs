@@ -10,12 +10,16 @@ use std::path::Path;
 use jsonc_parser::cst::{CstInputValue, CstObject, CstObjectProp};
 use jsonc_parser::json as input;
 use nexus_contract::catalog::ToolSet;
+use nexus_contract::client_url::ENV_URL;
 use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::files::{EditError, Entries, Scope};
-use super::{Setup, command_line, json, quoted, toml_edit};
+use super::{
+    CLIENT_BINARY, Setup, TOKEN_CLIENT_VARIABLES, command_line, is_client_binary, json, quoted,
+    toml_edit,
+};
 
 /// The server's name, which clients put before the names of the tools.
 pub(crate) const NAME: &str = "n2n-nexus";
@@ -29,6 +33,8 @@ pub(crate) struct Server {
     pub(crate) command: String,
     pub(crate) args: Vec<String>,
     pub(crate) environment: BTreeMap<String, String>,
+    /// True if a TOML entry gives the server `NEXUS_URL`. Codex passes on only what is listed.
+    passes_agent_token: bool,
     url: String,
     /// True if the user has disabled the entry.
     is_disabled: bool,
@@ -43,6 +49,11 @@ impl Server {
             environment: setup.environment.clone(),
             ..Self::default()
         }
+    }
+
+    /// Returns the entry that nexus installs in TOML settings.
+    pub(crate) fn for_toml(setup: &Setup) -> Self {
+        Self { passes_agent_token: setup.uses_agent_token, ..Self::new(setup) }
     }
 
     /// Returns this entry with the tool set of the installed one in `found`, unless it has its own.
@@ -73,6 +84,7 @@ impl Server {
             environment: environment
                 .filter_map(|(name, value)| Some((name.clone(), text(value)?)))
                 .collect(),
+            passes_agent_token: false,
             url: entry.get("url").and_then(text).unwrap_or_default(),
             is_disabled: entry.get("disabled").and_then(Value::as_bool).unwrap_or_default(),
         }
@@ -83,7 +95,10 @@ impl Server {
         let get = |key: &str| entry.get(key).map(Spanned::get_ref);
         let args = get("args").and_then(DeValue::as_array).into_iter().flatten();
         let environment = get("env").and_then(DeValue::as_table).into_iter().flatten();
+        let mut passed = get("env_vars").and_then(DeValue::as_array).into_iter().flatten();
         Self {
+            passes_agent_token: passed.any(|name| name.get_ref().as_str() == Some(ENV_URL))
+                || get("env").is_some_and(|variables| variables.get(ENV_URL).is_some()),
             command: get("command").and_then(text).unwrap_or_default(),
             args: args.filter_map(|arg| text(arg.get_ref())).collect(),
             environment: environment
@@ -118,7 +133,10 @@ impl Server {
         let is_elsewhere =
             |arg: &String| arg.starts_with("--data") || arg.starts_with("--endpoint");
         let is_same = |name| self.environment.get(name) == wanted.environment.get(name);
-        (self.command == "nexus" || self.command == wanted.command)
+        let name =
+            if is_client_binary(Path::new(&wanted.command)) { CLIENT_BINARY } else { "nexus" };
+        (self.command == name || self.command == wanted.command)
+            && (self.passes_agent_token || !wanted.passes_agent_token)
             && self.args.first() == wanted.args.first()
             && !self.args.iter().any(is_elsewhere)
             && is_same("NEXUS_ROOT")
@@ -131,7 +149,7 @@ impl Server {
         let program = Path::new(&self.command);
         name == NAME
             && program.is_absolute()
-            && program.file_stem().is_some_and(|name| name == "nexus")
+            && program.file_stem().is_some_and(|name| name == "nexus" || name == CLIENT_BINARY)
             && self.args == arguments(self.tools())
     }
 
@@ -176,6 +194,10 @@ impl Server {
             let variables = self.environment.iter();
             let variables = variables.map(|(name, value)| format!("{name} = {}", text(value)));
             lines.push(format!("env = {{ {} }}", variables.collect::<Vec<_>>().join(", ")));
+        }
+        if self.passes_agent_token {
+            let names = TOKEN_CLIENT_VARIABLES.map(|name| format!("{name:?}"));
+            lines.push(format!("env_vars = [{}]", names.join(", ")));
         }
         lines
     }

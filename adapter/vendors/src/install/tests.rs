@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use homes::{Files, HOMES};
 
+mod agent_token;
 mod choices;
 mod homes;
 mod leftovers;
@@ -48,6 +49,7 @@ impl Home {
             program: "/opt/tools/bin/nexus".into(),
             environment: BTreeMap::new(),
             tools: None,
+            uses_agent_token: false,
         }
     }
 

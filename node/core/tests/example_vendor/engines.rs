@@ -113,7 +113,13 @@ fn a_new_vendor_is_installed_and_uninstalled() {
     let (vendor, settings) = (homes.vendor(AGENT), folder.join("settings.json"));
     fs::write(&settings, before).unwrap();
     let (program, environment) = ("/opt/nexus".into(), BTreeMap::new());
-    let setup = Setup { home: home.path().into(), program, environment, tools: None };
+    let setup = Setup {
+        home: home.path().into(),
+        program,
+        environment,
+        tools: None,
+        uses_agent_token: false,
+    };
     let apply = |plan: Plan| plan.steps.iter().for_each(|step| _ = step.apply().unwrap());
 
     apply(install::install(vendor, folder, &setup).unwrap());
