@@ -1,12 +1,54 @@
-//! The command `doctor`: prints findings.
+//! The command `doctor`: checks the connection of an agent token, and prints findings.
 
 use nexus_adapter::doctor::{Finding, Severity};
+use nexus_adapter::remote::Remote;
+use nexus_contract::http::{AgentNodes, Health, PATH_HEALTH, PATH_NODES};
+use nexus_contract::{ApiError, CONTRACT_VERSION};
 use serde_json::{Value, json};
 
 use crate::Output;
 
 /// The width of a finding's label, with the space after it.
 pub const LABEL_WIDTH: usize = 9;
+
+/// Checks the token and every known route, and prints the findings. Returns whether agents can use
+/// the cluster.
+pub fn check_connection(remote: &Remote, out: &mut dyn Output) -> bool {
+    // The health route does not need a valid token.
+    let health =
+        remote.get::<AgentNodes>(PATH_NODES).and_then(|_| remote.get::<Health>(PATH_HEALTH));
+    let found = match &health {
+        Ok(health) => findings(remote, health),
+        Err(error) => vec![failure(error)],
+    };
+    show(&found, out);
+    health.is_ok()
+}
+
+fn findings(remote: &Remote, health: &Health) -> Vec<Finding> {
+    let mut found = vec![Finding::good(format!("the token is valid, and {} answers", health.node))];
+    if !health.ready {
+        let text = format!("{} is starting, or reaches no majority of its cluster", health.node);
+        found.push(Finding::warning(text, "run `nexus status` on that machine"));
+    }
+    if health.contract_version != CONTRACT_VERSION {
+        let text = format!(
+            "{} runs nexus {}, whose tools differ from those of this binary",
+            health.node, health.version
+        );
+        found.push(Finding::warning(text, "install the same version here"));
+    }
+    found.extend(remote.check_routes().into_iter().map(|check| match check.problem {
+        None => Finding::good(format!("{} is reachable", check.route)),
+        Some((reason, fix)) => Finding::warning(format!("{}: {reason}", check.route), fix),
+    }));
+    found
+}
+
+fn failure(error: &ApiError) -> Finding {
+    let new_token = || "set NEXUS_URL to a new URL from `nexus token create`".to_owned();
+    Finding::bad(error.describe_call(), error.hint().map_or_else(new_token, ToString::to_string))
+}
 
 /// Prints findings with their fixes.
 pub fn show(found: &[Finding], out: &mut dyn Output) {

@@ -10,9 +10,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use nexus_adapter::environment::has_agent_token;
 use nexus_contract::catalog::ToolSet;
 use nexus_vendors::VendorRef;
-use nexus_vendors::install::{self, InstallError, Outcome, Plan, Setup, Step};
+use nexus_vendors::install::{self, CLIENT_BINARY, InstallError, Outcome, Plan, Setup, Step};
 use serde_json::{Value, json};
 
 use crate::Output;
@@ -62,7 +63,12 @@ pub fn prepare(
             program.display()
         ));
     }
-    Ok(Setup { home, program, environment, tools })
+    // An image is built before its token exists.
+    let uses_agent_token = command == CLIENT_BINARY || has_agent_token();
+    if uses_agent_token {
+        out.hint("NEXUS_URL is not saved: set it in the environment in which agents start");
+    }
+    Ok(Setup { home, program, environment, tools, uses_agent_token })
 }
 
 fn search_path() -> OsString {

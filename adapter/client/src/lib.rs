@@ -1,8 +1,13 @@
-//! The commands that need no node on their machine. Nothing here depends on RocksDB, the state
-//! machine or a crate in `node/`.
+//! `nexus-client`, the small binary for containers and other machines without a node. It reaches
+//! its cluster with the agent token in `NEXUS_URL` (`nexus_adapter::remote`).
+//!
+//! `nexus` uses [`install`] and [`doctor`] too. Nothing here may depend on RocksDB, the state
+//! machine or a crate in `node/`: `ops/package` refuses a binary of 8 MB or more.
 
+mod cli;
 pub mod doctor;
 pub mod install;
 mod output;
 
+pub use cli::main;
 pub use output::Output;

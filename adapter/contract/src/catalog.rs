@@ -78,6 +78,15 @@ pub enum ToolSet {
     Core,
 }
 
+impl std::str::FromStr for ToolSet {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::from_name(&text.trim().to_ascii_lowercase())
+            .ok_or_else(|| format!("give one of {}", Self::VARIANTS.map(Self::as_str).join(", ")))
+    }
+}
+
 impl ToolSet {
     /// All sets.
     pub const VARIANTS: [ToolSet; 2] = [ToolSet::All, ToolSet::Core];

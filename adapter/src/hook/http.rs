@@ -45,7 +45,8 @@ impl Hook {
                 .map_err(|error| ApiError::new(ErrorCode::NodeUnreachable, error));
         };
         let is_abandoned = &|| has_exited(client);
-        let request = Request { path, body: Some(body), timeout, is_repeatable: true, is_abandoned };
+        let request =
+            Request { path, body: Some(body), timeout, is_repeatable: true, is_abandoned };
         remote.send(&request).map(|answer| answer.response).map_err(Unanswered::into_api_error)
     }
 

@@ -97,8 +97,7 @@ pub fn person(text: &str) -> Result<String, String> {
 /// # Errors
 /// A message that says which values are valid.
 pub fn tools(text: &str) -> Result<ToolSet, String> {
-    ToolSet::from_name(&text.trim().to_ascii_lowercase())
-        .ok_or_else(|| format!("give one of {}", ToolSet::VARIANTS.map(ToolSet::as_str).join(", ")))
+    text.parse()
 }
 
 /// Reads the id of an instance.
