@@ -12,6 +12,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use nexus_adapter::client::needs_own_node;
+use nexus_adapter::environment::has_agent_token;
 use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
@@ -199,7 +201,13 @@ pub fn main() -> ExitCode {
     }
     telemetry::log_panics();
     let is_node = matches!(cli.verb, Verb::Up(_));
-    let exit = match run(cli.verb, &mut out) {
+    let ended = if has_agent_token() && !cli.verb.works_with_agent_token() {
+        let name = matches.subcommand_name().unwrap_or_default();
+        Err(needs_own_node(&format!("run `nexus {name}`")).into())
+    } else {
+        run(cli.verb, &mut out)
+    };
+    let exit = match ended {
         Ok(exit) => exit,
         Err(failure) => report(failure, &Invocation::of(&Cli::command(), &matches), &mut out),
     };
@@ -311,6 +319,34 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 impl Verb {
+    /// Returns whether the command may run while `NEXUS_URL` is set. These commands call tools, or
+    /// need no node. Any other could act on a data folder, or needs a route that tokens lack.
+    fn works_with_agent_token(&self) -> bool {
+        matches!(
+            self,
+            Self::Peers(_)
+                | Self::Send(_)
+                | Self::Inbox(_)
+                | Self::Chat(_)
+                | Self::Task(_)
+                | Self::Room(_)
+                | Self::Meeting(_)
+                | Self::Doc(_)
+                | Self::Decide(_)
+                | Self::Remind(_)
+                | Self::Principles(_)
+                | Self::Call(_)
+                | Self::Mcp(_)
+                | Self::Hook(_)
+                | Self::Install(_)
+                | Self::Uninstall(_)
+                | Self::Doctor(_)
+                | Self::GitService(_)
+                | Self::Version(_)
+                | Self::Completions(_)
+        )
+    }
+
     /// Returns whether answers and errors are JSON.
     fn json(&self) -> bool {
         match self {

@@ -388,6 +388,9 @@ impl Node {
             .env("NEXUS_DESKTOP", "off")
             .env_remove("NEXUS_ENDPOINT")
             .env_remove("NEXUS_TOKEN")
+            .env_remove("NEXUS_URL")
+            // Keeps clients with an agent token from searching the developer's network.
+            .env("NEXUS_NO_MDNS", "1")
             .env_remove("NEXUS_INSTANCE_ID")
             .env_remove("NEXUS_LOG");
         command

@@ -6,7 +6,7 @@ mod repos;
 
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
-use nexus_client::doctor::{LABEL_WIDTH, show};
+use nexus_client::doctor::{LABEL_WIDTH, check_connection, show};
 use nexus_client::install::options::agent_parser;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::conversations::PeersOutput;
@@ -44,6 +44,9 @@ pub struct DoctorArgs {
 pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let local = without_discover(&args.local);
     let node = local.node()?;
+    if let Some(remote) = &node.source().remote {
+        return Ok(if check_connection(remote, out) { Exit::Done } else { Exit::Failed });
+    }
     let mut found = cluster(&node, &local).await;
     let is_running = found.first().is_some_and(|finding| finding.severity == Severity::Good);
     if is_running {
@@ -58,6 +61,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         program,
         environment: environment(&local)?,
         tools: None,
+        uses_agent_token: false,
     };
     // A folder that is gone is no project.
     let project = std::env::current_dir().unwrap_or_default();

@@ -1,5 +1,6 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
+use nexus_adapter::environment::has_agent_token;
 use nexus_contract::board::{Action, Stage};
 use nexus_contract::decisions::State;
 use nexus_contract::inbox::{Item, PATH_INBOX, Pending};
@@ -50,7 +51,9 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
             show_pending(&entries, out);
         }
     }
-    if read.messages.is_empty() {
+    if read.messages.is_empty() && has_agent_token() {
+        out.line("No new messages.");
+    } else if read.messages.is_empty() {
         out.line(&format!("No new messages for {}.", args.person.name()));
     }
     read.messages.iter().for_each(|message| show(message, out));
@@ -64,8 +67,12 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Fetches the items that wait; `None` if the node is too old to list them.
+/// Fetches the items that wait; `None` if the node is too old to list them, and with an agent
+/// token, since the items are for people.
 async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Failure> {
+    if has_agent_token() {
+        return Ok(None);
+    }
     let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id()));
     let answer = args.local.node()?.get::<Pending>(&path).await;
     match answer.map_err(|error| error.into_api_error(None)) {

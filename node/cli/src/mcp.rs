@@ -5,7 +5,7 @@ use std::path::Path;
 
 use nexus_adapter::stdio::{self, Options};
 use nexus_contract::catalog::ToolSet;
-use nexus_node_config::{Settings, value};
+use nexus_node_config::{Folder, Settings, value};
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
@@ -44,21 +44,25 @@ pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
         })?),
         (None, None) => None,
     };
-    let folder = args.local.folder()?;
+    let source = args.local.source()?;
     let set = match args.tools {
         Some(set) => set,
-        // The working directory identifies a task's agent: Codex does not pass its environment on
-        // to MCP servers.
-        None if folder.is_in_task_worktree(Path::new(".")) => ToolSet::Core,
-        None => Settings::read(&folder.settings()).map_err(anyhow::Error::new)?.tools,
+        None if source.remote.is_some() => ToolSet::All,
+        None => default_tools(&args.local.folder()?)?,
     };
-    let options = Options::for_this_process(
-        args.local.source()?,
-        id,
-        set,
-        nexus_adapter::environment::current(),
-    )
-    .map_err(|error| anyhow::Error::new(error).context("the working directory does not exist"))?;
+    let options = Options::for_this_process(source, id, set, nexus_adapter::environment::current())
+        .map_err(|error| {
+            anyhow::Error::new(error).context("the working directory does not exist")
+        })?;
     stdio::serve(options).await.map_err(anyhow::Error::new)?;
     Ok(Exit::Done)
+}
+
+fn default_tools(folder: &Folder) -> Result<ToolSet, Failure> {
+    // The working directory identifies a task's agent: Codex does not pass its environment on to
+    // MCP servers.
+    if folder.is_in_task_worktree(Path::new(".")) {
+        return Ok(ToolSet::Core);
+    }
+    Ok(Settings::read(&folder.settings()).map_err(anyhow::Error::new)?.tools)
 }

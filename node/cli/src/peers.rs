@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nexus_adapter::LocalNode;
-use nexus_contract::conversations::{NEEDS_APPROVAL, PeersOutput, Profile, Status};
-use nexus_contract::http::PATH_PEERS;
+use nexus_contract::Tool as _;
+use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Status};
+use nexus_contract::http::{PATH_PEERS, ToolCall};
 use nexus_node_format::names::shown_name;
 use nexus_vendors::install::known_folders;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::out::{Out, age_cell};
 use crate::{Exit, Failure, LocalArgs, call};
@@ -120,6 +121,11 @@ fn is_installed() -> bool {
 }
 
 async fn query(node: &LocalNode, offline_too: bool) -> Result<Map<String, Value>, Failure> {
+    if node.source().remote.is_some() {
+        let args = json!({"includeOffline": offline_too});
+        let call = ToolCall { tool: Peers::NAME.to_owned(), args, ..ToolCall::default() };
+        return Ok(node.call(&call).await?);
+    }
     Ok(node.get(&format!("{PATH_PEERS}?includeOffline={offline_too}")).await?)
 }
 

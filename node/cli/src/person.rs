@@ -1,5 +1,7 @@
 //! The `--as` option, and tool calls on behalf of a person.
 
+use nexus_adapter::client::needs_own_node;
+use nexus_adapter::environment::has_agent_token;
 use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
@@ -8,6 +10,9 @@ use serde_json::{Map, Value};
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, call};
+
+/// The agent that commands act as with an agent token. The node adds the token's name.
+const TOKEN_CALLER: &str = "cli:shell";
 
 /// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, clap::Args)]
@@ -28,6 +33,15 @@ impl PersonArgs {
         format!("{PERSON}{}", self.name())
     }
 
+    /// Returns the caller of tools: this person, or with an agent token an agent of its own.
+    fn caller(&self) -> Result<String, Failure> {
+        match (has_agent_token(), &self.name) {
+            (false, _) => Ok(self.id()),
+            (true, None) => Ok(TOKEN_CALLER.to_owned()),
+            (true, Some(_)) => Err(needs_own_node("act as a person").into()),
+        }
+    }
+
     /// Calls a tool as this person.
     pub(super) async fn call<T: Tool>(
         &self,
@@ -39,7 +53,7 @@ impl PersonArgs {
         let call = ToolCall {
             tool: T::NAME.to_owned(),
             args: serde_json::to_value(input).map_err(unreadable)?,
-            conversation: Some(self.id()),
+            conversation: Some(self.caller()?),
             ..ToolCall::default()
         };
         let result = call::send(&local.node()?, call).await?;

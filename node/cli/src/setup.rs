@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::Context as _;
-use nexus_adapter::environment::{is_discover, variable};
+use nexus_adapter::environment::{has_agent_token, is_discover, variable};
 use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Folder, value};
 use serde::Serialize;
@@ -118,6 +118,9 @@ pub fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// # Errors
 /// The exit code, if there is no command to run.
 pub fn default_command(out: &mut Out) -> Result<&'static str, Exit> {
+    if has_agent_token() {
+        return Ok("doctor");
+    }
     let folder = Folder::find(variable("NEXUS_ROOT").as_deref().map(Path::new));
     let has_endpoint = variable("NEXUS_ENDPOINT").is_some_and(|url| !is_discover(&url));
     if has_endpoint || folder.is_ok_and(|folder| folder.holder().is_some()) {

@@ -74,6 +74,7 @@ const REFERENCE: [(&str, &str); 3] = [
                   endpoint.json
   NEXUS_ENDPOINT  The URL of another node to use
   NEXUS_TOKEN     The token of that node
+  NEXUS_URL       An agent token and its cluster, to use in place of a node
   NEXUS_LOG       The log filter, such as info or nexus_raft=debug",
     ),
 ];

@@ -10,13 +10,15 @@ use super::{markdown_table, source, source_paths};
 const KEYS_PATH: &str = "node/config/src/settings/keys.rs";
 
 /// The environment variables for users.
-const VARIABLES: [(&str, &str); 12] = [
+const VARIABLES: [(&str, &str); 14] = [
     ("NEXUS_ROOT", "The [data folder](README.md#data-folder), unless `--data` is given"),
     ("NEXUS_ENDPOINT", "The URL of another node to use, unless `--endpoint` is given"),
     ("NEXUS_TOKEN", "The token of that node"),
     ("NEXUS_JOIN", "The invite code of `nexus up`, unless `--join` is given"),
     ("NEXUS_JOIN_FILE", "A file with that code, unless `--join-file` is given"),
     ("NEXUS_SEEDS", "Comma-separated addresses of other machines, unless `--seed` is given"),
+    ("NEXUS_URL", "An agent token and its cluster, to use in place of a node on this machine"),
+    ("NEXUS_NO_MDNS", "With `1`, a client with an agent token never searches the local network"),
     ("NEXUS_INSTANCE_ID", "The id under which a client calls tools"),
     ("NEXUS_LOG", "The log filter, such as `info` or `nexus_raft=debug`"),
     ("NEXUS_DESKTOP", "With `off`, the node never connects to a desktop for notifications"),
