@@ -24,11 +24,11 @@ install_conflict() {
 sign_binary() {
   [[ "$(uname -s)" == Darwin ]] || return 0
   local identifier=lan.nexus.node
-  [[ "$2" == nexus ]] || identifier=lan.nexus.hook
+  [[ "$2" == nexus ]] || identifier="lan.nexus.${2#nexus-}"
   codesign --force --sign - --identifier "$identifier" "$1"
 }
 
-# Installs stripped copies of both binaries from folder $1 into folder $2, or says why not.
+# Installs stripped copies of the binaries from folder $1 into folder $2, or says why not.
 install_binaries() {
   local conflict name built installed staged
   conflict=$(install_conflict "$1" "$2")
@@ -37,7 +37,7 @@ install_binaries() {
     return 1
   fi
   mkdir -p "$2" || return 1
-  for name in nexus-hook nexus; do
+  for name in nexus-client nexus-hook nexus; do
     built="$1/$name" installed="$2/$name" staged="$2/.$name.$$"
     # A copy has the modification time of its build.
     if [[ -f "$installed" && ! -L "$installed" \

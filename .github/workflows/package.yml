@@ -40,12 +40,14 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install
       - run: cargo build --locked --release --package nexus-node
+      - run: cargo build --locked --profile client --package nexus-client
       - name: Check and pack the binaries
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)
           name="nexus-$version-macos-aarch64"
           mkdir "$name" dist
           cp target/release/nexus target/release/nexus-hook README.md LICENSE "$name"
+          cp target/client/nexus-client "$name"
           codesign --force --sign - --identifier lan.nexus.node "$name/nexus"
           ops/smoke-test "$name"
           tar -czf "dist/$name.tar.gz" "$name"

@@ -22,7 +22,7 @@ async fn a_link_into_the_cache_is_replaced_by_a_stripped_copy_once() {
     let _ended = install(folder.path()).await.success();
     let copy = nexus.symlink_metadata().unwrap();
     assert!(copy.is_file() && copy.len() < binary().metadata().unwrap().len());
-    assert!(folder.path().join("nexus-hook").is_file());
+    assert!(["nexus-hook", "nexus-client"].iter().all(|name| folder.path().join(name).is_file()));
     assert!(Command::new(&nexus).arg("version").output().unwrap().status.success());
     let _ended = install(folder.path()).await.success();
     assert_eq!(nexus.metadata().unwrap().ino(), copy.ino());

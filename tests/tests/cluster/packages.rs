@@ -17,6 +17,7 @@ use tempfile::TempDir;
 const FIRST_STEPS: &str = r#"
 set -eu
 command -v nexus | grep -q "^$1"
+nexus-client --version | grep -q "^nexus-client "
 mkdir -p "$HOME/.claude"
 nexus up --detach
 nexus install claude
