@@ -110,7 +110,7 @@ struct Block<'a> {
     text: Field<'a>,
     #[serde(borrow, default)]
     name: Field<'a>,
-    #[serde(default)]
+    #[serde(default, alias = "arguments")]
     input: Detail,
 }
 
@@ -238,7 +238,8 @@ impl Content {
         let text = match block.kind.text() {
             // Codex capitalises `Text` in some lines.
             "text" | "Text" | "input_text" | "output_text" => Cow::Borrowed(block.text.text()),
-            "tool_use" => {
+            // The second name is pi's.
+            "tool_use" | "toolCall" => {
                 self.has_tool_call = true;
                 let name = block.name.text();
                 self.steps.push(match &block.input.0 {
