@@ -10,7 +10,7 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
-use nexus_node_core::{caller, clients};
+use nexus_node_core::caller;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
@@ -56,7 +56,6 @@ impl Shared {
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
         let hookless = call.conversation.clone().filter(|_| call.caller.is_none());
-        let hookless = hookless.filter(|id| !clients::has_hooks(id));
         let outcome = self.node.tools.call(call).await;
         record_metrics(tool, started, &outcome);
         let Some(conversation) = hookless else { return outcome };

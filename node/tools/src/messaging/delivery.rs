@@ -228,8 +228,12 @@ impl Delivery {
         None
     }
 
-    /// Adds a conversation's news to a tool result, for a client without hooks.
+    /// Adds a conversation's news to a tool result, unless hooks have reported the turn and so
+    /// deliver them. An agent that can have hooks may be connected without them.
     pub fn add_news(&self, id: &str, result: Map<String, Value>) -> Map<String, Value> {
+        if self.with_state(id, |state| state.is_working()) {
+            return result;
+        }
         with_note(result, self.announce(id, FormatOptions::default()))
     }
 
