@@ -23,8 +23,8 @@ use nexus_vendors::hooks::{CallIdentity, CallOrigin};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-/// The `_meta` keys under which clients without hooks name their conversation, each with the
-/// client's id prefix.
+/// The `_meta` keys under which clients that may have no hooks name their conversation, each with
+/// the client's id prefix.
 const SESSION_KEYS: [(&str, &str); 3] = [
     ("ai.opencode/sessionID", "opencode"),
     ("sessionID", "opencode"),
@@ -75,13 +75,11 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
 }
 
 /// Returns whether an MCP client, by its `clientInfo`, is known to call from a session.
-pub(crate) fn has_sessions(name: &str, version: &str) -> bool {
+pub(crate) fn has_sessions(name: &str) -> bool {
     const PREFIXES: [&str; 2] = ["visual studio code", "code - oss"];
     let name = name.to_ascii_lowercase();
-    let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
     nexus_vendors::hooks_of_mcp_client(&name).is_some()
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-        || (name == "opencode" && major.is_some_and(|major| major >= 2))
 }
 
 /// Returns the conversation of a program without hooks.

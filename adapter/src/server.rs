@@ -47,7 +47,7 @@ const INSTRUCTIONS_WITHOUT_SESSION: &str = "Connects you with the team's other A
 
 /// Returns the server instructions that fit a client.
 fn instructions(client: Option<&Implementation>) -> &'static str {
-    let has_sessions = client.is_some_and(|info| caller::has_sessions(&info.name, &info.version));
+    let has_sessions = client.is_some_and(|info| caller::has_sessions(&info.name));
     if has_sessions { INSTRUCTIONS } else { INSTRUCTIONS_WITHOUT_SESSION }
 }
 

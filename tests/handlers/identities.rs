@@ -35,9 +35,9 @@ async fn mail_sent_after_resume_is_not_marked_earlier() {
 async fn client_without_hooks_is_notified_in_tool_results() {
     let node = Node::bootstrap("sole").await;
     let writer = Caller::Codex("writer".to_owned());
-    let reader = Caller::Other("opencode:ses_1".to_owned());
+    let reader = Caller::Other("vscode:c-1".to_owned());
     let own = call(&node, &reader, "set_profile", json!({"name": "open"})).await;
-    assert_eq!(own["profile"]["client"], "opencode", "{own}");
+    assert_eq!(own["profile"]["client"], "vscode", "{own}");
     let sent = call(&node, &writer, "send", json!({"to": "open", "text": "psst"})).await;
     assert!(text(&sent["delivery"]).contains("has no hooks"), "{sent}");
     // It is told once, with whatever it does next, and never the text itself beyond its first line.
@@ -49,4 +49,16 @@ async fn client_without_hooks_is_notified_in_tool_results() {
     assert_eq!((texts(&read), read.get("note")), (vec!["psst".to_owned()], None));
     let refused = node.http().call_as(&reader, "listen", json!({"on": true}), None).await;
     assert!(refused.unwrap_err().to_string().contains("needs an agent with nexus hooks"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn opencode_without_its_plugin_is_notified_in_tool_results() {
+    let node = Node::bootstrap("sole").await;
+    let reader = Caller::Other("opencode:ses_1".to_owned());
+    let own = call(&node, &reader, "set_profile", json!({"name": "open"})).await;
+    assert_eq!(own["profile"]["client"], "opencode", "{own}");
+    let writer = Caller::Codex("writer".to_owned());
+    call(&node, &writer, "send", json!({"to": "open", "text": "psst"})).await;
+    let answer = call(&node, &reader, "list_tasks", json!({})).await;
+    assert!(text(&answer["note"]).contains("psst"), "{answer}");
 }

@@ -45,7 +45,9 @@ async fn only_clients_with_sessions_are_told_to_use_direct_messages() {
         ("claude-code", "2.1.332", true),
         ("codex-mcp-client", "0.171.0", true),
         ("opencode", "2.2.5", true),
-        ("opencode", "1.19.5", false),
+        ("opencode", "1.19.5", true),
+        ("pi", "1.10.0", true),
+        ("pieces", "1.0.0", false),
         ("gemini-cli-mcp-client", "0.72.0", false),
     ] {
         let info = json!({"name": name, "version": version});

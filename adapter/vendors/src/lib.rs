@@ -19,7 +19,8 @@
 //! 1. Create a folder beside `example/`, a small vendor with hooks to copy from, and declare it
 //!    with `mod` below. Its `mod.rs` fills in an [`Info`] and implements [`Vendor`]; `sessions.rs`
 //!    and `driver.rs` implement the first two traits. For an agent with an `mcpServers` JSON
-//!    file and no hooks, [`install::McpJson`] is the whole installer.
+//!    file and no hooks, [`install::McpJson`] is the whole installer. For an agent that loads
+//!    JavaScript plugins, `plugin.rs` has the hooks and most of the installer.
 //! 2. Add a line to `registry.rs`.
 //!
 //! That line defines the agent's `AgentKind`, and so adds it to the tool schemas, the CLI and the
@@ -47,6 +48,7 @@ pub mod hooks;
 pub mod install;
 mod opencode;
 mod pi;
+mod plugin;
 mod qwen;
 #[macro_use]
 mod registry;
@@ -108,7 +110,9 @@ pub fn hooks_by_id(id: &str) -> Option<&'static dyn Hooks> {
 /// Returns the hooks of the agent that has this name as an MCP client, if it has any.
 pub fn hooks_of_mcp_client(name: &str) -> Option<&'static dyn Hooks> {
     let name = name.to_ascii_lowercase();
-    all_hooks().find(|hooks| name.starts_with(hooks.info().mcp_client))
+    // The prefix is a whole word: `pi` does not stand for `pieces`.
+    let ends_word = |rest: &str| !rest.starts_with(|letter: char| letter.is_ascii_alphabetic());
+    all_hooks().find(|hooks| name.strip_prefix(hooks.info().mcp_client).is_some_and(ends_word))
 }
 
 /// Returns the agent to assume when a request names none.

@@ -79,7 +79,7 @@ mod tests {
             ("claude:1", Client::Claude, true),
             ("codex:1", Client::Codex, true),
             ("cursor:1", Client::Other, false),
-            ("opencode:1", Client::Other, false),
+            ("vscode:1", Client::Other, false),
             ("cli-me", Client::Instance, false),
             ("claude", Client::Instance, false),
         ] {

@@ -13,6 +13,7 @@ mod choices;
 mod homes;
 mod leftovers;
 mod older;
+mod plugins;
 
 const CLAUDE: VendorRef = &crate::claude::Claude;
 const CODEX: VendorRef = &crate::codex::Codex;

@@ -7,7 +7,9 @@ use nexus_contract::agents::AgentKind;
 
 use crate::acp::Acp;
 use crate::driver::Driver;
+use crate::hooks::{HookInfo, Hooks, IdentitySource};
 use crate::install::Installer;
+use crate::plugin::PluginHooks;
 use crate::sessions::SessionReader;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
 
@@ -34,6 +36,19 @@ static INFO: Info = Info {
 
 static DRIVER: Acp = Acp::new(&["acp"]);
 
+static HOOK_INFO: HookInfo = HookInfo {
+    agent: AgentKind::Opencode,
+    mcp_client: "opencode",
+    // Only for OpenCode 1. The calls of OpenCode 2 name their session, which takes precedence.
+    identity: IdentitySource::ParentProcess,
+    needs_waiter: false,
+    delays_dialog: false,
+    can_end_turn_after_tool: false,
+    tracks_processes: false,
+    wake_fix: "open its session in a terminal, and type a prompt there",
+};
+static HOOKS: PluginHooks = PluginHooks(&HOOK_INFO);
+
 /// The vendor.
 #[derive(Debug)]
 pub(crate) struct Opencode;
@@ -52,6 +67,10 @@ impl Vendor for Opencode {
     }
 
     fn installer(&self) -> &'static dyn Installer {
-        &install::INSTALLER
+        &install::OpencodeInstaller
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&HOOKS)
     }
 }

@@ -7,7 +7,9 @@ mod sessions;
 use nexus_contract::agents::AgentKind;
 
 use crate::driver::Driver;
+use crate::hooks::{HookInfo, Hooks, IdentitySource};
 use crate::install::Installer;
+use crate::plugin::PluginHooks;
 use crate::sessions::SessionReader;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
 
@@ -31,6 +33,18 @@ static INFO: Info = Info {
     },
 };
 
+static HOOK_INFO: HookInfo = HookInfo {
+    agent: AgentKind::Pi,
+    mcp_client: "pi",
+    identity: IdentitySource::ParentProcess,
+    needs_waiter: false,
+    delays_dialog: false,
+    can_end_turn_after_tool: false,
+    tracks_processes: true,
+    wake_fix: "type /reload in its terminal",
+};
+static HOOKS: PluginHooks = PluginHooks(&HOOK_INFO);
+
 /// The vendor.
 #[derive(Debug)]
 pub(crate) struct Pi;
@@ -49,6 +63,10 @@ impl Vendor for Pi {
     }
 
     fn installer(&self) -> &'static dyn Installer {
-        &install::INSTALLER
+        &install::PiInstaller
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&HOOKS)
     }
 }

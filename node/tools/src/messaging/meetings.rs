@@ -286,7 +286,8 @@ mod tests {
         for (member, mode, expected) in [
             ("claude:1", Mode::Active, Delivery::Wake),
             ("codex:1", Mode::Async, Delivery::NextHook),
-            ("opencode:1", Mode::Active, Delivery::NextHook),
+            ("opencode:1", Mode::Active, Delivery::Wake),
+            ("vscode:1", Mode::Active, Delivery::NextHook),
             ("mcp-1", Mode::Active, Delivery::Unavailable),
             ("mcp-1", Mode::Async, Delivery::Unavailable),
         ] {
