@@ -1,4 +1,5 @@
-// ESLint's recommended rules for browser scripts. ops/test installs the packages and names the files.
+// ESLint's recommended rules for the scripts of the web UI and for the plugins of agents. ops/test
+// installs the packages and names the files.
 const js = require("@eslint/js");
 const globals = require("globals");
 
@@ -6,4 +7,5 @@ module.exports = [
   js.configs.recommended,
   { files: ["node/page/*.js"], languageOptions: { sourceType: "module", globals: globals.browser } },
   { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
+  { files: ["adapter/vendors/src/*/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
 ];

@@ -8,13 +8,14 @@ skip_linter() {
   passed=$((passed + 1)) # closing_line moves it to the skipped count
 }
 
-# ESLint and TypeScript's checker, for the scripts of the web UI.
-readonly BROWSER_SCRIPTS=(node/page/*.js)
-readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
+# ESLint and TypeScript's checker, for the scripts of the web UI and the plugins of agents.
+readonly BROWSER_SCRIPTS=(node/page/*.js) PLUGIN_SCRIPTS=(adapter/vendors/src/*/*.js)
+readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2
+  @types/node@26.6.12)
 readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
-check_browser_scripts() {
+check_javascript() {
   local modules="$LINTERS_FOLDER/node_modules"
-  if [[ ! -e "$modules/.bin/tsc" ]]; then
+  if [[ ! -e "$modules/.bin/tsc" || ! -d "$modules/@types/node" ]]; then
     if [[ -z "${clients:-}" ]] || ! timeout 600 npm install --prefix "$LINTERS_FOLDER" --no-audit \
       --no-fund --loglevel=error "${LINTERS[@]}" >&2; then
       skip_linter "ESLint and TypeScript"
@@ -22,9 +23,13 @@ check_browser_scripts() {
     fi
   fi
   local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
-  step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs "${BROWSER_SCRIPTS[@]}"
-  step "JavaScript types" "${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict \
-    --target es2022 --module es2022 "${BROWSER_SCRIPTS[@]}"
+  step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs \
+    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}"
+  local tsc=("${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict --target es2022
+    --module es2022)
+  step "JavaScript types" "${tsc[@]}" "${BROWSER_SCRIPTS[@]}"
+  step "JavaScript types of plugins" "${tsc[@]}" --lib es2022 --skipLibCheck \
+    --typeRoots "$modules/@types" --types node "${PLUGIN_SCRIPTS[@]}"
 }
 
 readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
