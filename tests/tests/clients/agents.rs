@@ -15,6 +15,7 @@ mod interrupted;
 mod long_session;
 mod moves;
 mod phone;
+mod plugins;
 mod privacy;
 mod remote_control;
 mod reply_loops;

@@ -110,6 +110,11 @@ pub(crate) struct TerminalClient {
 }
 
 impl TerminalClient {
+    /// Returns a client that runs in a terminal already.
+    pub(crate) fn new(name: &'static str, terminal: Terminal, model: Model) -> Self {
+        Self { terminal, model, name, _server: None }
+    }
+
     /// Connects a client with a node, starts it in a home of its own and says hello.
     pub(crate) async fn launch(
         clients: &Clients,
@@ -168,7 +173,7 @@ impl TerminalClient {
             terminal.shows("OpenAI Codex").await;
         }
         terminal.shows(program.prompt()).await;
-        Self { terminal, model, name, _server: None }
+        Self::new(name, terminal, model)
     }
 
     /// Types a line, and waits until the model has answered to it.
