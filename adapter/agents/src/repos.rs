@@ -5,7 +5,6 @@
 //! Commits are lower-case hexadecimal strings. Functions block unless they are `async`.
 
 mod lfs_objects;
-mod no_follow;
 mod owner_clone;
 mod project_file;
 pub mod remote;

@@ -18,6 +18,7 @@
 //! - [`write_atomic`]: replaces a file atomically.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`JsonFile`]: a state file with a typed JSON value.
+//! - [`no_follow`]: opens untrusted files without following symbolic links.
 //! - [`process_table`]: the processes of this user.
 //! - [`platform`]: everything else that differs between Linux and macOS.
 //! - [`terminal`]: escapes control sequences in untrusted text.
@@ -34,6 +35,7 @@ pub mod http;
 mod jobs;
 mod json_file;
 mod mutex;
+pub mod no_follow;
 pub mod platform;
 pub mod process_table;
 mod random;

@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::symlink;
 use std::path::{Component, Path};
 
+use nexus_rt::no_follow;
 use tempfile::NamedTempFile;
 
 use crate::git::{GitError, at};
 use crate::preserve::is_folder;
-use crate::repos::no_follow;
 
 /// Returns whether all folders between `root` and `name` exist, and none is a link.
 pub(super) fn has_real_parents(root: &Path, name: &Path) -> bool {

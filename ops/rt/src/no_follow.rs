@@ -14,16 +14,22 @@ use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, linkat, openat};
 
 /// An open folder.
 #[derive(Debug)]
-pub(super) struct Folder(OwnedFd);
+pub struct Folder(OwnedFd);
 
 impl Folder {
     /// Opens a folder whose parents are trusted.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// If it is a link, or cannot be opened.
+    pub fn open(path: &Path) -> io::Result<Self> {
         open(CWD, path, OFlags::DIRECTORY).map(Self)
     }
 
     /// Opens a folder below this one.
-    pub(super) fn folder(&self, path: &Path) -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// If a part of the path is a link, or cannot be opened.
+    pub fn folder(&self, path: &Path) -> io::Result<Self> {
         let mut folder = self.0.try_clone()?;
         for part in path.components() {
             let Component::Normal(name) = part else { return Err(ErrorKind::InvalidInput.into()) };
@@ -33,13 +39,19 @@ impl Folder {
     }
 
     /// Opens a regular file below this folder.
-    pub(super) fn file(&self, path: &Path) -> io::Result<File> {
+    ///
+    /// # Errors
+    /// If a part of the path is a link or cannot be opened, or the file is not regular.
+    pub fn file(&self, path: &Path) -> io::Result<File> {
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
         regular_file(&self.folder(parent)?.0, Path::new(name))
     }
 
     /// Returns the names of its entries.
-    pub(super) fn names(&self) -> io::Result<Vec<PathBuf>> {
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn names(&self) -> io::Result<Vec<PathBuf>> {
         let mut names = Vec::new();
         for entry in Dir::read_from(&self.0)? {
             let entry = entry?;
@@ -52,7 +64,10 @@ impl Folder {
     }
 
     /// Puts one of its regular files at a new path, as a hard link or else as a copy.
-    pub(super) fn share(&self, name: &Path, to: &Path) -> io::Result<()> {
+    ///
+    /// # Errors
+    /// If the file is not regular, or the new path cannot be written.
+    pub fn share(&self, name: &Path, to: &Path) -> io::Result<()> {
         if linkat(&self.0, name, CWD, to, AtFlags::empty()).is_err() {
             return io::copy(&mut self.file(name)?, &mut File::create_new(to)?).map(drop);
         }
@@ -62,7 +77,10 @@ impl Folder {
 }
 
 /// Opens a regular file whose parents are trusted.
-pub(super) fn open_file(path: &Path) -> io::Result<File> {
+///
+/// # Errors
+/// If it is a link or not regular, or cannot be opened.
+pub fn open_file(path: &Path) -> io::Result<File> {
     regular_file(CWD, path)
 }
 
