@@ -2,6 +2,9 @@
 //!
 //! Everything here blocks on file reads. A session is found only by an id that is a file name in
 //! its agent's folder. The agents' databases are not read.
+//!
+//! Sessions of other homes ([`Homes::others`]) can be read like any. They have no [`Origin`], which
+//! everything needs that resumes a session, moves it, or opens its folder.
 
 mod bookmarks;
 mod cache;
@@ -281,11 +284,18 @@ impl Sessions {
         Some(Timeline { session, entries, earlier, later, runs: Vec::new(), last_turn })
     }
 
-    /// Returns the facts needed to resume a session.
+    /// Returns a session of any home, without its messages.
+    #[must_use]
+    pub fn describe(&self, agent: AgentKind, id: &str, now: SystemTime) -> Option<Session> {
+        let scanned = self.scanned(agent, id, Depth::Summary)?;
+        Some(Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now))
+    }
+
+    /// Returns the facts needed to resume a session; `None` also for a session of another home.
     #[must_use]
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
         let scanned = self.scanned(agent, id, Depth::Summary)?;
-        let file = &scanned.file;
+        let file = Some(&scanned.file).filter(|file| file.other_home.is_none())?;
         let session =
             Describer::new(&self.homes, &self.folders).session(file, &scanned.scan, file.modified);
         let folder = Some(PathBuf::from(&session.workspace)).filter(|folder| folder.is_absolute());
@@ -331,7 +341,8 @@ impl Sessions {
             return files.into_iter().next();
         }
         let scanned = self.cache.get(agent, id).and_then(|scanned| scanned.file.refreshed());
-        scanned.or_else(|| {
+        // The user's own home may have got a session with this id since.
+        scanned.filter(|file| file.other_home.is_none()).or_else(|| {
             segments::current(&self.homes, agent).into_iter().find(|file| file.id == id)
         })
     }

@@ -16,6 +16,7 @@ pub struct Homes {
     /// The user's home.
     pub user: PathBuf,
     vendors: Vec<(VendorRef, PathBuf)>,
+    others: Vec<Homes>,
 }
 
 impl Homes {
@@ -28,12 +29,26 @@ impl Homes {
             let chosen = vendor.info().home_variable.filter(|_| test.is_none()).and_then(set);
             (vendor, chosen.map_or_else(|| vendor.default_home(&user), PathBuf::from))
         };
-        Self { vendors: crate::all().map(with_folder).collect(), user }
+        Self { vendors: crate::all().map(with_folder).collect(), user, others: Vec::new() }
     }
 
     /// Returns the default folders below a user's home, whatever the environment says.
     pub fn for_user(user_home: &Path) -> Self {
         Self::find(user_home, |_| None)
+    }
+
+    /// Adds further homes, such as those of containers. Their sessions are only read, and their
+    /// files are not trusted.
+    #[must_use]
+    pub fn with_others<'a>(self, user_homes: impl IntoIterator<Item = &'a str>) -> Self {
+        let others = user_homes.into_iter().map(|home| Self::for_user(&self.resolve_folder(home)));
+        let others = others.collect();
+        Self { others, ..self }
+    }
+
+    /// Returns the homes of [`Self::with_others`].
+    pub fn others(&self) -> &[Self] {
+        &self.others
     }
 
     /// Returns the vendors, in display order.

@@ -104,7 +104,7 @@ pub trait SessionReader: Sync {
     ///
     /// # Errors
     /// If the file cannot be read, or its reference has an unknown format.
-    fn base(&self, _file: &Path) -> io::Result<Option<Reference>> {
+    fn base(&self, _file: &SessionFile) -> io::Result<Option<Reference>> {
         Ok(None)
     }
 

@@ -156,7 +156,8 @@ pub(crate) fn common_bytes(old: &Path, new: &Path) -> io::Result<u64> {
 
 /// Returns the length of the common prefix, and whether that is all of `old`.
 fn compare(old: &Path, new: &Path) -> io::Result<(u64, bool)> {
-    let (mut old, mut new, mut common) = (source::open_all(old)?, source::open_all(new)?, 0);
+    let (mut old, mut new, mut common) =
+        (source::open_all(old, None)?, source::open_all(new, None)?, 0);
     loop {
         let (one, other) = (old.fill_buf()?, new.fill_buf()?);
         let both = one.len().min(other.len());

@@ -191,10 +191,11 @@ pub struct AgentPaths {
 }
 
 impl AgentPaths {
-    fn from_environment() -> Self {
+    fn from_environment(other_homes: &[String]) -> Self {
         // Without a home folder, the default folders are not found.
         let home = home().unwrap_or_default();
         let homes = Homes::find(&home, |name| std::env::var_os(name));
+        let homes = homes.with_others(other_homes.iter().map(String::as_str));
         Self { homes, home, search_path: search_path() }
     }
 }
@@ -344,7 +345,7 @@ impl Config {
             tools: settings.tools,
             bus: settings.bus,
             agents: settings.agents,
-            agent_paths: AgentPaths::from_environment(),
+            agent_paths: AgentPaths::from_environment(&settings.agent_homes),
             desktop: Desktop::from_environment(),
             seeds,
             join,

@@ -137,6 +137,8 @@ pub struct Settings {
     pub seeds: Vec<GivenSeed>,
     /// The rules for coding agents.
     pub agents: AgentRules,
+    /// Further home folders with sessions of coding agents.
+    pub agent_homes: Vec<String>,
     /// Warnings about the settings.
     pub warnings: Vec<String>,
 }
@@ -222,6 +224,7 @@ impl Settings {
             bus: keys.bus()?,
             seeds: keys.seeds()?,
             agents: keys.agents()?,
+            agent_homes: keys.agent_homes()?,
             warnings: keys.warning().into_iter().collect(),
         })
     }

@@ -64,6 +64,7 @@ impl Cache {
     pub(super) fn read(&self, file: &SessionFile, depth: Depth) -> Option<Arc<Scanned>> {
         let before = self.get(file.agent(), &file.id).filter(|scanned| {
             scanned.file.segment == file.segment
+                && scanned.file.other_home == file.other_home
                 && scanned.scan.lineage.is_current()
                 && !(depth == Depth::Whole && scanned.scan.is_partial)
                 && (scanned.file == *file || scanned.scan.continues_in(file))

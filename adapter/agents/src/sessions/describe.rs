@@ -1,14 +1,15 @@
 //! Builds the public description of a session from its scan and the files beside it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
+use nexus_vendors::Homes;
 use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::sessions::{Lookup, Metadata};
-use nexus_vendors::{Homes, VendorRef};
 
 use super::FolderOverride;
 use super::outline::TITLE_CHARS;
@@ -19,7 +20,8 @@ pub const ACTIVE_WINDOW: Duration = Duration::from_secs(180);
 
 /// Describes sessions, with caches that last for one request.
 pub(super) struct Describer<'a> {
-    lookups: BTreeMap<AgentKind, Lookup<'a>>,
+    /// The caches by agent and [`SessionFile::other_home`].
+    lookups: Vec<(AgentKind, Option<&'a Path>, Lookup<'a>)>,
     /// The folders of sessions that came from other machines.
     folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
 }
@@ -29,12 +31,19 @@ impl<'a> Describer<'a> {
         homes: &'a Homes,
         folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
     ) -> Self {
-        let lookup = |vendor: VendorRef| (vendor.kind(), Lookup::new(homes.of(vendor.kind())));
-        Self { lookups: homes.vendors().map(lookup).collect(), folders }
+        let others = homes.others().iter().map(|other| (other, Some(other.user.as_path())));
+        let mut lookups = Vec::new();
+        for (home, other_home) in std::iter::once((homes, None)).chain(others) {
+            let agents = home.vendors().map(|vendor| vendor.kind());
+            lookups.extend(agents.map(|agent| (agent, other_home, Lookup::new(home.of(agent)))));
+        }
+        Self { lookups, folders }
     }
 
     fn lookup(&self, file: &SessionFile) -> &Lookup<'a> {
-        self.lookups.get(&file.agent()).expect("files are listed by the vendors of these homes")
+        let wanted = (file.agent(), file.other_home.as_deref());
+        let found = self.lookups.iter().find(|(agent, home, _)| (*agent, *home) == wanted);
+        &found.expect("files are listed by the vendors of these homes").2
     }
 
     /// Describes a session.
@@ -59,7 +68,8 @@ impl<'a> Describer<'a> {
             last_assistant: outline.last_assistant.clone(),
             status: status(metadata.is_in_turn, file.modified, now),
             source: label.source,
-            resumable: label.resumable,
+            resumable: label.resumable && file.other_home.is_none(),
+            other_home: file.other_home.as_ref().map(|home| home.display().to_string()),
             run: None,
             parent_id: metadata.parent.clone(),
             truncated: scan.is_truncated(),

@@ -42,9 +42,10 @@ impl Progress {
         if is_compressed(&file.path) || mark(file, self.end)? != self.mark {
             *self = Self::default();
         }
+        let home = file.other_home.as_deref();
         let lines = match is_compressed(&file.path) {
-            true => Box::new(open_all(&file.path)?.take(UNPACKED_BYTES_MAX)),
-            false => open(&file.path, self.end, file.size)?,
+            true => Box::new(open_all(&file.path, home)?.take(UNPACKED_BYTES_MAX)),
+            false => open(&file.path, home, self.end, file.size)?,
         };
         let ledger = Arc::make_mut(&mut self.ledger);
         self.end += each_object(lines, |object| parse(ledger, file, object).is_ok());

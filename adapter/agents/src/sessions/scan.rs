@@ -114,7 +114,7 @@ impl Scan {
     fn start(file: &SessionFile, lineage: Lineage) -> io::Result<Self> {
         let mut metadata = Metadata::default();
         if !lineage.bases.is_empty() {
-            let header = first_line(&lineage.first_own(file).path)?;
+            let header = first_line(lineage.first_own(file))?;
             walk(file.reader(), header.as_slice(), 0, &mut metadata, |_, _| true);
         }
         Ok(Self { metadata, is_damaged: lineage.missing.is_some(), lineage, ..Self::default() })
@@ -217,7 +217,7 @@ pub(super) fn mark(file: &SessionFile, end: u64) -> io::Result<Vec<u8>> {
     let mut mark = Vec::new();
     if !is_compressed(&file.path) {
         let from = end.saturating_sub(MARK_BYTES);
-        open(&file.path, from, end)?.read_to_end(&mut mark)?;
+        open(&file.path, file.other_home.as_deref(), from, end)?.read_to_end(&mut mark)?;
     }
     Ok(mark)
 }

@@ -226,7 +226,7 @@ impl Words {
 fn header(file: &SessionFile) -> Metadata {
     let mut metadata = Metadata::default().for_rereading();
     if file.reader().has_header() {
-        let line = first_line(&file.path).unwrap_or_default();
+        let line = first_line(file).unwrap_or_default();
         walk(file.reader(), line.as_slice(), 0, &mut metadata, |_, _| true);
     }
     metadata

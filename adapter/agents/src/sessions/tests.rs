@@ -7,6 +7,7 @@ mod cursor;
 mod damaged;
 mod fields;
 mod lists;
+mod other_homes;
 mod timeline;
 mod tool_output;
 mod typed;

@@ -70,7 +70,7 @@ impl Sessions {
     pub fn answers(&self, agent: AgentKind, id: &str) -> Vec<Answer> {
         let mut files = segments::of_session(&self.homes, agent, id)
             .unwrap_or_else(|| self.file(agent, id).into_iter().collect());
-        files.extend(files.first().map(|file| file.reader().subagents(file)).unwrap_or_default());
+        files.extend(files.first().map(segments::subagents).unwrap_or_default());
         let files = files.into_iter();
         files.flat_map(|file| self.ledgers.read(&file).answers.clone()).collect()
     }
@@ -89,18 +89,13 @@ impl Sessions {
     fn count_since(&self, from_millis: u64) -> Vec<Counted> {
         let mut files = Vec::new();
         for agent in self.agents() {
-            let reader = self.homes.vendor(agent).sessions();
             // Rewound turns have used tokens, too.
             for file in segments::all(&self.homes, agent) {
-                let parts = reader.subagents(&file).into_iter().map(|part| (part, true));
+                let parts = segments::subagents(&file).into_iter().map(|part| (part, true));
                 files.extend(parts.chain([(file, false)]));
             }
-            files.extend(
-                reader
-                    .unlinked_subagents(self.homes.of(agent))
-                    .into_iter()
-                    .map(|part| (part, true)),
-            );
+            let unlinked = segments::unlinked_subagents(&self.homes, agent);
+            files.extend(unlinked.into_iter().map(|part| (part, true)));
         }
         let (new, mut old): (Vec<_>, Vec<_>) = files.into_iter().partition(|(file, _)| {
             file.modified_millis() >= from_millis.saturating_sub(MTIME_TOLERANCE_MILLIS)

@@ -23,6 +23,7 @@ use super::Codex;
 use super::endpoints::PROVIDER_PREFIX;
 use crate::sessions::files::{SessionFile, entries_named};
 use crate::sessions::lineage::{Reference, first_line};
+use crate::sessions::source::open_file;
 use crate::sessions::text::{after_elements, context_tag, is_injected};
 use crate::sessions::value::{Content, Field};
 use crate::sessions::{
@@ -74,7 +75,8 @@ impl SessionReader for CodexSessions {
     }
 
     fn label(&self, lookup: &Lookup<'_>, file: &SessionFile, metadata: &Metadata) -> Label {
-        let read = || names(&lookup.home.join("session_index.jsonl")).unwrap_or_default();
+        let index = lookup.home.join("session_index.jsonl");
+        let read = || names(&index, file.other_home.as_deref()).unwrap_or_default();
         let user_title = lookup.titles.get_or_init(read).get(&file.id).cloned().unwrap_or_default();
         Label { user_title, ..Label::from_metadata(metadata, "Untitled thread") }
     }
@@ -83,7 +85,7 @@ impl SessionReader for CodexSessions {
         Some(list(home, Some(session)))
     }
 
-    fn base(&self, file: &Path) -> io::Result<Option<Reference>> {
+    fn base(&self, file: &SessionFile) -> io::Result<Option<Reference>> {
         history_base(file)
     }
 
@@ -210,7 +212,7 @@ fn is_in_turn_after(event: &str) -> Option<bool> {
 
 /// Reads the `history_base` of a rollout. One in an unknown form is an error: the history would
 /// look complete without it.
-pub(super) fn history_base(path: &Path) -> io::Result<Option<Reference>> {
+pub(super) fn history_base(file: &SessionFile) -> io::Result<Option<Reference>> {
     #[derive(Deserialize)]
     struct Line {
         payload: Meta,
@@ -224,7 +226,7 @@ pub(super) fn history_base(path: &Path) -> io::Result<Option<Reference>> {
         thread_id: String,
         end_byte_offset: u64,
     }
-    let line = first_line(path)?;
+    let line = first_line(file)?;
     if !line.ends_with(b"\n") || memchr::memmem::find(&line, b"\"history_base\"").is_none() {
         return Ok(None);
     }
@@ -336,13 +338,14 @@ fn split_uuid(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Reads the title index. The last entry for a thread wins.
-fn names(path: &Path) -> Option<BTreeMap<String, String>> {
+fn names(path: &Path, other_home: Option<&Path>) -> Option<BTreeMap<String, String>> {
     #[derive(Deserialize)]
     struct Name {
         id: String,
         thread_name: String,
     }
-    let mut file = Lookup::open(path)?;
+    // Opening a named pipe would block.
+    let mut file = path.is_file().then(|| open_file(path, other_home).ok())??;
     let length = file.metadata().ok()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(NAMES_BYTES_MAX))).ok()?;
     let mut list = Vec::new();

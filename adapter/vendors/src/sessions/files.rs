@@ -36,6 +36,8 @@ pub struct SessionFile {
     pub modified: SystemTime,
     /// The creation time, at most `modified`.
     pub created: SystemTime,
+    /// The user home that holds the file, if it is one of [`crate::Homes::others`].
+    pub other_home: Option<PathBuf>,
     /// The folder that symbolic links must not leave.
     pub(crate) root: PathBuf,
 }
@@ -59,8 +61,16 @@ impl SessionFile {
             size: file.metadata.len(),
             modified,
             created: file.metadata.created().map_or(modified, |created| created.min(modified)),
+            other_home: None,
             root: root.to_owned(),
         })
+    }
+
+    /// Marks the file as one of an untrusted home; `None` if a link leads to it.
+    pub fn in_other_home(self, home: &Path) -> Option<Self> {
+        let direct = home.canonicalize().ok()?.join(self.path.strip_prefix(home).ok()?);
+        let is_direct = self.path.canonicalize().ok()? == direct;
+        is_direct.then(|| Self { other_home: Some(home.to_owned()), ..self })
     }
 
     /// Returns the agent that wrote the file.

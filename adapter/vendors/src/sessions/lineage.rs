@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, Read as _};
-use std::path::Path;
 
 use super::files::{self, SessionFile};
 use super::source::{self, LINE_BYTES_MAX};
@@ -61,7 +60,8 @@ impl Piece<'_> {
     /// # Errors
     /// If the file cannot be read.
     pub fn open(&self) -> io::Result<Box<dyn io::BufRead>> {
-        source::open(&self.file.path, self.from - self.offset, self.to - self.offset)
+        let SessionFile { path, other_home, .. } = self.file;
+        source::open(path, other_home.as_deref(), self.from - self.offset, self.to - self.offset)
     }
 }
 
@@ -75,7 +75,7 @@ impl Lineage {
         mut find: impl FnMut(&str) -> Option<SessionFile>,
     ) -> io::Result<Self> {
         let mut lineage = Self::default();
-        let mut next = head.reader().base(&head.path)?;
+        let mut next = head.reader().base(head)?;
         while let Some(Reference { file_id, bytes }) = next {
             let is_new = lineage.bases.len() < BASES_MAX
                 && file_id != head.file_id()
@@ -86,7 +86,7 @@ impl Lineage {
                 lineage.missing = Some(file_id);
                 break;
             };
-            next = file.reader().base(&file.path)?;
+            next = file.reader().base(&file)?;
             lineage.bases.push(Base { file, bytes });
         }
         lineage.bases.reverse();
@@ -133,11 +133,12 @@ pub fn by_file_id(files: Vec<SessionFile>) -> BTreeMap<String, SessionFile> {
 ///
 /// # Errors
 /// If the file cannot be read.
-pub fn first_line(path: &Path) -> io::Result<Vec<u8>> {
+pub fn first_line(file: &SessionFile) -> io::Result<Vec<u8>> {
+    let open = |from, to| source::open(&file.path, file.other_home.as_deref(), from, to);
     let mut line = Vec::new();
-    source::open(path, 0, HEADER_BYTES)?.read_until(b'\n', &mut line)?;
+    open(0, HEADER_BYTES)?.read_until(b'\n', &mut line)?;
     if line.len() as u64 == HEADER_BYTES && !line.ends_with(b"\n") {
-        let rest = source::open(path, HEADER_BYTES, u64::MAX)?;
+        let rest = open(HEADER_BYTES, u64::MAX)?;
         rest.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
     }
     Ok(line)

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nexus_rt::no_follow::Folder;
 use ruzstd::decoding::StreamingDecoder;
 
 use super::files::is_compressed;
@@ -24,13 +25,19 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Opens a range of a file, in uncompressed bytes.
 ///
 /// An agent may compress or decompress a file at any time, so both of its names are tried.
+/// `other_home` is that of [`super::files::SessionFile`].
 ///
 /// # Errors
 /// If the file cannot be read under either name.
-pub fn open(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
+pub fn open(
+    path: &Path,
+    other_home: Option<&Path>,
+    from: u64,
+    to: u64,
+) -> io::Result<Box<dyn BufRead>> {
     #[expect(clippy::disallowed_methods, reason = "this thread may block, and it is bounded")]
     let pause = || std::thread::sleep(RETRY_DELAY);
-    under_either_name(path, |name| open_as(name, from, to), pause)
+    under_either_name(path, |name| open_as(name, other_home, from, to), pause)
 }
 
 fn under_either_name<T>(
@@ -57,8 +64,8 @@ fn under_either_name<T>(
 ///
 /// # Errors
 /// If the file cannot be read.
-pub fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
-    let file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
+pub fn open_all(path: &Path, other_home: Option<&Path>) -> io::Result<Box<dyn BufRead>> {
+    let file = BufReader::with_capacity(BUFFER_BYTES, open_file(path, other_home)?);
     if !is_compressed(path) {
         return Ok(Box::new(file));
     }
@@ -66,13 +73,27 @@ pub fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
     Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, unpacked)))
 }
 
+/// Opens a file. Below an untrusted home, whose owner can replace any name at any time, it follows
+/// no link and opens only a regular file.
+pub(crate) fn open_file(path: &Path, other_home: Option<&Path>) -> io::Result<File> {
+    let Some(home) = other_home else { return File::open(path) };
+    let below = path.strip_prefix(home).map_err(io::Error::other)?;
+    // The home itself may be a link: the user has named it.
+    Folder::open(&home.canonicalize()?)?.file(below)
+}
+
 /// Returns the compressed name of an uncompressed file, and the reverse.
 pub(crate) fn other_name(path: &Path) -> PathBuf {
     if is_compressed(path) { path.with_extension("") } else { path.with_added_extension("zst") }
 }
 
-fn open_as(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
-    let mut file = File::open(path)?;
+fn open_as(
+    path: &Path,
+    other_home: Option<&Path>,
+    from: u64,
+    to: u64,
+) -> io::Result<Box<dyn BufRead>> {
+    let mut file = open_file(path, other_home)?;
     if !is_compressed(path) {
         file.seek(SeekFrom::Start(from))?;
         let part = file.take(to.saturating_sub(from));
@@ -96,7 +117,7 @@ mod tests {
     fn file_is_found_after_compression_or_decompression() {
         let folder = tempfile::tempdir().unwrap();
         let (plain, packed) = (folder.path().join("a.jsonl"), folder.path().join("a.jsonl.zst"));
-        let read = |path| open(path, 1, 4).and_then(io::read_to_string);
+        let read = |path| open(path, None, 1, 4).and_then(io::read_to_string);
         assert_eq!(read(&plain).unwrap_err().kind(), ErrorKind::NotFound);
         std::fs::write(&packed, compress_to_vec(&b"lines"[..], CompressionLevel::Fastest)).unwrap();
         assert_eq!(read(&plain).unwrap(), "ine");
@@ -120,7 +141,7 @@ mod tests {
             assert_eq!((found.is_ok(), pauses), (is_found, comes_in.min(3)));
         }
         let begun = tokio::time::Instant::now();
-        assert!(open(Path::new("/nowhere/a.jsonl"), 0, 1).is_err());
+        assert!(open(Path::new("/nowhere/a.jsonl"), None, 0, 1).is_err());
         assert!(begun.elapsed() >= Duration::from_millis(150), "50 ms lie between two looks");
     }
 
@@ -138,7 +159,7 @@ mod tests {
             let path = folder.path().join("a.zst");
             std::fs::write(&path, packed).unwrap();
             let mut read = Vec::new();
-            let opened = open(&path, 0, u64::MAX);
+            let opened = open(&path, None, 0, u64::MAX);
             let unpacked = opened.and_then(|mut file| file.read_to_end(&mut read));
             prop_assert!(unpacked.is_err() || read.len() as u64 <= WHOLE_BYTES_MAX);
         }

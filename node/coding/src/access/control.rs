@@ -190,11 +190,7 @@ impl AccessControl {
     ) -> Result<Permissions, ApiError> {
         let permissions = self.check(requester, &[access])?;
         let is_covered = permissions.has_unscoped(access)
-            || permissions.covers(
-                access,
-                agent,
-                &store.origin_of(agent, id).await?.session.workspace,
-            );
+            || permissions.covers(access, agent, &store.describe(agent, id).await?.workspace);
         if is_covered {
             Ok(permissions)
         } else {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use nexus_agents::sessions::{Answer, Origin, Sessions};
-use nexus_contract::ApiError;
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{AgentKind, Session};
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 
 use super::ids::{no_session_error, session_key, without_prefix};
@@ -39,7 +39,23 @@ impl SessionStore {
     /// Returns a session's origin, even if the session is open in a terminal.
     pub(crate) async fn origin_of(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         let wanted = id.to_owned();
-        let found = self.read(move |all, _| all.origin(agent, &wanted)).await?;
+        if let Some(origin) = self.read(move |all, _| all.origin(agent, &wanted)).await? {
+            return Ok(origin);
+        }
+        let Some(home) = self.describe(agent, id).await?.other_home else {
+            return Err(no_session_error(agent, id));
+        };
+        let text = format!(
+            "session {id:?} belongs to the home {home} (setting agentHomes), so nexus only reads \
+             it: resume it where it was started, or send its agent a message"
+        );
+        Err(ApiError::new(ErrorCode::Conflict, text))
+    }
+
+    /// Returns a session without its messages, even one that can only be read.
+    pub(crate) async fn describe(&self, agent: AgentKind, id: &str) -> Result<Session, ApiError> {
+        let wanted = id.to_owned();
+        let found = self.read(move |all, now| all.describe(agent, &wanted, now)).await?;
         found.ok_or_else(|| no_session_error(agent, id))
     }
 

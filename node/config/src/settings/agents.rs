@@ -14,6 +14,18 @@ use crate::AgentRules;
 const MINUTES_MAX: u32 = 10_080;
 
 impl Keys<'_> {
+    pub(super) fn agent_homes(&self) -> Result<Vec<String>, SettingsError> {
+        const EXPECTED: &str = "a list of folders that start with / or ~/, such as [\"~/box\"]";
+        let homes = self.texts("agentHomes", EXPECTED)?;
+        let is_relative = |home: &String| !home.starts_with('/') && !home.starts_with("~/");
+        match homes.iter().enumerate().find(|(_, home)| is_relative(home)) {
+            Some((at, home)) => {
+                Err(self.invalid(&format!("agentHomes[{at}]"), &home.as_str().into(), EXPECTED))
+            }
+            None => Ok(homes),
+        }
+    }
+
     pub(super) fn agents(&self) -> Result<AgentRules, SettingsError> {
         let minutes = |key| {
             let expected = format!("a whole number of minutes from 1 to {MINUTES_MAX}");

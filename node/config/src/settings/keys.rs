@@ -68,6 +68,9 @@ pub(super) const KEYS: &[&str] = &[
     // Permissions for this machine's coding agents, in addition to those of `nexus agents allow`.
     // Each entry has `who` and `rights`, and optionally `agents` and `folders`. Default: `[]`.
     "agentRights",
+    // Further home folders, such as those of containers, whose sessions appear in lists, search and
+    // usage. nexus only reads them, and follows no links in them. Default: `[]`.
+    "agentHomes",
     // Ask a person before an agent on this machine starts or stops a run. Default: `false`.
     "confirmOrders",
     // The longest duration of a run. Default: `720`.

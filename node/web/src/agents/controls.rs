@@ -143,7 +143,7 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
         let text = html! { a href=(there) { (strings::moved_to(ui::isolated(machine))) } };
         return ui::callout(Tone::Neutral, &text);
     }
-    if !nexus_vendors::can_start(session.agent) {
+    if !nexus_vendors::can_start(session.agent) || session.other_home.is_some() {
         return html! { @if page.agent.is_registered { (note_composer(page.visit, page.agent)) } };
     }
     let is_busy = page.found.runs.iter().any(|run| run.status == RunStatus::Running);

@@ -150,7 +150,7 @@ pub(super) fn complete_lineage(
     for base in lineage.bases.iter().filter(|base| files::is_compressed(&base.file.path)) {
         let count =
             |file: Box<dyn io::BufRead>| io::copy(&mut file.take(base.bytes), &mut io::sink());
-        if source::open_all(&base.file.path).and_then(count).ok() != Some(base.bytes) {
+        if source::open_all(&base.file.path, None).and_then(count).ok() != Some(base.bytes) {
             return Err(incomplete(base.file.file_id()));
         }
     }
@@ -164,7 +164,7 @@ fn check_unreferenced(
     here: &[SessionFile],
 ) -> Result<(), TransferError> {
     let needs_it = |other: &&SessionFile| {
-        let base = history_base(&other.path).ok().flatten();
+        let base = history_base(other).ok().flatten();
         base.is_some_and(|base| base.file_id == file.file_id() && base.bytes > remaining)
     };
     match here.iter().filter(|other| other.id != file.id).find(needs_it) {
