@@ -34,7 +34,7 @@ use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
     agents, bus, chat, cluster, decisions, documents, mail, meetings, notifications, principles,
-    projects, reminders, repos, revisions, rooms, system, tasks,
+    profiles, projects, reminders, repos, revisions, rooms, system, tasks,
 };
 
 /// Applies one entry to the state.
@@ -210,6 +210,7 @@ fn run_command(
         Command::Bus(command) => bus::run(context, command),
         Command::Repo(command) => repos::run(context, command),
         Command::Notification(command) => notifications::run(context, command),
+        Command::Profile(command) => profiles::run(context, command),
     };
     match done {
         Ok(reply) => {

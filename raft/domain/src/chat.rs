@@ -182,7 +182,7 @@ pub fn count(state: &impl Read, room: &Room) -> Result<u64, Fault> {
     Ok(room.last.saturating_sub(room.pruned.unwrap_or_default()))
 }
 
-/// Deletes a removed conversation's cursor in the global chat.
+/// Deletes the cursor and the rate limit of a removed conversation or profile in the global chat.
 pub(crate) fn forget_reader(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
     tables::SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))

@@ -17,6 +17,7 @@ pub mod meetings;
 pub mod notifications;
 pub mod presence;
 pub mod principles;
+pub mod profiles;
 pub mod projects;
 pub mod reminders;
 pub mod repos;
@@ -41,6 +42,7 @@ pub use crate::command::mail::MailCommand;
 pub use crate::command::meetings::MeetingCommand;
 pub use crate::command::notifications::NotificationCommand;
 pub use crate::command::principles::PrincipleCommand;
+pub use crate::command::profiles::ProfileCommand;
 pub use crate::command::projects::ProjectCommand;
 pub use crate::command::reminders::ReminderCommand;
 pub use crate::command::repos::RepoCommand;
@@ -109,6 +111,9 @@ pub enum Command {
     /// The webhooks of people, and the Inbox items that were seen or sent.
     #[n(18)]
     Notification(#[n(0)] NotificationCommand),
+    /// Profiles of agents, their mentions and their reviews.
+    #[n(20)]
+    Profile(#[n(0)] ProfileCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -137,6 +142,7 @@ impl Command {
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
             Self::Notification(command) => command.origin(),
+            Self::Profile(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
             | Self::Task(_)
@@ -183,6 +189,7 @@ impl Command {
             | Self::Principle(_)
             | Self::Bus(_)
             | Self::Repo(_)
+            | Self::Profile(_)
             | Self::Notification(_) => Cow::Borrowed(self),
         }
     }
@@ -194,6 +201,10 @@ impl Command {
             Self::Agents(command) if command.needs_temporary_grants_version() => {
                 crate::VERSION_TEMPORARY_GRANTS
             }
+            Self::Profile(_) | Self::System(SystemCommand::Fire { kind: DueKind::Mention, .. }) => {
+                crate::VERSION_CONTAINERS
+            }
+            Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {
@@ -255,6 +266,7 @@ impl Command {
             Self::Bus(command) => command.kind(),
             Self::Repo(command) => command.kind(),
             Self::Notification(command) => command.kind(),
+            Self::Profile(command) => command.kind(),
         }
     }
 }

@@ -64,7 +64,8 @@ pub enum Event {
         /// The machine.
         node: NodeId,
     },
-    /// Gates, decisions, reminders, principles, webhooks, or the settings of workers changed.
+    /// Gates, decisions, reminders, principles, webhooks, profiles, their mentions, or the settings
+    /// of workers changed.
     Team,
     /// A repository's head, settings, merge queue or holders changed, or it was removed.
     Repo {

@@ -9,6 +9,7 @@ mod board;
 mod inboxes;
 mod meetings;
 mod notifications;
+mod profiles;
 mod projects;
 mod repos;
 mod tasks;
@@ -52,6 +53,7 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     inboxes::check(state, &mut found)?;
     agents::check(state, &mut found)?;
     notifications::check(state, &mut found)?;
+    profiles::check(state, &mut found)?;
     Ok(found)
 }
 

@@ -26,7 +26,7 @@
 //!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
 //!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
-//!    and [`notifications`] the webhooks of people.
+//!    [`notifications`] the webhooks of people, and [`profiles`] the named settings of agents.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -99,6 +99,7 @@ pub mod notices;
 pub mod notifications;
 pub mod people;
 pub mod principles;
+pub mod profiles;
 pub mod projects;
 pub mod rejection;
 pub mod reminders;

@@ -6,6 +6,7 @@
 
 mod assertions;
 pub mod notifications;
+pub mod profiles;
 pub mod repos;
 pub mod team;
 

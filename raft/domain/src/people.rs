@@ -9,6 +9,7 @@ use crate::conversations::{CallerRow, by_name, caller_row};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read, Store};
+use crate::{profiles, tables};
 
 /// The prefix of a person's id.
 pub(crate) const PERSON: &str = "person:";
@@ -55,11 +56,16 @@ pub(crate) fn resolve(
     Ok(find(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }
 
-/// Returns a caller's name, or else the id.
+/// Returns the name of a caller or a profile, or else the id.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn name_of(state: &impl Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
+    if let Some(profile) = id.strip_prefix(profiles::PREFIX)
+        && tables::PROFILES.has(state, profile)?
+    {
+        return Ok(profile.into());
+    }
     Ok(name.unwrap_or_else(|| id.into()))
 }

@@ -90,6 +90,9 @@ pub struct Target {
     /// The merge queue: accepted tasks, in the order in which they land.
     #[n(5)]
     pub queue: Vec<u64>,
+    /// The profile that reviews each submission before its approver. State version 11.
+    #[n(6)]
+    pub reviewer: Option<String>,
 }
 
 /// A machine that keeps a replica of a repository.

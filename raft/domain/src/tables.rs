@@ -34,6 +34,7 @@ use crate::meetings::{Meeting, Member as MeetingMember, Stance, Totals as Meetin
 use crate::notices::{Notice, NoticeWindow};
 use crate::notifications::{Deliveries, Marks, Target};
 use crate::principles::Lesson;
+use crate::profiles::{Mention, Profile};
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::reminders::Reminder;
 use crate::repos::Repository;
@@ -259,6 +260,13 @@ pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> = Table::new(0x7d);
 pub(crate) const SENT_ITEMS: Table<u64, Deliveries> = Table::new(0x7e);
 /// The Inbox items that each person has seen.
 pub(crate) const SEEN_ITEMS: Table<String, Marks> = Table::new(0x7f);
+
+/// Profiles by name.
+pub(crate) const PROFILES: Table<String, Profile> = Table::new(0x90);
+/// The mentions of profiles that have no answer yet, by number.
+pub(crate) const MENTIONS: Table<u64, Mention> = Table::new(0x91);
+/// The unfinished tasks that name a profile: the profile, the task.
+pub(crate) const PROFILE_TASKS: Table<(String, u64), ()> = Table::new(0x92);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

@@ -26,6 +26,7 @@
 //! A task of a repository also has commits, in `code`. `reports` applies what its worker reports,
 //! `failover` moves it when that machine is away, `result_checks` handles its check, and `queue`
 //! lands it. `machines` chooses a worker for any task, and `waiting` explains why there is none.
+//! `profile_choice` applies the profile that a task names, and `first_review` that of a repository.
 //!
 //! # Rationale (decision 152)
 //!
@@ -43,11 +44,13 @@ mod edits;
 mod evidence;
 mod expiry;
 mod failover;
+mod first_review;
 mod leases;
 mod machines;
 mod migration;
 mod notifications;
 mod plans;
+mod profile_choice;
 mod promises;
 mod queue;
 mod reports;
@@ -85,10 +88,14 @@ pub(crate) use crate::tasks::expiry::{expire, save};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::failover::stranded;
 pub(crate) use crate::tasks::failover::{fail_over, schedule_failover};
+pub use crate::tasks::first_review::first_review_machine;
+pub(crate) use crate::tasks::first_review::report_first_review;
 pub(crate) use crate::tasks::migration::follow_session;
 pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
 pub(crate) use crate::tasks::plans::project_name;
+pub(crate) use crate::tasks::profile_choice::follow_profile;
+pub use crate::tasks::profile_choice::with_profile;
 pub(crate) use crate::tasks::promises::fire_promise_alarm;
 pub(crate) use crate::tasks::reports::report;
 pub use crate::tasks::result_checks::checker;

@@ -11,6 +11,7 @@ use crate::command::{Category, ChatCommand, Client, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
+use crate::profiles::Sender;
 use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
 use crate::rooms::{gates, mentions};
@@ -57,7 +58,7 @@ pub(crate) fn send(
     if let Some(meeting) = meeting {
         meetings::after_message(context, meeting, &caller.id, category)?;
     }
-    mentions::notify(context, room, id, text)?;
+    mentions::notify(context, &Sender { id: &caller.id, answered: None }, room, id, text)?;
     Ok(Ok(id))
 }
 

@@ -65,6 +65,9 @@ pub struct Placement {
     /// The name of the machine.
     #[n(2)]
     pub machine: Option<String>,
+    /// The profile, which decides the agent. State version 11.
+    #[n(3)]
+    pub profile: Option<String>,
 }
 
 impl Placement {
@@ -359,6 +362,13 @@ impl BoardCommand {
             | Self::Comment { .. } => Origin::Caller,
             Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
         }
+    }
+
+    /// Returns whether the command sets or clears a task's profile, which needs state version 11.
+    pub(super) fn names_profile(&self) -> bool {
+        let has_profile = |placement: &Placement| placement.profile.is_some();
+        matches!(self, Self::Create(plan) if plan.placement.as_ref().is_some_and(has_profile))
+            || matches!(self, Self::Edit { edit, .. } if edit.placement.iter().any(has_profile))
     }
 
     /// Returns whether the command needs state version 9.

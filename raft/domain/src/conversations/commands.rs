@@ -78,6 +78,10 @@ fn register(
         return Err(Rejection::forbidden("caller: must be an agent or person").into());
     };
     check_client(id, registration.client)?;
+    if context.version >= crate::VERSION_CONTAINERS && id.starts_with(crate::profiles::PREFIX) {
+        let rule = "must not begin with profile:, which is reserved for `nexus profile`";
+        return Err(Rejection::invalid("caller", rule).into());
+    }
     if registration.cwd.len() > limits::CWD_BYTES_MAX || registration.cwd.contains('\0') {
         let rule = "must have at most 4,096 bytes, and no NUL character";
         return Err(Rejection::invalid("cwd", rule).into());
@@ -261,7 +265,8 @@ fn set_profile(
     let mut after = before.clone();
     if let Some(name) = wanted.name {
         let holder = tables::NAMES.get(context.state, name)?;
-        if holder.is_some_and(|holder| holder != before.id) {
+        let is_of_profile = crate::profiles::profile(context.state, name)?.is_some();
+        if is_of_profile || holder.is_some_and(|holder| holder != before.id) {
             let what = format!("name: {name} is taken by another agent; choose another name");
             return Err(Rejection::conflict(what).into());
         }

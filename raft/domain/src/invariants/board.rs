@@ -31,6 +31,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         tables::DEPENDENTS.all(),
         tables::STEPS.all(),
         tables::REPO_TASKS.all(),
+        tables::PROFILE_TASKS.all(),
     ] {
         for row in state.scan(range, Direction::Forward) {
             let (key, _) = row?;
@@ -58,6 +59,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
             let is_of_person = work.owner.as_deref().is_some_and(people::is_person);
             work.epoch > 0 && !work.workers().is_empty() && (is_timed || is_of_person)
         }
+        Stage::Review if work.first_reviewer.is_some() => is_timed && work.reviewer.is_none(),
         Stage::Review => {
             is_timed == work.reviewer.as_ref().is_some_and(|id| !people::is_person(id))
         }
@@ -83,6 +85,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         (is_finished == work.reason.is_some(), "only a finished one has a reason"),
         (promise_ends, "its promise does not end"),
         (work.is_confirmed || !needs_person, "it began without a person"),
+        (work.first_reviewer.is_none() || work.stage == Stage::Review, "it has no review"),
         (is_bounded, "it is out of bounds"),
     ];
     rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule)

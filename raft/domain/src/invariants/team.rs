@@ -50,7 +50,8 @@ fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::SPEAKER_STATES, state) {
         let (((_, room), speaker), _) = row?;
         let is_owned = if room.is_empty() {
-            tables::CALLERS.has(state, &speaker)?
+            let profile = speaker.strip_prefix(crate::profiles::PREFIX).unwrap_or_default();
+            tables::CALLERS.has(state, &speaker)? || tables::PROFILES.has(state, profile)?
         } else {
             tables::MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?
         };

@@ -218,7 +218,46 @@ pub(crate) fn check_message(
     if context.version < VERSION_TEAMS {
         return Ok(None);
     }
-    let (from, key, now) = (&context.caller()?.id, room_key(room), context.now);
+    let from = &context.caller()?.id;
+    let read = chat::cursor(context.state, room, from)?.map_or(0, |cursor| cursor.taken);
+    let held = check(context, room, (from, read), id, text)?;
+    Ok(held.map(|(gate, unread)| Reply::Held { gate, room: room.clone(), unread }))
+}
+
+/// Checks a profile's answer against the gates, and returns the one that blocks it. A profile
+/// cannot read the room while it answers, so unread messages do not count.
+pub(crate) fn check_answer(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    from: &str,
+    text: &str,
+) -> Result<Option<Gate>, Fault> {
+    let latest = chat::last_id(context.state, room)?;
+    let held = check(context, room, (from, latest), latest.saturating_add(1), text)?;
+    Ok(held.map(|(gate, _)| gate))
+}
+
+/// Returns whether loop protection would hold a message of this sender now.
+pub(crate) fn would_hold(
+    state: &impl Read,
+    room: &Room,
+    from: &str,
+    tick: u64,
+) -> Result<bool, Fault> {
+    let mut round = round(state, room)?;
+    Ok(is_gated(state, room, &round)? && round.admit(from, tick).is_some())
+}
+
+/// Counts the message of a sender that has read the room up to `read`. Returns the gate that holds
+/// it, and the unread messages if they are the cause.
+fn check(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    (from, read): (&str, u64),
+    id: u64,
+    text: &str,
+) -> Result<Option<(Gate, IdRange)>, Fault> {
+    let (key, now) = (room_key(room), context.now);
     let mut round = round(context.state, room)?;
     if people::is_person(from) {
         round.begin(now.tick);
@@ -233,7 +272,6 @@ pub(crate) fn check_message(
         }
         return Ok(None);
     }
-    let read = chat::cursor(context.state, room, from)?.map_or(0, |cursor| cursor.taken);
     let latest = id.saturating_sub(1);
     let unread =
         IdRange { after: read.max(speaker_state.shown).max(speaker_state.last), upto: latest };
@@ -257,7 +295,7 @@ pub(crate) fn check_message(
     }
     tables::SPEAKER_STATES.put(context.state, (key, from), &speaker_state)?;
     let unread = if gate == Some(Gate::Unread) { unread } else { IdRange::default() };
-    Ok(gate.map(|gate| Reply::Held { gate, room: room.clone(), unread }))
+    Ok(gate.map(|gate| (gate, unread)))
 }
 
 /// Counts a vote that an agent starts, or refuses it. Each vote wakes the whole room, so agents

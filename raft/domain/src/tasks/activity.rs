@@ -78,6 +78,7 @@ fn action_of_step(kind: StepKind) -> Option<&'static str> {
         | StepKind::Commented
         | StepKind::Prepared
         | StepKind::Queued
+        | StepKind::Reviewed
         | StepKind::Rescued => return None,
     })
 }

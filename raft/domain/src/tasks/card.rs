@@ -133,6 +133,7 @@ impl Card {
         }
         (work.stage, work.until_tick, work.is_deadline_extended) = (stage, None, false);
         (work.reviewer, work.attention_reason, work.reason) = (None, None, None);
+        work.first_reviewer = None;
         if let Some(code) = &mut work.code {
             (code.merger, code.approval, code.blocked) = (None, None, None);
             code.is_handed_over = false;
@@ -343,6 +344,8 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     );
     keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
+    let profile = work.profile().filter(|_| !work.stage.status().is_finished());
+    keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));
     if let Some(code) = &work.code {
         let is_active = !code.is_offered && !work.stage.status().is_finished();
         let group = if is_active { repos::ACTIVE_TASKS } else { repos::OTHER_TASKS };

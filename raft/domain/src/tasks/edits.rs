@@ -28,7 +28,7 @@ pub(super) fn edit(
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     check_editor(context, &card, &edit)?;
     let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
-    changed.extend(set_placement(&mut card, edit.placement.unwrap_or_default())?);
+    changed.extend(set_placement(context.state, &mut card, edit.placement.unwrap_or_default())?);
     if !changed.is_empty() && card.work.stage == Stage::Ready {
         if let Some(project) = code::inherited_project(context.state, &card.work)? {
             card.work.project = project;
@@ -92,33 +92,46 @@ fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static
 }
 
 /// Sets the given parts of the placement, and returns the names of those that changed.
-fn set_placement(card: &mut Card, given: Placement) -> Result<Vec<&'static str>, Rejection> {
+fn set_placement(
+    state: &impl Read,
+    card: &mut Card,
+    given: Placement,
+) -> Result<Vec<&'static str>, CommandError> {
+    if given.is_empty() {
+        return Ok(Vec::new());
+    }
     let old = card.work.placement.clone().unwrap_or_default();
     let part = |given: Option<String>, old: &Option<String>| {
         given.or_else(|| old.clone()).filter(|value| !value.is_empty())
     };
-    card.work.placement = plans::placement(Some(&Placement {
-        agent: part(given.agent, &old.agent),
+    let profile = part(given.profile, &old.profile);
+    // A profile brings its own agent, and takes it along when it is cleared.
+    let own_agent = old.agent.clone().filter(|_| profile.is_none() && old.profile.is_none());
+    let wanted = Placement {
+        agent: part(given.agent, &own_agent),
         model: part(given.model, &old.model),
         machine: part(given.machine, &old.machine),
-    }))?;
+        profile,
+    };
+    card.work.placement = plans::placement(state, Some(&wanted))?;
     let new = card.work.placement.clone().unwrap_or_default();
     if new != old && card.work.started.is_some() {
         if card.work.stage == Stage::InProgress {
             let why = "its agent, model and machine cannot change while an agent runs";
-            return Err(card.conflict(why));
+            return Err(card.conflict(why).into());
         }
         // An escalated task is reassigned next, which chooses a machine again.
         let is_pinned = card.work.repo().is_none() && card.work.stage != Stage::Escalated;
         if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
             let why = "a task of `nexus task offer` stays with its agent and machine";
-            return Err(card.conflict(why));
+            return Err(card.conflict(why).into());
         }
     }
     let changes = [
         ("agent", new.agent != old.agent),
         ("model", new.model != old.model),
         ("machine", new.machine != old.machine),
+        ("profile", new.profile != old.profile),
     ];
     Ok(changed_names(changes).collect())
 }
@@ -172,7 +185,7 @@ pub(super) fn comment(
         let what = "caller: only a person or the task's author, approver or owner may comment";
         return Err(Rejection::forbidden(what).into());
     }
-    if recent_comments(context.state, task)?.steps.len() >= team::COMMENTS_MAX {
+    if comments_left(context.state, task)? == 0 {
         return Err(Rejection::full(format!(
             "task {task}: has 25 comments since its latest submission, which is the limit; send a \
              message instead"
@@ -196,7 +209,12 @@ pub(super) fn comment(
     card.save(context)
 }
 
-fn check_comment(comment: &Comment) -> Result<(), Rejection> {
+/// Returns how many more comments a task takes before its next submission.
+pub(super) fn comments_left(state: &impl Read, task: u64) -> Result<usize, Fault> {
+    Ok(team::COMMENTS_MAX.saturating_sub(recent_comments(state, task)?.steps.len()))
+}
+
+pub(super) fn check_comment(comment: &Comment) -> Result<(), Rejection> {
     if comment.text.chars().all(texts::is_blank) {
         return Err(Rejection::invalid("text", "is blank; give the text of the comment"));
     }

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Action, Stage, StepKind, Work, notifications, queue, review};
+use super::{Action, Stage, StepKind, Work, first_review, notifications, queue, review};
 use crate::command::board::Observation;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
@@ -81,6 +81,8 @@ pub(super) fn expire(
         release(context, &mut card, &why)?;
     } else if card.work.stage == Stage::Merging {
         queue::expire(context, &mut card)?;
+    } else if card.work.first_reviewer.is_some() {
+        first_review::expire(context, &mut card)?;
     } else if card.work.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
         review::open_review_to_people(context, &mut card, &why)?;

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Action, Stage, Work, dependents};
+use super::{Action, Stage, Work, dependents, profile_choice};
 use crate::command::board::{Placement, Plan};
 use crate::context::{CommandError, Context};
 use crate::limits::{AGENT_NAME_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
@@ -28,7 +28,7 @@ pub(super) fn create(
     let work = Work {
         criteria: criteria(&plan.criteria)?,
         project: project("project", &plan.project)?,
-        placement: placement(plan.placement.as_ref())?,
+        placement: placement(context.state, plan.placement.as_ref())?,
         owner: named(EntityKind::Owner, &plan.owner)?,
         approver: named(EntityKind::Approver, &plan.approver)?,
         is_risky: plan.is_risky,
@@ -84,18 +84,24 @@ pub(crate) fn project_name(field: &str, given: &str) -> Result<String, Rejection
     project(field, texts::trimmed_line(field, given, team::LINE_CHARS_MAX)?)
 }
 
-/// Checks a placement, and returns it trimmed; `None` if it requires nothing.
-pub(super) fn placement(given: Option<&Placement>) -> Result<Option<Placement>, Rejection> {
-    let Some(Placement { agent, model, machine }) = given else { return Ok(None) };
+/// Checks a placement, and returns it trimmed and with its profile's agent; `None` if it requires
+/// nothing.
+pub(super) fn placement(
+    state: &impl Read,
+    given: Option<&Placement>,
+) -> Result<Option<Placement>, CommandError> {
+    let Some(Placement { agent, model, machine, profile }) = given else { return Ok(None) };
     let line = |field: &str, text: &Option<String>| {
         let text = text.as_deref().map(|it| texts::trimmed_line(field, it, AGENT_NAME_CHARS_MAX));
         text.transpose().map(|text| text.map(String::from))
     };
-    let placement = Placement {
+    let mut placement = Placement {
         agent: line("agent", agent)?,
         model: line("model", model)?,
         machine: line("machine", machine)?,
+        profile: line("profile", profile)?,
     };
+    profile_choice::resolve(state, &mut placement)?;
     Ok((!placement.is_empty()).then_some(placement))
 }
 

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::machines::Machines;
 use super::{
-    Action, Code, Stage, Step, StepKind, code, evidence, last_submission, leases, notifications,
-    queue, result_checks, scheduler,
+    Action, Code, Stage, Step, StepKind, code, evidence, first_review, last_submission, leases,
+    notifications, queue, result_checks, scheduler,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -56,12 +56,26 @@ pub(super) fn submit(
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, card, &why)?);
     }
+    if first_review::request(context, card)? {
+        return Ok(());
+    }
+    Ok(ask_approver(context, card, text, evidence, check)?)
+}
+
+/// Asks the approver, or else the author, to review the caller's submission.
+pub(super) fn ask_approver(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    text: &str,
+    evidence: &Evidence,
+    check: Option<&Check>,
+) -> Result<(), Fault> {
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.set_deadline(context.now.tick);
     }
-    Ok(notifications::notify_submitted(context, card, text, evidence, check)?)
+    notifications::notify_submitted(context, card, text, evidence, check)
 }
 
 /// Opens the review to any person.

@@ -111,6 +111,12 @@ pub struct Work {
     /// The number of consecutive checks or commits that have failed. State version 9.
     #[n(31)]
     pub check_failures: Option<u32>,
+    /// In review: the profile whose first review is pending. State version 11.
+    #[n(32)]
+    pub first_reviewer: Option<String>,
+    /// The number of change requests by first reviewers. State version 11.
+    #[n(33)]
+    pub first_review_returns: Option<u32>,
 }
 
 impl Work {
@@ -125,6 +131,12 @@ impl Work {
     pub fn agent_under<'a>(&'a self, offer: &'a Offer) -> &'a str {
         let named = self.placement.as_ref().and_then(|placement| placement.agent.as_ref());
         named.unwrap_or(&offer.agent)
+    }
+
+    /// Returns the name of the task's profile.
+    #[must_use]
+    pub fn profile(&self) -> Option<&str> {
+        self.placement.as_ref()?.profile.as_deref()
     }
 
     /// Returns the length of a lease in the current stage, in ticks.
@@ -296,6 +308,9 @@ pub enum StepKind {
     /// Work that no checkpoint has was kept under a branch.
     #[n(19)]
     Rescued,
+    /// A first review ended without sending the task back. State version 11.
+    #[n(45)]
+    Reviewed,
 }
 
 impl StepKind {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::card::stage_of;
 use super::machines::{Machine, Machines, Obstacle};
-use super::{Stage, Task, Work, checker, is_in_project, moved_to};
+use super::{Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to};
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
 use crate::entry::NodeId;
@@ -53,6 +53,8 @@ pub enum Waiting {
     FreeAgent,
     /// The task is in review, and this machine checks its result; `None` if no machine can.
     Check(Option<NodeId>),
+    /// The task is in review, and this machine runs its first reviewer; `None` if no machine can.
+    FirstReview(Option<NodeId>),
     /// The task is in the merge queue.
     Queue {
         /// The number of tasks before it.
@@ -81,6 +83,9 @@ pub fn waiting_for(state: &impl Read, task: &Task) -> Result<Option<Waiting>, Fa
         Stage::Review if work.awaits_check() => {
             let checker = checker(state, work)?;
             checker.and(blocked).or(Some(Waiting::Check(checker)))
+        }
+        Stage::Review if work.first_reviewer.is_some() => {
+            Some(Waiting::FirstReview(first_review_machine(state, work)?))
         }
         Stage::Review | Stage::Escalated | Stage::Done | Stage::Cancelled | Stage::Failed => None,
     })

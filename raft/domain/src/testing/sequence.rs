@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod notifications;
+mod profiles;
 mod projects;
 mod repos;
 mod team;
@@ -185,7 +186,7 @@ impl Sequence {
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
         }
-        if let Some(proposal) = self.notification_proposal() {
+        if let Some(proposal) = self.notification_proposal().or_else(|| self.profile_proposal()) {
             return proposal;
         }
         if let Some(proposal) = self.repo_proposal().or_else(|| self.team_proposal()) {

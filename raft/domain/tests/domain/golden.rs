@@ -87,6 +87,7 @@ fn number(command: &Command) -> usize {
             COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::number(command)
         }
         Command::Notification(command) => COMMANDS_BEFORE_10 + logs::notifications::number(command),
+        Command::Profile(command) => 2_000 + logs::profiles::number(command),
     }
 }
 
@@ -146,7 +147,10 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS_BEFORE_10 + logs::notifications::COMMANDS + logs::nodes::COMMANDS,
+        COMMANDS_BEFORE_10
+            + logs::notifications::COMMANDS
+            + logs::nodes::COMMANDS
+            + logs::profiles::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -154,7 +158,7 @@ fn every_command_keeps_its_bytes() {
 /// A refused command would pin its bytes, but not the rows and texts that it stands for.
 #[test]
 fn every_command_of_the_repository_log_succeeds() {
-    for log in [logs::repos::log(), logs::repos::log_v10()] {
+    for log in [logs::repos::log(), logs::repos::log_v10(), logs::profiles::log()] {
         let mut store = MemoryStore::default();
         for entry in log {
             let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
@@ -180,6 +184,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x60..0x65)
         .chain(0x68..0x6f)
         .chain(0x70..0x80)
+        .chain(0x90..0x93)
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..19;
 
 /// The commands that must be done in them.
-const DONE: [&str; 105] = [
+const DONE: [&str; 112] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -115,6 +115,13 @@ const DONE: [&str; 105] = [
     "notification_seen",
     "notification_claim",
     "notification_record",
+    "profile_add",
+    "profile_set",
+    "profile_trust",
+    "profile_remove",
+    "mention_claim",
+    "mention_answer",
+    "mention_fail",
     "decision_open",
     "decision_vote",
     "decision_settle",

@@ -112,6 +112,7 @@ impl Sequence {
         let placement = Placement {
             agent: self.random.chance(50).then(|| "claude".into()),
             model: None,
+            profile: None,
             machine: self.random.chance(50).then(|| format!("host{}", self.random.below(4))),
         };
         Command::Board(BoardCommand::Create(Box::new(Plan {

@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod notifications;
+mod profiles;
 mod projects;
 mod repos;
 pub(crate) mod team;
@@ -64,6 +65,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Decision),
         Just(DueKind::Alarm),
         Just(DueKind::Failover),
+        Just(DueKind::Mention),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {

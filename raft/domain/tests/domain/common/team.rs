@@ -43,6 +43,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         1 => principles.prop_map(Command::Principle),
         2 => super::repos::command().prop_map(Command::Repo),
         1 => super::notifications::command().prop_map(Command::Notification),
+        1 => super::profiles::command().prop_map(Command::Profile),
     ]
     .boxed()
 }
@@ -85,8 +86,8 @@ fn plan() -> BoxedStrategy<Plan> {
     let words = (text(), maybe(text()), vec(text(), 0..4), text());
     let names = (maybe(text()), maybe(text()), maybe(text()));
     let numbers = (vec(number(), 0..2), any::<bool>(), maybe(number()), maybe(number()));
-    let placement = (maybe(text()), maybe(text()), maybe(text()))
-        .prop_map(|(agent, model, machine)| Placement { agent, model, machine });
+    let placement = (maybe(text()), maybe(text()), maybe(text()), maybe(text()))
+        .prop_map(|(agent, model, machine, profile)| Placement { agent, model, machine, profile });
     (words, names, numbers, maybe(placement.boxed()))
         .prop_map(|(words, (owner, approver, room), numbers, placement)| {
             let (title, text, criteria, project) = words;

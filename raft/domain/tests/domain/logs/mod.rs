@@ -9,6 +9,7 @@ mod containers;
 pub(crate) mod meetings;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
+pub(crate) mod profiles;
 mod projects;
 pub(crate) mod repos;
 mod v10;
@@ -40,7 +41,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 20] {
+pub(crate) fn all() -> [Log; 21] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -63,5 +64,6 @@ pub(crate) fn all() -> [Log; 20] {
         Log { prefix: "v11/", entries: v11::log(), shared: 0 },
         Log { prefix: "v11/containers-", entries: containers::log(), shared: 0 },
         Log { prefix: "v11/nodes-", entries: nodes::log(), shared: 0 },
+        Log { prefix: "v11/profiles-", entries: profiles::log(), shared: 0 },
     ]
 }

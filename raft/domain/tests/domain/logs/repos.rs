@@ -184,8 +184,9 @@ fn holders() -> Vec<Call> {
 }
 
 fn by_machine() -> Vec<Call> {
-    let (agent, model, machine) = ("claude".into(), "small".into(), "alpha".into());
-    let placement = Placement { agent: Some(agent), model: Some(model), machine: Some(machine) };
+    let (agent, model, machine) =
+        (Some("claude".into()), Some("small".into()), Some("alpha".into()));
+    let placement = Placement { agent, model, machine, profile: None };
     let submitted = |epoch, digit, exit_code| {
         let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
         let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));

@@ -40,6 +40,9 @@ pub(super) fn command(
     if let Some(command) = notifications::command(name, args)? {
         return Ok(Some(Command::Notification(command)));
     }
+    if let Some(command) = super::profiles::command(state, name, args)? {
+        return Ok(Some(Command::Profile(command)));
+    }
     if let Some(command) = work::command(name, args)? {
         return Ok(Some(command));
     }

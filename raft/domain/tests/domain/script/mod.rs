@@ -4,6 +4,7 @@ mod agents;
 mod base;
 mod meetings;
 mod notifications;
+mod profiles;
 mod project_queries;
 mod projects;
 mod queries;
@@ -77,7 +78,9 @@ impl goldenscript::Runner for Runner {
         _context: &goldenscript::Context,
     ) -> Result<String> {
         let mut args = command.consume_args();
-        for query in [repos::query, notifications::query, team_queries::run, queries::run] {
+        for query in
+            [repos::query, notifications::query, profiles::query, team_queries::run, queries::run]
+        {
             if let Some(output) = query(&self.store, &command.name, &mut args)? {
                 args.reject_next()?;
                 return Ok(output);

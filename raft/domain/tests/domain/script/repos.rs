@@ -305,7 +305,7 @@ fn describe_repo(state: &MemoryStore, repo: &repos::Repository) -> Result<String
         repo.holders.iter().map(|it| (it.node, it.is_added, &it.offers)).collect();
     let workers = repos::workers(state, &repo.id)?;
     let target = repo.target.as_ref().map(|target| {
-        let repos::Target { branch, head, settings, origin_tip, problem, queue } = target;
+        let repos::Target { branch, head, settings, origin_tip, problem, queue, .. } = target;
         let origin = origin_tip.as_deref().unwrap_or("-");
         format!(
             " {branch}={:.1} queue={queue:?} land={:?} check={:?} origin={origin:.1} \

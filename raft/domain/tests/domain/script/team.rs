@@ -224,9 +224,9 @@ fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<u64>> {
 }
 
 fn placement(args: &mut ArgumentConsumer<'_>) -> Option<Placement> {
-    let [agent, model, machine] =
-        ["agent", "model", "on"].map(|name| args.take_key(name).map(text));
-    Some(Placement { agent, model, machine }).filter(|placement| !placement.is_empty())
+    let [agent, model, machine, profile] =
+        ["agent", "model", "on", "profile"].map(|name| args.take_key(name).map(text));
+    Some(Placement { agent, model, machine, profile }).filter(|placement| !placement.is_empty())
 }
 
 pub(super) fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {

@@ -1,0 +1,147 @@
+//! The first review: a repository's read-only profile reviews a submission before its approver is
+//! asked. From state version 11 on.
+//!
+//! The task is in review meanwhile, so a person can decide at any time. The profile can send the
+//! task back twice, and never approves it. Every other outcome, including a failure and a timeout,
+//! adds a step to the history and asks the approver.
+
+use alloc::format;
+
+use super::card::Card;
+use super::machines::{Machines, Obstacle};
+use super::{Code, Step, StepKind, Work, edits, last_submission, leases, review};
+use crate::command::board::{Comment, Placement};
+use crate::command::profiles::{FirstReview, Verdict};
+use crate::context::{CommandError, Context};
+use crate::entry::NodeId;
+use crate::limits::{profiles as limits, team};
+use crate::reply::Reply;
+use crate::store::{Fault, Read, Store};
+use crate::{chat, profiles, repos, tally, texts};
+
+/// Returns the machine that has to make a task's first review now, if there is one: a worker that
+/// has the profile's agent, preferably the task's own.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn first_review_machine(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    let (Some(name), Some(repo)) = (&work.first_reviewer, work.repo()) else { return Ok(None) };
+    let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
+    let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
+    let wanted = Work { placement: Some(placement), ..Work::default() };
+    let (machines, own) = (Machines::load(state)?, work.started.as_ref().map(|it| it.node));
+    // A review does not count towards a worker's agents, or it would wait behind every task.
+    let able = (machines.all.iter()).filter(|machine| {
+        matches!(machine.check(&wanted, Some(repo)), Ok(_) | Err(Obstacle::Busy))
+    });
+    Ok(able.map(|machine| machine.node).min_by_key(|node| (own != Some(*node), *node)))
+}
+
+/// Requests the first review of a task that was just submitted. Returns `false` if there is none.
+pub(super) fn request(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+) -> Result<bool, Fault> {
+    let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
+    let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(false) };
+    let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
+    let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
+    card.work.first_reviewer = Some(name.clone());
+    let why = if !card.work.is_confirmed {
+        "workers start agents only for tasks that a person has added or confirmed"
+    } else if first_review_machine(context.state, &card.work)?.is_none() {
+        "no worker that has its agent is available"
+    } else {
+        card.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
+        return Ok(true);
+    };
+    card.work.first_reviewer = None;
+    record_failure(context, card, &name, why)?;
+    Ok(false)
+}
+
+/// Applies the result of a first review.
+pub(crate) fn report_first_review(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: u64,
+    result: &FirstReview,
+) -> Result<Reply, CommandError> {
+    let mut card = Card::load(context, task)?;
+    leases::check_epoch(&card, epoch)?;
+    let is_here = first_review_machine(context.state, &card.work)? == Some(context.node);
+    let Some(name) = card.work.first_reviewer.clone().filter(|_| is_here) else {
+        return Err(card.conflict("it waits for no first review by this machine").into());
+    };
+    let text = texts::truncate(result.text.trim_matches(texts::is_blank), team::NOTE_CHARS_MAX);
+    if result.verdict == Verdict::Failed {
+        record_failure(context, &mut card, &name, &text)?;
+        ask_approver(context, &mut card)?;
+        return card.save(context);
+    }
+    card.by = profiles::id_of(&name);
+    add_comments(context, &mut card, &result.comments)?;
+    let returns = card.work.first_review_returns.unwrap_or_default();
+    let may_return =
+        returns < limits::REVIEW_RETURNS_MAX && leases::over_limit(&card.work).is_none();
+    if result.verdict == Verdict::ChangesRequested && may_return {
+        card.work.first_review_returns = Some(returns.saturating_add(1));
+        tally::count(context.state, "tasks_returned")?;
+        let text = if text.is_empty() { "see the comments" } else { text.as_str() };
+        card.add_step(context, StepKind::Returned, text, None)?;
+        review::give_back(context, &mut card)?;
+        return card.save(context);
+    }
+    let conclusion = if result.verdict == Verdict::Passed {
+        "No objections."
+    } else {
+        "Recommends changes, but may not send the task back."
+    };
+    card.add_step(context, StepKind::Reviewed, format!("{conclusion} {text}").trim_end(), None)?;
+    ask_approver(context, &mut card)?;
+    card.save(context)
+}
+
+/// Handles the deadline of a first review.
+pub(super) fn expire(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+    let name = card.work.first_reviewer.clone().unwrap_or_default();
+    record_failure(context, card, &name, "it did not finish within 20 minutes")?;
+    ask_approver(context, card)
+}
+
+/// Adds the valid comments for which the history has room.
+fn add_comments(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    comments: &[Comment],
+) -> Result<(), Fault> {
+    let room = edits::comments_left(context.state, card.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
+    for comment in comments.iter().filter(|it| edits::check_comment(it).is_ok()).take(room) {
+        let step = card.step(context.now.at, StepKind::Commented, &comment.text);
+        let step = Step { file: comment.file.clone(), line: comment.line, ..step };
+        card.push_step(context.state, &step)?;
+    }
+    Ok(())
+}
+
+fn record_failure(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    name: &str,
+    why: &str,
+) -> Result<(), Fault> {
+    let text = format!("No first review: {}.", why.trim_end_matches('.'));
+    let step = card.step(context.now.at, StepKind::Reviewed, &text);
+    card.push_step(context.state, &Step { by: profiles::id_of(name), ..step })
+}
+
+/// Ends the first review, and does what a submission without one does at once.
+fn ask_approver(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+    let work = &mut card.work;
+    (work.first_reviewer, work.until_tick, work.is_deadline_extended) = (None, None, false);
+    card.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());
+    let submission = last_submission(context.state, card.task.id)?;
+    let (text, evidence, check) =
+        submission.map(|step| (step.text, step.evidence, step.check)).unwrap_or_default();
+    review::ask_approver(context, card, &text, &evidence.unwrap_or_default(), check.as_ref())
+}
