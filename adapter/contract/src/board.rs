@@ -223,7 +223,7 @@ pub enum Action {
     Promise,
     /// Refuse to promise.
     Decline,
-    /// Change the title, details, criteria, limits, project, agent, model or machine.
+    /// Change the title, details, criteria, limits, project, profile, agent, model or machine.
     Edit,
     /// Add a comment to the history.
     Comment,
@@ -320,10 +320,15 @@ pub struct BoardInput {
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief, transform = no_description)]
     pub machine: Option<String>,
+    /// For edit: a name from `nexus profile list`, which decides the agent; "" clears it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub profile: Option<String>,
     /// For comment: the file that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
-    #[schemars(transform = listed_as("For comment."))]
+    #[schemars(transform = no_description)]
     pub file: Option<String>,
     /// For comment: the line in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -141,11 +141,15 @@ impl AgentMachine {
 /// A request to send a prompt to an agent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SendRequest {
-    /// The agent: `claude`, `codex`, `cursor`, or an endpoint of the target machine.
+    /// The agent: `claude`, `codex`, `cursor`, an endpoint of the target machine, or
+    /// `profile:NAME`.
     pub agent: String,
-    /// The model that a task asks for. Only the node's own worker sets it, so it is never sent.
+    /// The model of a task or a profile. Only the agent's own node sets it, so it is never sent.
     #[serde(skip)]
     pub model: Option<String>,
+    /// The container image of a profile. Like the model, it is never sent.
+    #[serde(skip)]
+    pub image: Option<String>,
     /// True to continue in a copy of the session. Older nodes would ignore a field and resume the
     /// session, so this is never sent: the node sets it for a separate kind of request.
     #[serde(skip)]

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::agents::AgentKind;
 use crate::limits;
-use crate::schema::no_description;
+use crate::profiles::PROFILE;
+use crate::schema::{brief, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 
@@ -45,13 +46,18 @@ pub struct CodingAgentsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description)]
     pub agent: Option<AgentKind>,
+    /// For send, in place of agent: a name from `nexus profile list`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub profile: Option<String>,
     /// Omit with send to start a session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     pub session_id: Option<String>,
     /// The folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::FOLDER_CHARS_MAX))]
+    #[schemars(transform = no_description, length(max = limits::FOLDER_CHARS_MAX))]
     pub workspace: Option<String>,
     /// Prompt or query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,7 +67,7 @@ pub struct CodingAgentsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description, length(max = limits::ID_CHARS_MAX))]
     pub run_id: Option<String>,
-    /// Machine. Default: this one; all for lists.
+    /// Machine; default: this, or all for lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     pub device: Option<String>,
@@ -69,6 +75,15 @@ pub struct CodingAgentsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = no_description, range(min = 1, max = limits::CODING_LIST_MAX))]
     pub limit: Option<u32>,
+}
+
+impl CodingAgentsInput {
+    /// Returns the agent or the profile to prompt, as a run names it.
+    #[must_use]
+    pub fn recipient(&self) -> Option<String> {
+        let profile = self.profile.as_ref().map(|name| format!("{PROFILE}{name}"));
+        profile.or_else(|| self.agent.map(|agent| agent.id().to_owned()))
+    }
 }
 
 /// Result of `coding_agents`. The action determines which fields are set.
@@ -186,7 +201,10 @@ impl Tool for CodingAgents {
                 needs("session_id", input.session_id.is_some())
             }
             Action::Send => {
-                needs("agent", input.agent.is_some())?;
+                needs("agent", input.agent.is_some() || input.profile.is_some())?;
+                if input.agent.is_some() && input.profile.is_some() {
+                    return Err(Violation::new("profile", "has its own agent; leave agent out"));
+                }
                 needs("text", input.text.is_some())
             }
             Action::Search => {

@@ -73,6 +73,7 @@ pub mod moving;
 pub mod newer_agents;
 pub mod notifications;
 pub mod principles;
+pub mod profiles;
 pub mod projects;
 pub mod receipts;
 mod remarks;

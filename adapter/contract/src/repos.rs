@@ -85,6 +85,9 @@ pub struct AddRequest {
     /// The way in which approved work lands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub land: Option<LandMode>,
+    /// The read-only profile that reviews each submission before its approver; empty for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reviewer: Option<String>,
 }
 
 impl Body for AddRequest {
@@ -157,6 +160,9 @@ pub struct RepoView {
     /// True if this machine cannot read `.nexus.toml`, which may set further commands.
     #[serde(default, skip_serializing_if = "is_false")]
     pub commands_incomplete: bool,
+    /// The profile that reviews each submission before its approver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reviewer: Option<String>,
     /// The ids of the tasks in the merge queue, in order.
     pub queue: Vec<String>,
     /// The problems of the repository, and of this machine's clone.

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use crate::board::{Action, Risk, Stage, Work};
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, listed_as, no_description};
+use crate::schema::{KnownId, brief, no_description};
 use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -247,7 +247,7 @@ pub struct CreateTaskInput {
     pub project: Option<String>,
     /// The coding agent that a worker must start for it, such as codex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = listed_as("Such as codex."))]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub agent: Option<String>,
     /// The model that this agent must use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -258,6 +258,11 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub machine: Option<String>,
+    /// A name from `nexus profile list`, which decides the agent, its instructions and its image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub profile: Option<String>,
     /// Idle timeout; default 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
@@ -273,7 +278,7 @@ impl CreateTaskInput {
     #[must_use]
     pub fn needs_criteria(&self) -> bool {
         let named = [&self.owner, &self.approver, &self.project, &self.lease];
-        let placement = [&self.agent, &self.model, &self.machine];
+        let placement = [&self.agent, &self.model, &self.machine, &self.profile];
         named.iter().chain(&placement).any(|name| name.is_some())
             || !self.depends_on.is_empty()
             || self.risk.is_some()

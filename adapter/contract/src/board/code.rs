@@ -8,7 +8,7 @@ use crate::marks::is_false;
 /// `GET /api/tasks/{id}/diff` streams the whole diff of a task.
 pub const PATH_TASKS: &str = "/api/tasks";
 
-/// The agent, model and machine that a task requires.
+/// The profile, agent, model and machine that a task requires.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Placement {
     /// The coding agent, such as `codex`.
@@ -20,6 +20,9 @@ pub struct Placement {
     /// The machine's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
+    /// The profile, which decides the agent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<String>,
 }
 
 /// A task's work in a git repository. Commits are full hexadecimal ids.

@@ -49,6 +49,7 @@ fn communication() -> Vec<(&'static str, Value)> {
                 "workspace": "/srv/shop", "run_id": "run_0a1b2c3d", "device": "desk", "limit": 200,
             }),
         ),
+        ("coding_agents", json!({"action": "send", "profile": "critic", "text": "look"})),
         ("receipts", json!({"messageId": "dm-000000000012", "limit": 200})),
         (
             "send_message",
@@ -147,13 +148,14 @@ fn team() -> Vec<(&'static str, Value)> {
         "title": "Mend the lid", "criteria": ["it shuts"], "owner": "codex@app",
         "approver": "anna", "depends_on": ["6"], "risk": "high", "project": "app",
         "lease": "10m", "max_tokens": 5_000, "agent": "codex", "model": "o4", "machine": "desk",
+        "profile": "critic",
     });
     let board = json!({
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],
         "diff": "-a\n+b", "output": "3 passed", "owner": "anna", "depends_on": ["6"], "at": "2h",
         "max_tokens": 5_000, "title": "Fix the lid", "details": "It\ncreaks.", "lease": "10m",
         "criteria": ["it shuts"], "file": "lid.rs", "line": 12, "project": "app",
-        "agent": "codex", "model": "o4", "machine": "desk",
+        "agent": "codex", "model": "o4", "machine": "desk", "profile": "critic",
     });
     let decide = json!({
         "action": "open", "id": 3, "round": 2, "option": "tabs", "text": "what is there",

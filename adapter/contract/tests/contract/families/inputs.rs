@@ -95,6 +95,8 @@ fn optional_fields_may_be_null() {
         ("read", "messageId"),
         ("coding_agents", "agent"),
         ("coding_agents", "text"),
+        ("coding_agents", "profile"),
+        ("coding_agents", "text"),
         ("read_messages", "afterId"),
         ("stance", "note"),
         ("host_maintenance", "count"),

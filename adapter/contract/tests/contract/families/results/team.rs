@@ -36,8 +36,8 @@ pub(super) fn work() -> Work {
         "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
-        "seconds": 60, "placement": {"agent": "codex", "model": "o4", "machine": "desk"},
-        "code": code, "waiting": "desk is offline.",
+        "seconds": 60, "code": code, "waiting": "desk is offline.",
+        "placement": {"agent": "codex", "model": "o4", "machine": "desk", "profile": "critic"},
     });
     serde_json::from_value(work).unwrap()
 }
