@@ -21,9 +21,11 @@ use crate::grants::own_machines::OwnMachines;
 use crate::grants::writer::GrantWriter;
 use crate::hooks::HookObserver;
 use crate::lists::ClusterLists;
+use crate::mentions::Mentions;
 use crate::models::Models;
 use crate::mover::Mover;
 use crate::peers::Peers;
+use crate::profiles::Profiles;
 use crate::router::Router;
 use crate::router::dispatch::Dispatcher;
 use crate::runs::control::RunControl;
@@ -76,6 +78,10 @@ pub struct Agents {
     pub copies: Arc<CopyStore>,
     /// Starts agents for tasks.
     pub worker: Arc<Worker>,
+    /// The profiles of agents.
+    pub profiles: Arc<Profiles>,
+    /// Starts profiles for their mentions.
+    pub mentions: Arc<Mentions>,
     /// The cluster's machines.
     pub peers: Arc<Peers>,
     /// The sessions that are open in terminals.
@@ -122,6 +128,7 @@ impl Agents {
             approver: Approver::new(&components, &router),
             mover: Mover::new(&components, &router),
             worker: Worker::new(&components, &router),
+            mentions: Mentions::new(&components, rules, &router),
             usage_reports: UsageReports::new(&components, &router),
             search: ClusterSearch::new(&components, &router),
             router,
@@ -136,6 +143,7 @@ impl Agents {
             peers: components.peers,
             terminals: components.terminals,
             models: components.models,
+            profiles: components.profiles,
             usage: components.usage,
             repos: components.repos,
             runs: components.runs,

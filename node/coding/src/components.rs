@@ -16,6 +16,7 @@ use crate::approvals::pending::Approvals;
 use crate::approvals::prompts::PromptForwarder;
 use crate::models::Models;
 use crate::peers::Peers;
+use crate::profiles::Profiles;
 use crate::remote_agents::RemoteAgents;
 use crate::sessions::arrivals::Arrivals;
 use crate::sessions::owners::SessionOwners;
@@ -44,6 +45,7 @@ pub(crate) struct Components {
     pub(crate) status: Arc<LiveStatus>,
     pub(crate) approvals: Arc<Approvals>,
     pub(crate) models: Arc<Models>,
+    pub(crate) profiles: Arc<Profiles>,
     pub(crate) usage: Arc<Usage>,
     pub(crate) repos: Arc<Repos>,
 }
@@ -75,6 +77,7 @@ impl Components {
         let status = LiveStatus::new(context, &runs, &store, &owners, &terminals);
         let approvals = Approvals::new(context, &sessions, &runs, &terminals);
         let models = Models::new(context, &runs, &programs, &peers);
+        let profiles = Profiles::new(context, &peers, &control);
         let usage = Usage::new(context, &arrivals, &peers, &store);
         runs.set_approval_handler(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
         Self {
@@ -94,6 +97,7 @@ impl Components {
             status,
             approvals,
             models,
+            profiles,
             usage,
             repos: Repos::new(context),
         }

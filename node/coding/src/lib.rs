@@ -8,9 +8,9 @@
 //! handler and writes the audit entry. To add a request, add a variant in `protocol.rs`; the
 //! compiler then asks for its permission, its audit entry and its handler.
 //!
-//! Layers: agents → approver, events, grants, hooks, mover, tool, `usage_reports`, watch, worker
-//! → lists, search → router → overview, queries, transfer → runs → copies → archives → components
-//! → approvals, `remote_agents` → access, models, usage → sessions → peers
+//! Layers: agents → approver, events, grants, hooks, mentions, mover, tool, `usage_reports`, watch,
+//! worker → lists, search → router → overview, queries, transfer → runs → copies → archives
+//! → components → approvals, profiles, `remote_agents` → access, models, usage → sessions → peers
 //! → protocol, persisted, `log_entries`.
 
 mod access;
@@ -25,11 +25,13 @@ mod grants;
 mod hooks;
 mod lists;
 mod log_entries;
+mod mentions;
 mod models;
 mod mover;
 mod overview;
 mod peers;
 mod persisted;
+mod profiles;
 mod protocol;
 mod queries;
 mod remote_agents;
@@ -46,6 +48,8 @@ mod worker;
 
 pub use agents::Agents;
 pub use approver::Approver;
+pub use mentions::Mentions;
+pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use router::Router;
 pub use search::SearchRequest;

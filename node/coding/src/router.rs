@@ -84,6 +84,15 @@ impl Router {
         decode(answer)
     }
 
+    /// Answers and audits a request that has reached this machine through the log.
+    pub(crate) async fn answer_for<T: DeserializeOwned>(
+        &self,
+        requester: Requester<'_>,
+        request: AgentRequest,
+    ) -> Result<T, ApiError> {
+        decode(self.dispatcher.answer(requester, request, Audited::All).await?)
+    }
+
     /// Answers and audits a request from another machine.
     ///
     /// # Errors

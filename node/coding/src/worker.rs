@@ -6,7 +6,7 @@
 //!
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
 //! `offers` tells the log which repositories and agents this machine has, and `health` which of
-//! them are broken.
+//! them are broken. `first_reviews` runs a repository's first reviewer.
 
 mod agent_runs;
 mod assignments;
@@ -14,6 +14,7 @@ mod attempt;
 mod checkpoints;
 mod cleanup;
 mod dependencies;
+mod first_reviews;
 mod folders;
 mod handover;
 mod health;
@@ -33,6 +34,7 @@ use std::sync::Arc;
 use assignments::{Assignments, POLL_INTERVAL, wait_for_event};
 use checkpoints::Checkpoints;
 use cleanup::Cleanup;
+use first_reviews::FirstReviews;
 use folders::Folders;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -64,6 +66,7 @@ pub struct Worker {
     cleanup: Cleanup,
     pauses: Pauses,
     health: Health,
+    first_reviews: FirstReviews,
 }
 
 impl Worker {
@@ -82,6 +85,7 @@ impl Worker {
             cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),
             health: Health::new(components, &settings),
+            first_reviews: FirstReviews::new(components, router, &settings),
             settings,
             assignments,
             checkpoints,
@@ -94,6 +98,7 @@ impl Worker {
             tokio::join!(
                 Box::pin(self.follow_assignments()),
                 Box::pin(self.cleanup.run()),
+                Box::pin(self.first_reviews.run()),
                 Box::pin(self.pauses.end_on_time()),
                 Box::pin(self.health.report_changes()),
                 Box::pin(offers::keep_current(&self.context, &self.settings)),

@@ -1,7 +1,8 @@
 //! Names a task's author in the audit of its run.
 //!
 //! The run is started with the permissions of the person who offered the machine, but its prompt
-//! comes from the author.
+//! comes from the author. The prompts of mentions are registered too, because a registered prompt
+//! always gets a restricted run.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;

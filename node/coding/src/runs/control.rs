@@ -17,6 +17,7 @@ use super::launcher::{RunLauncher, age};
 use crate::access::control::AccessControl;
 use crate::access::permissions::{Permissions, required_for};
 use crate::components::Components;
+use crate::profiles::Profiles;
 use crate::protocol::{LONG_POLL_TIMEOUT, Requester, push_recent};
 use crate::sessions::ids::session_key;
 
@@ -42,6 +43,7 @@ pub(crate) struct RunControl {
     context: Context,
     runs: Runs,
     control: Arc<AccessControl>,
+    profiles: Arc<Profiles>,
     launcher: RunLauncher,
     /// The latest requests for runs, each with its run. Locked while a run is started.
     submissions: Mutex<VecDeque<Submission>>,
@@ -53,6 +55,7 @@ impl RunControl {
             context: components.context.clone(),
             runs: components.runs.clone(),
             control: Arc::clone(&components.control),
+            profiles: Arc::clone(&components.profiles),
             launcher,
             submissions: Mutex::default(),
         })
@@ -65,6 +68,7 @@ impl RunControl {
         id: String,
         prompt: SendRequest,
     ) -> Result<Run, ApiError> {
+        let prompt = Box::pin(self.profiles.resolve(requester, prompt)).await?;
         // Serialize requests, so that a retry finds the run of the first attempt.
         let mut submissions = self.submissions.lock().await;
         let permissions = self.control.check(requester, &[Access::Send])?;

@@ -77,6 +77,7 @@ impl RunLauncher {
         request: SendRequest,
     ) -> Result<Run, ApiError> {
         let (agent, endpoint) = self.models.resolve(&request.agent)?;
+        refuse_image(request.image.as_deref())?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // A read-only agent must not gain write access through another agent.
         let freedom =
@@ -278,6 +279,13 @@ impl RunLauncher {
 /// Returns the distance of a timestamp from now, in either direction: the clock can be reset.
 pub(super) fn age(now_millis: u64, seconds: f64) -> Duration {
     Duration::from_millis(now_millis.abs_diff(time::from_seconds(seconds)))
+}
+
+/// Refuses a profile's image, because such a run must never fall back to the host.
+fn refuse_image(image: Option<&str>) -> Result<(), ApiError> {
+    let Some(image) = image else { return Ok(()) };
+    let text = format!("this machine cannot start a profile in the image {image}");
+    Err(ApiError::because(Reason::NotSupported, text))
 }
 
 fn api_error(error: RunError) -> ApiError {

@@ -87,7 +87,7 @@ impl Actions {
             }
             Action::Send => {
                 let prompt = SendRequest {
-                    agent: input.agent.map(|agent| agent.id().to_owned()).unwrap_or_default(),
+                    agent: input.recipient().unwrap_or_default(),
                     text: input.text.unwrap_or_default(),
                     session_id: input.session_id,
                     workspace: input.workspace,

@@ -159,9 +159,10 @@ fn describe_call(by: &str, input: &CodingAgentsInput, here: &str) -> Option<Stri
         Action::Send => {
             let session = given(&input.session_id).map(|id| format!("session {id:?}"));
             let folder = given(&input.workspace).map(|folder| format!(" in {folder:?}"));
+            let profile = input.profile.as_ref().map(|name| format!("the profile {name:?}"));
             Some(format!(
                 "{by} wants to send a prompt to {} on {}, in {}{}: {:?}",
-                input.agent?,
+                profile.or_else(|| Some(input.agent?.to_string()))?,
                 machine.as_deref().unwrap_or(here).escape_debug(),
                 session.as_deref().unwrap_or("a new session"),
                 folder.unwrap_or_default(),

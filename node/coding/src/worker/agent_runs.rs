@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::{PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::coding::{SendRequest, Stopped};
 use nexus_contract::{ErrorCode, Reason};
 use nexus_domain::command::board::Observation;
@@ -87,15 +87,12 @@ impl AgentRuns {
         let brief = self.cluster.read_local(|view| tasks::brief(view, task, work))?;
         let mut request = SendRequest {
             agent: session.map_or(attempt.agent(), |(agent, _)| agent).to_owned(),
-            model: attempt.placement().and_then(|placement| placement.model.clone()),
+            model: attempt.model(),
+            image: attempt.profile.as_ref().and_then(|profile| profile.settings.image.clone()),
             text: prompt::build(attempt, &brief, paragraphs),
             session_id: session.map(|(_, id)| id.to_owned()),
             workspace: Some(folder.display().to_string()),
-            freedom: if attempt.offer.skips_approvals {
-                PermissionMode::Full
-            } else {
-                PermissionMode::Edit
-            },
+            freedom: attempt.permission_mode(),
             ..SendRequest::default()
         };
         self.audit.task_authors.register(&request.text, &task.created_by);

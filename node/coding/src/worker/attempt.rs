@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{PermissionMode, Run};
 use nexus_domain::command::board::{Evidence, Offer, Placement};
 use nexus_domain::limits::team;
+use nexus_domain::profiles::Profile;
 use nexus_node_repos::RepoError;
 use nexus_raft::ReadError;
 
@@ -21,12 +22,31 @@ pub(crate) struct Attempt {
     pub(crate) by: String,
     /// The task's workspace or worktree on this machine.
     pub(crate) folder: PathBuf,
+    /// The task's profile, as it was at the start of the attempt.
+    pub(crate) profile: Option<Profile>,
 }
 
 impl Attempt {
     /// Returns the name of the agent to start. It may be that of an added model.
     pub(crate) fn agent(&self) -> &str {
         self.placement().and_then(|it| it.agent.as_deref()).unwrap_or(&self.offer.agent)
+    }
+
+    /// Returns the model that the task names, or else its profile.
+    pub(crate) fn model(&self) -> Option<String> {
+        let named = self.placement().and_then(|placement| placement.model.clone());
+        named.or_else(|| self.profile.as_ref()?.settings.model.clone())
+    }
+
+    /// Returns the permission mode. A profile can only lower that of the worker.
+    pub(crate) fn permission_mode(&self) -> PermissionMode {
+        if self.profile.as_ref().is_some_and(|profile| profile.settings.is_read_only) {
+            PermissionMode::ReadOnly
+        } else if self.offer.skips_approvals {
+            PermissionMode::Full
+        } else {
+            PermissionMode::Edit
+        }
     }
 
     pub(crate) fn placement(&self) -> Option<&Placement> {

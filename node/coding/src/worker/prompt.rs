@@ -3,6 +3,7 @@
 use nexus_agents::runs::TEXT_CHARACTERS_MAX;
 
 use super::attempt::Attempt;
+use crate::profiles;
 
 /// The instructions that follow the description of the folder.
 pub(crate) const INSTRUCTIONS: &str = "Check what is already done in it. When you end your turn, \
@@ -21,10 +22,13 @@ const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 9_000;
 const OMISSION: &str = "\n[part of this text is left out]\n";
 
-/// Builds a prompt from the task's brief and the worker's paragraphs, within the limit of a run.
+/// Builds a prompt from the profile's instructions, the task's brief and the worker's paragraphs,
+/// within the limit of a run.
 pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> String {
     let assignment = &attempt.assignment;
-    join(&heading(assignment.task.id, attempt.title(), assignment.work.epoch), brief, paragraphs)
+    let mut opening = heading(assignment.task.id, attempt.title(), assignment.work.epoch);
+    opening.extend(attempt.profile.as_ref().map(profiles::instructions));
+    join(&opening, brief, paragraphs)
 }
 
 /// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The
@@ -59,7 +63,7 @@ fn join(heading: &str, brief: &str, paragraphs: &[String]) -> String {
 }
 
 /// Cuts the middle out of a text that is too long.
-fn shortened(text: &str, chars_max: usize) -> String {
+pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     let count = text.chars().count();
     if count <= chars_max {
         return text.to_owned();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use nexus_contract::agents::{Outage, Run, RunStatus};
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::Report;
+use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::Started;
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
@@ -24,6 +25,8 @@ use super::repository_task::RepositoryTasks;
 use super::settings::WorkerSettings;
 use crate::components::Components;
 use crate::peers::Peers;
+use crate::profiles::Profiles;
+use crate::protocol::Requester;
 use crate::router::Router;
 
 /// Chooses the flow for an assignment, and turns its errors into reports.
@@ -31,6 +34,7 @@ use crate::router::Router;
 pub(crate) struct TaskRunner {
     context: Context,
     peers: Arc<Peers>,
+    profiles: Arc<Profiles>,
     assignments: Arc<Assignments>,
     settings: Arc<WorkerSettings>,
     folders: Arc<Folders>,
@@ -53,6 +57,7 @@ impl TaskRunner {
         Self {
             context: components.context.clone(),
             peers: Arc::clone(&components.peers),
+            profiles: Arc::clone(&components.profiles),
             assignments: Arc::clone(assignments),
             settings: Arc::clone(settings),
             folders: Arc::clone(folders),
@@ -93,14 +98,47 @@ impl TaskRunner {
             return self.assignments.finish(&assignment, None, failure(why)).await;
         };
         let folder = self.folders.of(&assignment.task, &offer.project);
-        let attempt = Attempt { assignment, offer, by: settings.by, folder };
-        let result = match attempt.assignment.work.repo() {
-            Some(repo) => Box::pin(self.repository_tasks.run(&attempt, repo)).await,
-            None => Box::pin(self.offer_tasks.run(&attempt)).await,
+        let mut attempt = Attempt { assignment, offer, by: settings.by, folder, profile: None };
+        let result = match self.profile_of(&attempt) {
+            Ok(profile) => {
+                attempt.profile = profile;
+                Box::pin(self.run_flow(&attempt)).await
+            }
+            Err(error) => Err(error),
         };
         if let Err(error) = result {
             Box::pin(self.report_error(&attempt, error)).await;
         }
+    }
+
+    async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
+        match attempt.assignment.work.repo() {
+            Some(repo) => Box::pin(self.repository_tasks.run(attempt, repo)).await,
+            None => Box::pin(self.offer_tasks.run(attempt)).await,
+        }
+    }
+
+    /// Returns the profile that a task names. A reopened task may have lost it, and then does not
+    /// run, because it would lose the profile's restrictions too.
+    fn profile_of(&self, attempt: &Attempt) -> Result<Option<Profile>, TaskError> {
+        let Some(name) = attempt.assignment.work.profile() else { return Ok(None) };
+        let found = self.context.cluster.read_local(|view| profiles::profile(view, name))?;
+        let Some(profile) = found.filter(|profile| profile.settings.agent == attempt.agent())
+        else {
+            return Err(TaskError::Permanent(format!(
+                "its profile {name} was removed, or has another agent: choose one with `nexus task \
+                 edit {} --profile NAME`",
+                attempt.assignment.task.id
+            )));
+        };
+        // Whoever adds a repository lets people choose its image. An offer has no such consent.
+        if profile.settings.image.is_some() && attempt.assignment.work.repo().is_none() {
+            let node = self.context.cluster.node();
+            let owner = Requester { node, by: &attempt.by, requests_access: false };
+            let trusted = self.profiles.check_trusted(&profile, owner);
+            trusted.map_err(|error| TaskError::Permanent(error.to_string()))?;
+        }
+        Ok(Some(profile))
     }
 
     async fn report_error(&self, attempt: &Attempt, error: TaskError) {

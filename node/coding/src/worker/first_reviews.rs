@@ -1,0 +1,292 @@
+//! Runs a repository's first reviewer on the submissions that the log gives to this machine.
+//!
+//! The profile works read-only in a checkout of its own, which is deleted afterwards. This machine
+//! keeps nothing else, so a review that was cut off starts again, here or elsewhere.
+
+mod protocol;
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use nexus_agents::GitError;
+use nexus_agents::repos::{Changes, Workspace};
+use nexus_agents::runs::Runs;
+use nexus_contract::ErrorCode;
+use nexus_contract::agents::{PermissionMode, Run, RunStatus};
+use nexus_contract::coding::SendRequest;
+use nexus_domain::command::ProfileCommand;
+use nexus_domain::command::profiles::FirstReview;
+use nexus_domain::command::repos::Stored;
+use nexus_domain::limits::team::SCAN_MAX;
+use nexus_domain::profiles::{self, Profile};
+use nexus_domain::tasks::{self, Stage, Task};
+use nexus_domain::{Event, Fault, NodeId, Read, repos};
+use nexus_node_core::Context;
+use nexus_node_repos::{RepoError, Repos, blocking, on_this_machine};
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use super::assignments::{POLL_INTERVAL, RETRY_DELAY, wait_for_event};
+use super::settings::WorkerSettings;
+use crate::access::audit::AuditLog;
+use crate::components::Components;
+use crate::log_entries::propose_while;
+use crate::profiles::apply;
+use crate::protocol::AgentRequest;
+use crate::router::Router;
+
+/// The number of reviews that this machine makes at once.
+const REVIEWS_MAX: usize = 2;
+/// The start of the name of a review's folder, which lies among the folders of tasks.
+const FOLDER_PREFIX: &str = "review-";
+
+/// Runs the first reviews of this machine.
+#[derive(Debug)]
+pub(crate) struct FirstReviews {
+    context: Context,
+    runs: Runs,
+    repos: Arc<Repos>,
+    audit: Arc<AuditLog>,
+    router: Arc<Router>,
+    settings: Arc<WorkerSettings>,
+    slots: Semaphore,
+}
+
+/// A review, as the log assigned it.
+#[derive(Debug)]
+struct Job {
+    task: u64,
+    epoch: u64,
+    title: String,
+    description: Option<String>,
+    criteria: Vec<String>,
+    author: String,
+    profile: Profile,
+    project: String,
+    repo: String,
+    base: String,
+    result: Stored,
+}
+
+impl Job {
+    fn all_of(state: &impl Read, node: NodeId) -> Result<Vec<Self>, Fault> {
+        let mut jobs = Vec::new();
+        if !profiles::all(state)?.is_empty() {
+            for task in tasks::in_stage(state, Stage::Review).take(SCAN_MAX) {
+                jobs.extend(Self::of(state, task?, node)?);
+            }
+        }
+        Ok(jobs)
+    }
+
+    fn of(state: &impl Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
+        let Some(work) = task.work else { return Ok(None) };
+        if tasks::first_review_machine(state, &work)? != Some(node) {
+            return Ok(None);
+        }
+        let profile = profiles::profile(state, &work.first_reviewer.unwrap_or_default())?;
+        let (Some(profile), Some(code)) = (profile, work.code) else { return Ok(None) };
+        let (Some(base), Some(result)) = (code.base, code.result) else { return Ok(None) };
+        Ok(Some(Self {
+            task: task.id,
+            epoch: work.epoch,
+            title: task.title.unwrap_or_default(),
+            description: tasks::text(state, task.id)?,
+            criteria: work.criteria,
+            author: task.created_by,
+            profile,
+            project: work.project,
+            repo: code.repo,
+            base: base.commit,
+            result,
+        }))
+    }
+}
+
+impl FirstReviews {
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        settings: &Arc<WorkerSettings>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            repos: Arc::clone(&components.repos),
+            audit: Arc::clone(&components.audit),
+            router: Arc::clone(router),
+            settings: Arc::clone(settings),
+            slots: Semaphore::new(REVIEWS_MAX),
+        }
+    }
+
+    /// Runs this machine's reviews. Never returns.
+    pub(crate) async fn run(&self) {
+        let cluster = &self.context.cluster;
+        let mut hints = cluster.hints();
+        self.delete_folders(FOLDER_PREFIX.to_owned()).await;
+        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
+        loop {
+            let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
+            for job in jobs.unwrap_or_default() {
+                let key = (job.task, job.epoch);
+                if known.insert(key) {
+                    running.push(async move {
+                        Box::pin(self.run_job(&job)).await;
+                        sleep(POLL_INTERVAL).await;
+                        key
+                    });
+                }
+            }
+            // A machine's state, offers and problems decide which one reviews.
+            let is_relevant = |event: &Event| {
+                matches!(
+                    event,
+                    Event::Task { .. } | Event::Repo { .. } | Event::Members { .. } | Event::Team
+                )
+            };
+            tokio::select! {
+                Some(key) = running.next() => drop(known.remove(&key)),
+                () = wait_for_event(&mut hints, is_relevant) => {}
+            }
+        }
+    }
+
+    async fn run_job(&self, job: &Job) {
+        let _slot = self.slots.acquire().await;
+        // After a restart or a sleep, this node may not know yet that the review is over.
+        let cluster = &self.context.cluster;
+        let fresh = self.context.read(|view| is_current(view, job, cluster.node())).await;
+        if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
+            return sleep(RETRY_DELAY).await;
+        }
+        let name = format!("{FOLDER_PREFIX}{}-{}-", job.task, job.epoch);
+        let folder = self.root().join(format!("{name}{:.7}", job.result.commit)).join(&job.project);
+        let result = Box::pin(self.review(job, &folder)).await;
+        let review =
+            result.unwrap_or_else(|why| protocol::failure(&on_this_machine(cluster, &why)));
+        self.delete_folders(name).await;
+        let command = ProfileCommand::Reviewed { task: job.task, epoch: job.epoch, review };
+        propose_while(cluster, command, || self.is_current(job)).await;
+        self.settings.check_daily_limit().await;
+    }
+
+    /// Returns the profile's review, or the reason why there is none.
+    async fn review(&self, job: &Job, folder: &Path) -> Result<FirstReview, String> {
+        let image = self.image(job)?;
+        let changes = loop {
+            match Box::pin(self.check_out(job, folder)).await {
+                Ok(changes) => break changes,
+                Err(error) if error.is_transient() && self.is_current(job) => {
+                    sleep(RETRY_DELAY).await;
+                }
+                Err(error) => return Err(error.to_string()),
+            }
+        };
+        let request = SendRequest {
+            text: protocol::prompt(job, &changes),
+            workspace: Some(folder.display().to_string()),
+            freedom: PermissionMode::ReadOnly,
+            ..SendRequest::default()
+        };
+        let request = SendRequest { image, ..apply(&job.profile, request) };
+        let started = Box::pin(self.start(job, request)).await?;
+        loop {
+            let run = self.runs.get(&started.id).ok_or("its run was lost")?;
+            if run.ended_at.is_some() && run.status == RunStatus::Done {
+                return Ok(protocol::parse(&run.output));
+            } else if run.ended_at.is_some() {
+                return Err(format!("its agent did not finish: {}", run.error));
+            } else if !self.is_current(job) {
+                self.runs.stop_with_reason(&run.id, Some("the review is not needed any more"));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the image of the profile, or else of the repository. A repository whose work
+    /// belongs in a container is never reviewed on the host.
+    fn image(&self, job: &Job) -> Result<Option<String>, String> {
+        let cluster = &self.context.cluster;
+        let found = cluster.read_local(|view| repos::repository(view, &job.repo));
+        let repo = found.map_err(|error| error.to_string())?.ok_or("the repository was removed")?;
+        let needs_container = repo.container.is_some()
+            || repo.holder(cluster.node()).is_some_and(|own| own.needs_container == Some(true));
+        let image = job.profile.settings.image.clone().or_else(|| repo.container?.image);
+        if needs_container && image.is_none() {
+            let name = &job.profile.name;
+            return Err(format!(
+                "it needs a container: run `nexus profile set {name} --image NAME`"
+            ));
+        }
+        Ok(image)
+    }
+
+    /// Checks the result out, and writes the whole diff where the agent can read it.
+    async fn check_out(&self, job: &Job, folder: &Path) -> Result<Changes, RepoError> {
+        let replicas = &self.repos.replicas;
+        replicas.fetch_stored(&job.repo, &job.result).await?;
+        let (replica, owner) =
+            (replicas.open(&job.repo).await?, replicas.owner_clone(&job.repo).await?);
+        let workspace = Workspace::new(folder.to_owned(), replica.clone(), owner);
+        let (base, commit) = (job.base.clone(), job.result.commit.clone());
+        let (branch, path) = (format!("task/{}", job.task), folder.join(protocol::DIFF_FILE));
+        let check_out = move || {
+            workspace.create(&branch, &commit)?;
+            let mut file = File::create(&path).map_err(|source| GitError::File { path, source })?;
+            replica.write_diff(&base, &commit, &mut file)?;
+            replica.changes(&base, &commit, protocol::DIFF_BYTES_MAX)
+        };
+        blocking(&self.context.jobs, check_out).await
+    }
+
+    /// Starts the agent with the permissions of this worker's owner, like that of a task.
+    async fn start(&self, job: &Job, request: SendRequest) -> Result<Run, String> {
+        let by = self.settings.own().by;
+        self.audit.task_authors.register(&request.text, &job.author);
+        while self.is_current(job) {
+            let send = AgentRequest::send(None, request.clone());
+            match Box::pin(self.router.ask::<Run>(&by, None, send)).await {
+                Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
+                result => return result.map_err(|error| error.to_string()),
+            }
+        }
+        Err("it was not started in time".to_owned())
+    }
+
+    fn is_current(&self, job: &Job) -> bool {
+        let cluster = &self.context.cluster;
+        cluster.read_local(|view| is_current(view, job, cluster.node())).unwrap_or(false)
+    }
+
+    fn root(&self) -> PathBuf {
+        let root = self.context.data.join(tasks::WORKTREES);
+        std::path::absolute(&root).unwrap_or(root)
+    }
+
+    /// Deletes the checkouts whose names have a prefix. No agent could write there.
+    async fn delete_folders(&self, prefix: String) {
+        let root = self.root();
+        let delete = move || {
+            for entry in fs::read_dir(root).into_iter().flatten().flatten() {
+                if entry.file_name().to_string_lossy().starts_with(&prefix)
+                    && let Err(error) = fs::remove_dir_all(entry.path())
+                {
+                    tracing::warn!(%error, "cannot delete {}", entry.path().display());
+                }
+            }
+        };
+        self.context.jobs.blocking("delete review folders", delete).await.ok();
+    }
+}
+
+/// Returns whether a machine still has to make this review.
+fn is_current(state: &impl Read, job: &Job, node: NodeId) -> Result<bool, Fault> {
+    let work = tasks::task(state, job.task)?.and_then(|task| task.work);
+    let Some(work) = work.filter(|work| work.epoch == job.epoch) else { return Ok(false) };
+    Ok(tasks::first_review_machine(state, &work)? == Some(node))
+}
