@@ -78,9 +78,9 @@ pub fn overlap_files(overlap: &Overlap) -> String {
     }
 }
 
-/// Describes the agent, model and machine that a task requires.
-pub fn placement_text(Placement { agent, model, machine }: &Placement) -> String {
-    let parts = [("agent", agent), ("model", model), ("machine", machine)];
+/// Describes the profile, agent, model and machine that a task requires.
+pub fn placement_text(Placement { agent, model, machine, profile }: &Placement) -> String {
+    let parts = [("profile", profile), ("agent", agent), ("model", model), ("machine", machine)];
     let given = parts.iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?)));
     given.collect::<Vec<_>>().join(", ")
 }
@@ -101,6 +101,7 @@ pub fn step_text(step: &Step) -> String {
         "handed in" => "submitted",
         "returned" => "requested changes",
         "accepted" => "approved",
+        "reviewed" => "reported",
         other => other,
     };
     let colon = if step.text.is_empty() { "" } else { ": " };

@@ -90,7 +90,7 @@ pub(crate) async fn create_task(
     if lacks_criteria {
         message.push_str(
             " It has no acceptance criteria, so owner, approver, depends_on, risk, project, agent, \
-             model, machine, lease and max_tokens were ignored.",
+             model, machine, profile, lease and max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {

@@ -42,7 +42,12 @@ pub(crate) async fn create(
     input: CreateTaskInput,
 ) -> ToolResult {
     let room = input.source_meeting_id.as_deref().map(rooms::normalize_name);
-    let placement = Placement { agent: input.agent, model: input.model, machine: input.machine };
+    let placement = Placement {
+        agent: input.agent,
+        model: input.model,
+        machine: input.machine,
+        profile: input.profile,
+    };
     let plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
@@ -183,11 +188,13 @@ fn outcome(
 
 /// Returns the tasks with criteria that wait for a person.
 pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
+    let is_with_first_reviewer =
+        |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
     let waits = |work: &tasks::Work| {
         let is_own = work.owner.as_deref() == Some(person);
         let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
         if work.stage == Stage::Review {
-            is_asked && !is_own
+            is_asked && !is_own && !is_with_first_reviewer(work)
         } else {
             is_own || work.stage != Stage::InProgress
         }

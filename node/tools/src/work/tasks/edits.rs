@@ -63,7 +63,12 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
         let comment = Comment { text, file: input.file, line: input.line };
         return Ok(BoardCommand::Comment { task, epoch, comment });
     }
-    let placement = Placement { agent: input.agent, model: input.model, machine: input.machine };
+    let placement = Placement {
+        agent: input.agent,
+        model: input.model,
+        machine: input.machine,
+        profile: input.profile,
+    };
     let edit = Edit {
         title: input.title,
         details: input.details,
@@ -87,7 +92,8 @@ fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
     if task.status.is_finished() {
         return refuse("is finished; a finished task cannot be edited");
     }
-    let texts = [&input.lease, &input.project, &input.agent, &input.model, &input.machine];
+    let texts =
+        [&input.lease, &input.project, &input.agent, &input.model, &input.machine, &input.profile];
     let has_other_fields = texts.iter().any(|text| text.is_some())
         || input.criteria.is_some()
         || input.max_tokens.is_some();

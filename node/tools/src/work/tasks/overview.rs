@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use nexus_contract::board::{Check, Participant, Stage};
 use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
-use nexus_domain::{Fault, Read, cluster, conversations, people, repos, rooms, tasks};
+use nexus_domain::{Fault, Read, cluster, conversations, people, profiles, repos, rooms, tasks};
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX};
 use super::{code, from_metadata, into_status, to_task, view};
@@ -169,6 +169,8 @@ pub struct Choices {
     pub projects: BTreeSet<String>,
     /// The names of the machines.
     pub machines: BTreeSet<String>,
+    /// The names of the profiles.
+    pub profiles: Vec<String>,
     /// The names of the open rooms.
     pub rooms: Vec<String>,
 }
@@ -186,6 +188,7 @@ pub fn choices(state: &impl Read) -> Result<Choices, Fault> {
         participants: peers.map(|peer| Participant { id: peer.id, name: peer.name }).collect(),
         projects: added.map(|repo| repo.name).chain(offers.map(|offer| offer.project)).collect(),
         machines: cluster::members(state)?.into_iter().map(|member| member.name).collect(),
+        profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),
         rooms: rooms::list(state)?.into_iter().map(|room| room.id).collect(),
     })
 }

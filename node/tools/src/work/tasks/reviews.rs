@@ -46,6 +46,8 @@ pub struct Submission {
     pub check: Option<Check>,
     /// The comments before the next submission, oldest first.
     pub comments: Vec<Step>,
+    /// The outcome of its first review, unless that sent it back.
+    pub first_review: Option<Step>,
     /// The step that decided it.
     pub verdict: Option<Verdict>,
 }
@@ -149,6 +151,8 @@ fn submissions(state: &impl Read, id: u64, work: &Work) -> Result<Vec<Submission
             next.comments.insert(0, step);
         } else if matches!(row.kind, StepKind::Accepted | StepKind::Returned) {
             next.verdict = Some(Verdict { is_approval: row.kind == StepKind::Accepted, step });
+        } else if row.kind == StepKind::Reviewed {
+            next.first_review = Some(step);
         } else if row.kind == StepKind::Assigned {
             next.check = None;
         } else if row.kind == StepKind::Submitted {

@@ -48,6 +48,7 @@ pub(crate) fn work(
             agent: given.agent,
             model: given.model,
             machine: given.machine,
+            profile: given.profile,
         }),
         code: code::code(state, task, row)?,
         waiting: waiting::reason(state, task, row)?,
@@ -309,5 +310,6 @@ fn step_label(kind: StepKind) -> &'static str {
         StepKind::Conflicted => "conflicted",
         StepKind::Landed => "landed",
         StepKind::Rescued => "rescued",
+        StepKind::Reviewed => "reviewed",
     }
 }

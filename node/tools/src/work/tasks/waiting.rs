@@ -1,6 +1,7 @@
 //! Sentences that say why a task waits and what to do about it, or what happens next.
 
 use nexus_contract::spelling;
+use nexus_domain::command::board::Placement;
 use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
 use nexus_domain::{Fault, NodeId, Read, agents, cluster, conversations, repos};
@@ -25,15 +26,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
             let fix = edit_command(id, "on", &name, &known);
             format!("No machine is called {name}{} Run {fix}.", alternatives(&name, &known))
         }
-        Waiting::NoSuchAgent { known } => {
-            let name = placement.agent.unwrap_or_default();
-            format!(
-                "No worker for it has the agent {name}{} Run {}, or install that agent on a \
-                 worker.",
-                alternatives(&name, &known),
-                edit_command(id, "agent", &name, &known)
-            )
-        }
+        Waiting::NoSuchAgent { known } => missing_agent(id, &placement, &known),
         Waiting::Offline(nodes) => {
             format!("Its workers are offline: wake or start {}.", names(state, &nodes, "or")?)
         }
@@ -62,6 +55,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
                 .to_owned()
         }
         Waiting::Check(node) => pending_check(state, node)?,
+        Waiting::FirstReview(node) => pending_review(state, work, node)?,
         Waiting::Queue { ahead: 1 } => "It is merged after the task before it.".to_owned(),
         Waiting::Queue { ahead } => format!("It is merged after the {ahead} tasks before it."),
         Waiting::NoMerger => {
@@ -118,6 +112,31 @@ fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
     let nearest = spelling::nearest(name, known.iter().map(String::as_str));
     let value = nearest.filter(|name| is_plain(name)).unwrap_or("NAME");
     format!("`nexus task edit {id} --{flag} {value}`")
+}
+
+fn missing_agent(id: u64, placement: &Placement, known: &[String]) -> String {
+    let name = placement.agent.as_deref().unwrap_or_default();
+    let (source, fix) = match &placement.profile {
+        Some(profile) => (
+            format!(" of the profile {profile}"),
+            format!("`nexus profile set {profile} --agent NAME`"),
+        ),
+        None => (String::new(), edit_command(id, "agent", name, known)),
+    };
+    format!(
+        "No worker for it has the agent {name}{source}{} Run {fix}, or install that agent on a \
+         worker.",
+        alternatives(name, known)
+    )
+}
+
+fn pending_review(state: &impl Read, work: &Work, node: Option<NodeId>) -> Result<String, Fault> {
+    let profile = work.first_reviewer.as_deref().unwrap_or_default();
+    let progress = match node {
+        Some(node) => format!("is reviewing it on {}", names(state, &[node], "or")?),
+        None => "has no available worker".to_owned(),
+    };
+    Ok(format!("Its first reviewer {profile} {progress}. A person need not wait for that."))
 }
 
 fn pending_check(state: &impl Read, checker: Option<NodeId>) -> Result<String, Fault> {
