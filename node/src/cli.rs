@@ -20,8 +20,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
-    principles, quota, receipts, remind, repo, report, restart, room, runs, search, send, service,
-    sessions, setup, status, task, upgrade, usage, version,
+    principles, profile, quota, receipts, remind, repo, report, restart, room, runs, search, send,
+    service, sessions, setup, status, task, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -93,6 +93,9 @@ enum Verb {
     Principles(principles::PrinciplesArgs),
     /// List coding agents, approve requests, and grant access
     Agents(agents::AgentsArgs),
+    /// Name an agent with its model, instructions and image
+    #[command(alias = "profiles")]
+    Profile(profile::ProfileArgs),
     /// List the sessions of coding agents, or show one
     Sessions(sessions::SessionsArgs),
     /// Show the tokens and time that coding agents have used
@@ -291,6 +294,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Remind(args) => remind::run(args, out).await,
         Verb::Principles(args) => principles::run(args, out).await,
         Verb::Agents(args) => agents::run(args, out).await,
+        Verb::Profile(args) => Box::pin(profile::run(args, out)).await,
         Verb::Sessions(args) => sessions::run(args, out).await,
         Verb::Usage(args) => usage::run(args, out).await,
         Verb::Runs(args) => runs::run(args, out).await,
@@ -381,6 +385,7 @@ impl Verb {
             Self::Remind(args) => args.caller.json,
             Self::Principles(args) => args.caller.json,
             Self::Agents(args) => args.json,
+            Self::Profile(args) => args.caller.json,
             Self::Sessions(args) => args.json,
             Self::Usage(args) => args.json,
             Self::Runs(args) => args.json,

@@ -36,6 +36,7 @@ pub mod out;
 pub mod peers;
 pub mod person;
 pub mod principles;
+pub mod profile;
 pub mod progress;
 mod prompt;
 pub mod quota;

@@ -12,6 +12,7 @@ use nexus_node_format::time::stale_notice;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
+pub(crate) use crate::repo::add::absolute;
 use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\

@@ -10,6 +10,7 @@ use nexus_contract::coding::{
     AgentMachine, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN, RunUpdate,
     SendRequest, StopRequest, Stopped,
 };
+use nexus_contract::profiles::PROFILE;
 
 use crate::machine::MachineArgs;
 use crate::out::{Out, time_cell};
@@ -22,6 +23,7 @@ Examples:
   nexus runs                             List current and recent runs
   nexus runs start codex \"run the tests\" --folder /srv/shop
   nexus runs start claude \"fix the tests\" --folder shop --on desk
+  nexus runs start --profile critic \"check the cart\"
   nexus runs show run_0a1b2c3d
   nexus runs stop run_0a1b2c3d --on desk
   nexus runs stop 5f0c1d2e               Stop a session's current turn, even in a terminal";
@@ -55,9 +57,13 @@ enum RunsVerb {
 #[derive(Debug, clap::Args)]
 struct StartArgs {
     /// claude, codex, cursor, or a name from `nexus agents add`
-    agent: String,
+    #[arg(required_unless_present = "profile")]
+    agent: Option<String>,
     /// The prompt [default: read from standard input]
     text: Vec<String>,
+    /// Start this profile instead of an agent; all other words are then the prompt
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
     /// The folder to work in; with --on, absolute or relative to that machine's home folder
     /// [default: the current folder; with --on, the home folder]
     #[arg(long, value_name = "DIR")]
@@ -151,9 +157,15 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else {
         std::path::absolute(folder).ok().map(|folder| folder.display().to_string())
     };
+    let (agent, words) = match args.profile {
+        Some(name) => {
+            (format!("{PROFILE}{name}"), args.agent.into_iter().chain(args.text).collect())
+        }
+        None => (args.agent.unwrap_or_default(), args.text),
+    };
     let request = SendRequest {
-        agent: args.agent,
-        text: crate::send::text(args.text)?,
+        agent,
+        text: crate::send::text(words)?,
         workspace,
         device: args.machine.on.clone(),
         freedom: match (args.read_only, args.full) {

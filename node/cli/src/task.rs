@@ -189,6 +189,9 @@ struct AddArgs {
     /// Work in this repository, or in a folder of this name [default: the repository of this clone]
     #[arg(long, value_name = "NAME", requires = "criterion")]
     project: Option<String>,
+    /// Start the agent of this profile for it, with its model, instructions and image
+    #[arg(long, value_name = "NAME", requires = "criterion", conflicts_with = "agent")]
+    profile: Option<String>,
     /// Start this agent for it, such as codex [default: the worker's agent]
     #[arg(long, requires = "criterion")]
     agent: Option<String>,
@@ -229,6 +232,9 @@ struct EditArgs {
     /// Set the project, until work begins; "" clears it
     #[arg(long, value_name = "NAME", group = "change")]
     project: Option<String>,
+    /// Set the profile, while no agent is running; "" clears it
+    #[arg(long, value_name = "NAME", group = "change")]
+    profile: Option<String>,
     /// Set the agent, while no agent is running; "" clears it
     #[arg(long, group = "change")]
     agent: Option<String>,
@@ -320,6 +326,7 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         details: text_or_stdin(edit.text)?,
         criteria: Some(edit.criterion).filter(|criteria| !criteria.is_empty()),
         project: edit.project,
+        profile: edit.profile,
         agent: edit.agent,
         model: edit.model,
         machine: edit.on,
@@ -340,6 +347,7 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
         approver: new.approver,
         depends_on: new.after,
         project: new.project.or(default),
+        profile: new.profile,
         agent: new.agent,
         model: new.model,
         machine: new.on,
@@ -357,7 +365,7 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a
 /// diff needs it.
-fn text_or_stdin(given: Option<String>) -> Result<Option<String>, Failure> {
+pub(crate) fn text_or_stdin(given: Option<String>) -> Result<Option<String>, Failure> {
     if given.as_deref() != Some("-") {
         return Ok(given);
     }

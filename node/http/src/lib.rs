@@ -18,6 +18,7 @@ mod invites;
 mod limit;
 mod mcp;
 pub mod node;
+mod profiles;
 pub mod query;
 mod quota;
 mod ranges;
@@ -167,6 +168,7 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         .route(PATH_ARCHIVE, get(upgrade::archive))
         .merge(coding::routes())
         .merge(repo_routes())
+        .merge(profiles::routes())
         .with_state(shared)
 }
 

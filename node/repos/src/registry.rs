@@ -9,6 +9,7 @@ mod list;
 mod origin;
 mod push;
 mod remove;
+mod reviewer;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};

@@ -29,7 +29,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Control coding agents",
         everyday: &["agents", "runs", "sessions", "attach", "move"],
-        rare: &["usage"],
+        rare: &["profile", "usage"],
     },
     Group {
         heading: "Manage machines",

@@ -72,6 +72,10 @@ pub(super) struct AddArgs {
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
     land: Option<LandMode>,
+    /// Have this read-only profile review each task before its approver, on all machines; "" for
+    /// none
+    #[arg(long, value_name = "PROFILE")]
+    reviewer: Option<String>,
 }
 
 fn land_parser() -> impl TypedValueParser<Value = LandMode> {
@@ -92,6 +96,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         check: args.check,
         check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
         land: args.land,
+        reviewer: args.reviewer,
     };
     let added = send(&caller.local.node()?, &request, out).await?;
     warn_of_missing_submodules(Path::new(&request.folder), out);
@@ -116,7 +121,7 @@ pub(super) async fn send(
 }
 
 /// Returns a folder's absolute path, for a request.
-pub(super) fn absolute(folder: &Path) -> Result<String, Failure> {
+pub(crate) fn absolute(folder: &Path) -> Result<String, Failure> {
     let folder = std::path::absolute(folder).context("cannot find the folder")?;
     folder.to_str().map(str::to_owned).ok_or_else(|| {
         Failure::Usage(format!("the path {} is not UTF-8: use another folder", folder.display()))
@@ -168,6 +173,9 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     }
     for line in describe_commands(repository) {
         out.line(&line);
+    }
+    if let Some(profile) = &repository.reviewer {
+        out.line(&format!("The profile {profile} reviews each task first."));
     }
     out.line(&describe_landing(repository));
     let commands = if is_worker { WORKER_WARNING } else { COPY_WARNING };

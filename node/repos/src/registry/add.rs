@@ -47,6 +47,7 @@ impl Registry {
         check_agent: &AgentCheck<'_>,
     ) -> Result<Added, ApiError> {
         check_person(&request.by)?;
+        self.check_reviewer(&request).await?;
         let _change = self.changes.lock().await;
         let (clone, identity) = self.identify(&request).await?;
         let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
@@ -86,6 +87,7 @@ impl Registry {
             skips_approvals: agents.skips_approvals,
         };
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
+        self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {
             // The owner may have raised the limit. If this fails, the pause still ends on time.
             propose(cluster, RepoCommand::Unpause { agent: pause.agent.clone() }).await.ok();

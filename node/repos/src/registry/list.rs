@@ -164,7 +164,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
             is_local: holder.node == own,
         }
     };
-    let Target { branch, head, settings, problem, queue, .. } = entry.target.clone();
+    let Target { branch, head, settings, problem, queue, reviewer, .. } = entry.target.clone();
     let abandoned = entry.holders.is_empty().then(|| Problem {
         text: "no machine has this repository".to_owned(),
         fix: Some("run `nexus repo add` in a clone of it".to_owned()),
@@ -191,6 +191,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         setup: settings.setup.filter(is_command),
         check: settings.check.filter(is_command),
         check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),
+        reviewer,
         queue: queue.iter().map(u64::to_string).collect(),
         problems: problem
             .map(|text| Problem { text, fix: None })
