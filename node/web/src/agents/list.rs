@@ -51,6 +51,9 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let shown = agents.partition_point(|agent| agent.state < State::Ended).saturating_add(limit);
     let has_more = found.more || agents.len() > shown;
     agents.truncate(shown);
+    let profiles =
+        visit.node().context.cluster.read_local(|view| nexus_domain::profiles::all(view));
+    let profiles = profiles.unwrap_or_default();
     let is_filtered = kind.is_some() || machine.is_some() || text.is_some();
     let body = html! {
         @if agents.is_empty() { (empty(visit, is_filtered)) }
@@ -62,7 +65,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
             (omissions(&found))
         }
-        (start::dialog(&found))
+        (start::dialog(&found, &profiles))
     };
     let button = html! {
         button.primary type="button" popovertarget="start" data-key="c" {

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::{AgentMachine, SessionList};
 use nexus_contract::rights::Access;
+use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::WORKTREES;
 
 use crate::strings::{agents as strings, ui as words};
@@ -13,8 +14,8 @@ use crate::ui;
 const FOLDERS_MAX: usize = 12;
 
 /// Renders the dialog `#start`. Its picker has the pairs of agent and machine that can be started.
-pub(super) fn dialog(found: &SessionList) -> Markup {
-    let choices: Vec<_> = found.machines.iter().flat_map(choices).collect();
+pub(super) fn dialog(found: &SessionList, profiles: &[Profile]) -> Markup {
+    let choices: Vec<_> = found.machines.iter().flat_map(|it| choices(it, profiles)).collect();
     let choices: Vec<_> = choices.iter().map(|(id, title)| (id.as_str(), title.as_str())).collect();
     let mut folders: Vec<&str> = Vec::new();
     for folder in found.sessions.iter().map(|session| session.workspace.as_str()) {
@@ -60,8 +61,9 @@ pub(super) fn permission_field() -> Markup {
     ui::select_field("freedom", strings::allowed(), "edit", &modes)
 }
 
-/// Returns the value and title of each agent and added model that the person may start there.
-fn choices(machine: &AgentMachine) -> Vec<(String, String)> {
+/// Returns the value and title of each agent, added model and profile that the person may start
+/// there.
+fn choices(machine: &AgentMachine, profiles: &[Profile]) -> Vec<(String, String)> {
     let can_start = |kind: AgentKind| {
         let is_permitted = machine.may.iter().any(|it| it.has(Access::Send) && it.is_for(kind));
         let is_installed = machine.agents.iter().any(|it| it.id == kind && it.cli.is_some());
@@ -76,6 +78,10 @@ fn choices(machine: &AgentMachine) -> Vec<(String, String)> {
     let mut all: Vec<(&str, &str)> = kinds.map(|kind| (kind.id(), kind.name())).collect();
     let models = machine.endpoints.iter().filter(|_| has_models);
     all.extend(models.map(|model| (model.name.as_str(), model.name.as_str())));
+    let named = |it: &Profile| (profiles::id_of(&it.name), strings::profile(&it.name));
+    let has_agent = |profile: &&Profile| all.iter().any(|(id, _)| *id == profile.settings.agent);
+    let usable: Vec<_> = profiles.iter().filter(has_agent).map(named).collect();
+    all.extend(usable.iter().map(|(id, name)| (id.as_str(), name.as_str())));
     let choice = |(id, name): (&str, &str)| {
         let title = strings::agent_on(ui::isolated(name), ui::isolated(&machine.name));
         (format!("{id}@{}", machine.name), title)
@@ -99,10 +105,15 @@ mod tests {
             let agents =
                 [agent("claude", Some("c")), agent("codex", Some("c")), agent("cursor", None)];
             let machine = json!({"name": "desk", "agents": agents, "runs": [], "may": [may]});
-            let all = choices(&serde_json::from_value(machine).unwrap());
+            let mut critic = Profile { name: "critic".to_owned(), ..Profile::default() };
+            critic.settings.agent.push_str("claude");
+            let all = choices(&serde_json::from_value(machine).unwrap(), &[critic]);
             all.into_iter().map(|(id, _)| id).collect::<Vec<_>>()
         };
-        assert_eq!(offered(json!({"rights": ["steer"]})), ["claude@desk", "codex@desk"]);
+        assert_eq!(
+            offered(json!({"rights": ["steer"]})),
+            ["claude@desk", "codex@desk", "profile:critic@desk"]
+        );
         assert_eq!(offered(json!({"rights": ["send"], "agents": ["codex"]})), ["codex@desk"]);
         assert!(offered(json!({"rights": ["read"]})).is_empty());
     }

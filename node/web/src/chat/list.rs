@@ -35,6 +35,8 @@ pub(super) struct ChatList {
     pub(super) peers: Vec<Profile>,
     /// The person's direct messages, oldest first.
     pub(super) messages: Vec<DirectMessageView>,
+    /// The names of the profiles.
+    profiles: Vec<String>,
 }
 
 impl ChatList {
@@ -48,7 +50,8 @@ impl ChatList {
         let found: PeersOutput = serde_json::from_value(Value::Object(peers))
             .map_err(|error| ApiError::internal(error.to_string()))?;
         let peers = found.peers.into_iter().filter(|peer| peer.id != visit.person).collect();
-        Ok(Self { rooms: rooms::summaries(context, visit.person)?, peers, messages })
+        let profiles = visit.node().agents.profiles.names();
+        Ok(Self { rooms: rooms::summaries(context, visit.person)?, peers, messages, profiles })
     }
 
     /// Returns the agents that are online, and all people.
@@ -58,7 +61,8 @@ impl ChatList {
 
     /// Returns the names that `@` completes.
     pub(super) fn names(&self) -> Vec<&str> {
-        self.reachable().map(|peer| peer.name.as_str()).filter(|name| !name.is_empty()).collect()
+        let peers = self.reachable().map(|peer| peer.name.as_str()).filter(|name| !name.is_empty());
+        peers.chain(self.profiles.iter().map(String::as_str)).collect()
     }
 
     /// Renders the list as a page.

@@ -104,6 +104,15 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
         @if page.is_open && !page.may_decide {
             (ui::callout(Tone::Neutral, &html! { (strings::own_work()) }))
         }
+        @if let Some(step) = &shown.first_review {
+            @let by = ui::isolated(shown_name(&step.by.id, &step.by.name));
+            div #first-review {
+                (ui::callout(Tone::Neutral, &html! {
+                    p { b { (strings::first_reviewer(&by)) } " " (ui::time(&step.at)) }
+                    (markdown::render(&step.text))
+                }))
+            }
+        }
         @if let Some(verdict) = &shown.verdict {
             @let by = ui::isolated(shown_name(&verdict.step.by.id, &verdict.step.by.name));
             @let tone = if verdict.is_approval { Tone::Success } else { Tone::Neutral };

@@ -28,6 +28,9 @@ catalogue! {
     repository_removed(name) = "The repository {name} was removed from a machine",
         "仓库 {name} 已从一台机器上移除";
 
+    profile_saved(name) = "The profile {name} was saved", "配置档 {name} 已保存";
+    profile_removed(name) = "The profile {name} was removed", "配置档 {name} 已移除";
+    profile_trusted(name) = "The profile {name} was trusted", "配置档 {name} 已获信任";
     permission_granted(name) = "{name} was granted a permission", "已向 {name} 授予权限";
     permission_revoked(name) = "The permissions of {name} were revoked", "{name} 的权限已撤销";
     permission_expired(name) = "A permission of {name} expired", "{name} 的权限已过期";

@@ -36,6 +36,7 @@ catalogue! {
 catalogue! {
     start = "Start", "启动";
     agent = "Agent", "智能体";
+    profile(name) = "Profile {name}", "配置档 {name}";
     agent_on(agent, machine) = "{agent} on {machine}", "{machine} 上的 {agent}";
     prompt = "What should it do?", "要它做什么？";
     folder = "Folder", "文件夹";

@@ -124,6 +124,7 @@ catalogue! {
     machine = "Machine", "机器";
     agent = "Agent", "智能体";
     model = "Model", "模型";
+    profile = "Profile", "配置档";
     room = "Room", "房间";
     source = "From", "来源";
     meeting = "A meeting", "会议";
@@ -162,9 +163,9 @@ catalogue! {
     reopen_field = "What is wrong?", "存在什么问题？";
     reason_field = "Reason (optional)", "原因（可选）";
     new_token_limit = "New token limit", "新的 Token 上限";
-    needs_criteria = "an approver, project, agent, model, machine, dependency, token limit or high \
-        risk needs acceptance criteria: add at least one",
-        "指定审批人、项目、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
+    needs_criteria = "an approver, project, profile, agent, model, machine, dependency, token \
+        limit or high risk needs acceptance criteria: add at least one",
+        "指定审批人、项目、配置档、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
     edited_meanwhile = "nothing was saved, because the task was edited while this form was open: \
         copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
 
@@ -183,6 +184,7 @@ catalogue! {
     step_approved = "approved it", "批准了任务";
     step_cancelled = "cancelled it", "取消了任务";
     step_reopened = "reopened it", "重新打开了任务";
+    step_reviewed = "reported as first reviewer", "提交了初审结果";
     step_commented = "commented", "发表了评论";
     step_refused = "could not submit the work", "未能提交成果";
     step_escalated = "asked for help", "请求人工处理";

@@ -205,6 +205,7 @@ fn place(work: &Work) -> Markup {
     let required = work.placement.clone().unwrap_or_default();
     let named = [
         (strings::machine(), work.started_on.as_ref().or(required.machine.as_ref())),
+        (strings::profile(), required.profile.as_ref()),
         (strings::agent(), required.agent.as_ref()),
         (strings::model(), required.model.as_ref()),
     ];

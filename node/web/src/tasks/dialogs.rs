@@ -133,9 +133,17 @@ fn placement_fields(choices: &Choices, current: &Placement) -> Markup {
     let agents = kinds.map(|kind| (kind.id(), kind.name())).collect();
     let machines = choices.machines.iter().map(|name| (name.as_str(), name.as_str())).collect();
     let model = current.model.as_deref().unwrap_or_default();
+    let profiles: Vec<_> = choices.profiles.iter().map(|it| (it.as_str(), it.as_str())).collect();
+    let profile = current.profile.as_deref();
+    // The agent of a profile is not the task's own choice.
+    let agent = current.agent.as_deref().filter(|_| profile.is_none());
     html! {
+        @if profile.is_some() || !profiles.is_empty() {
+            (ui::hidden("has_profile", "yes"))
+            (picker("profile", strings::profile(), profile, profiles))
+        }
         (picker("machine", strings::machine(), current.machine.as_deref(), machines))
-        (picker("agent", strings::agent(), current.agent.as_deref(), agents))
+        (picker("agent", strings::agent(), agent, agents))
         (ui::line_field("model", strings::model(), model, false))
     }
 }

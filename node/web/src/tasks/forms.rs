@@ -29,6 +29,7 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         criteria,
         approver: form.optional("approver"),
         project,
+        profile: form.optional("profile"),
         agent: form.optional("agent"),
         model: form.optional("model"),
         machine: form.optional("machine"),
@@ -86,6 +87,8 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         details: is_edit.then(|| form.get("details").to_owned()),
         criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
         project: placed("project"),
+        // A cluster that is too old for profiles would refuse even an empty one.
+        profile: placed("profile").filter(|_| form.is_checked("has_profile")),
         agent: placed("agent"),
         model: placed("model"),
         machine: placed("machine"),

@@ -95,6 +95,7 @@ fn describe(step: &Step) -> (String, Text) {
         "cancelled" => (strings::step_cancelled(), Text::Written),
         "reopened" => (strings::step_reopened(), Text::Written),
         "commented" => (strings::step_commented(), Text::Written),
+        "reviewed" => (strings::step_reviewed(), Text::Written),
         "was refused" => (strings::step_refused(), Text::Generated),
         "escalated" => (strings::step_escalated(), Text::Generated),
         "edited" => (strings::step_edited(), Text::Generated),

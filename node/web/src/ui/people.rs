@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::Participant;
 use nexus_contract::browsers::PERSON;
+use nexus_contract::profiles::PROFILE;
 use nexus_domain::chat::CLUSTER;
 use nexus_node_format::names::shown_name;
 
@@ -17,8 +18,9 @@ pub(crate) fn profile_link(id: &str) -> String {
 /// Renders a name: as a link for an agent or a person, otherwise as text.
 pub(crate) fn name(id: &str, name: &str) -> Markup {
     let shown = text(shown_name(id, name));
+    let has_page = id.contains(':') && !id.starts_with(PROFILE);
     html! {
-        @if id.contains(':') { a.name href=(profile_link(id)) { (shown) } }
+        @if has_page { a.name href=(profile_link(id)) { (shown) } }
         @else { span.name { (shown) } }
     }
 }

@@ -47,7 +47,7 @@ impl Topic {
     pub(super) fn of(family: &str) -> Self {
         match family {
             "task" | "board" | "repo" => Self::Tasks,
-            "agents" | "approval" | "conversation" | "run" | "session" => Self::Agents,
+            "agents" | "approval" | "conversation" | "profile" | "run" | "session" => Self::Agents,
             "cluster" | "invite" | "node" => Self::Machines,
             _ => Self::Content,
         }
@@ -222,6 +222,9 @@ fn about_agents(action: &str, name: &str) -> Option<String> {
         "approval.answer" | "approval.close" => strings::approval_answered(name),
         "approval.expire" => strings::approval_expired(name),
         "conversation.move" => strings::agent_moved().to_owned(),
+        "profile.add" | "profile.set" => strings::profile_saved(name),
+        "profile.remove" => strings::profile_removed(name),
+        "profile.trust" => strings::profile_trusted(name),
         "run.begin" => strings::run_started().to_owned(),
         "run.end" => strings::run_ended().to_owned(),
         "session.move" => strings::session_moved().to_owned(),

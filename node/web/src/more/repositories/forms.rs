@@ -189,6 +189,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         check: changed("check"),
         check_timeout_seconds: timeout.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
         land: land.transpose()?,
+        reviewer: None,
     })
 }
 

@@ -21,6 +21,7 @@ catalogue! {
         "这是该任务的最新提交，目前不在评审中。";
     own_work = "You worked on this task, so another person has to review it.",
         "此任务由你完成，需由其他人评审。";
+    first_reviewer(name) = "First reviewer: {name}", "初审：{name}";
     approved_by(name) = "Approved by {name}", "{name} 已批准";
     changes_requested_by(name) = "Changes requested by {name}", "{name} 要求修改";
 
