@@ -2,11 +2,13 @@
 # Imitates Claude Code at work on a task: its output, its session files, and the question that it
 # asks the node before each tool call. tests/src/repos/agent.rs installs it as HOME/bin/claude.
 #
-# The work is the script that the task's title names. It runs in the task's folder, and can use:
+# The work is the script that the task's title names. A mention of a profile, and its first review,
+# count as a task whose id and title are @NAME. The script runs in the task's folder, and can use:
 #
 #   $task, $machine   the task's id and the machine's name
 #   $turn             the number of prompts in this session, from 1
 #   $model            the value of --model, or "scripted" without one
+#   $mode             the value of --permission-mode
 #   $prompt           the prompt, as a line of JSON
 #   $answer           the final answer, which it may set
 #   tool COMMAND...   runs a command as a tool call, after which the node makes a checkpoint
@@ -29,6 +31,7 @@ while [ $# -gt 0 ]; do
   case "$1" in
   --resume) resumed=$2 ;;
   --model=*) model=${1#*=} ;;
+  --permission-mode) mode=$2 ;;
   esac
   shift
 done
@@ -41,12 +44,23 @@ case "$prompt" in *'"subtype":"initialize"'*)
   read -r prompt || exit 1
   ;;
 esac
-heading=${prompt#*'"content":"Task '}
-task=${heading%%[!0-9]*}
-title=${heading#*: }
-title=${title%%'\n'*}
+case "$prompt" in
+*'"content":"Mention of @'* | *'"content":"Review by @'*)
+  heading=${prompt#*@}
+  task=@${heading%% *}
+  title=$task
+  number=0
+  ;;
+*)
+  heading=${prompt#*'"content":"Task '}
+  task=${heading%%[!0-9]*}
+  title=${heading#*: }
+  title=${title%%'\n'*}
+  number=$task
+  ;;
+esac
 
-session=${resumed:-$(printf '6a1b0000-0000-4000-8000-%06x%06x' "$task" $$)}
+session=${resumed:-$(printf '6a1b0000-0000-4000-8000-%06x%06x' "$number" $$)}
 file="$home/.claude/projects/$(echo "$folder" | tr -c 'A-Za-z0-9\n' -)/$session.jsonl"
 # Claude Code looks only among the sessions of its working directory.
 if [ -n "$resumed" ] && [ ! -e "$file" ]; then
@@ -107,7 +121,7 @@ remember "${fields%?}"
 turn=$(grep -c '"type":"user"' "$file")
 printf '{"machine":"%s","session":"%s","turn":%s,"pid":%s,"folder":"%s","input":%s}\n' \
   "$machine" "$session" "$turn" $$ "$folder" "$prompt" >>"$shared/turns/$task"
-emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\""
+emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\",\"permissionMode\":\"$mode\""
 
 answer="Done. All tests pass."
 # shellcheck disable=SC1090 # The test writes the script.

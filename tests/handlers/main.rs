@@ -19,6 +19,7 @@ mod mcp_http;
 mod meetings;
 mod node;
 mod notifications;
+mod profiles;
 mod projects;
 mod rate_limits;
 mod search;

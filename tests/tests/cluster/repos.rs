@@ -11,6 +11,7 @@ mod landing;
 mod long_run;
 mod merger;
 mod offers;
+mod profiles;
 mod transfers;
 mod trap;
 mod workspaces;
