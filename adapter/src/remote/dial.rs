@@ -56,8 +56,13 @@ impl FailureKind {
                  unchanged"
             }
             Self::Proxy => "check HTTPS_PROXY, allow the address there, or add it to NO_PROXY",
-            Self::SocketPermission => "run as the user of the node, or use a token with --lan",
-            Self::Absent => "check that a node is running: `nexus status` on its machine",
+            Self::SocketPermission => {
+                "make the socket's folder accessible, or use a token with --lan"
+            }
+            Self::Absent => {
+                "on a machine of the cluster, check with `nexus token list` that nexus is running \
+                 and that the token is valid"
+            }
         }
     }
 }
@@ -119,8 +124,11 @@ impl Dialer {
             Route::Socket(path) => {
                 // The kernel accepts connections for a frozen process too.
                 let mut connection = Connection::unix(path, deadline).map_err(failed)?;
-                self.get(&mut connection, PATH_HEALTH, deadline).map_err(failed)?;
-                connection
+                match self.get(&mut connection, PATH_HEALTH, deadline).map_err(failed)?.status {
+                    200 => connection,
+                    // A node closes the connection when it refuses a token.
+                    _ => Connection::unix(path, deadline).map_err(failed)?,
+                }
             }
             Route::Tls(address) => {
                 let tunnel = self.proxy.tunnel(address, deadline);

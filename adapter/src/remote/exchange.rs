@@ -76,15 +76,23 @@ impl Exchange<'_> {
         } else {
             self.open_socket().or_else(|| self.connect(CONNECT_TIMEOUT))?
         };
+        let mut without_quorum = None;
         loop {
             let failure = match self.exchange(&mut link, &bytes) {
-                Ok(Step::Answered(response)) if is_unavailable(&response) => {
-                    Failure::absent(&link.route, "the node is starting or stopping")
-                }
-                Ok(Step::Answered(response)) => {
-                    self.learn_nodes(&mut link.connection, &response);
-                    return Some(response);
-                }
+                Ok(Step::Answered(response)) => match refusal_code(&response) {
+                    Some(ErrorCode::Starting | ErrorCode::Stopping) => {
+                        Failure::absent(&link.route, "the node is starting or stopping")
+                    }
+                    // This node may be cut off from the others, which the client still reaches.
+                    Some(ErrorCode::NoQuorum) => {
+                        without_quorum = Some(response);
+                        Failure::absent(&link.route, "the node reaches no majority")
+                    }
+                    Some(_) | None => {
+                        self.learn_nodes(&mut link.connection, &response);
+                        return Some(response);
+                    }
+                },
                 Ok(Step::Moved(other)) => {
                     link = other;
                     continue;
@@ -95,7 +103,10 @@ impl Exchange<'_> {
             if (self.was_sent && !self.request.is_repeatable) || (self.request.is_abandoned)() {
                 return None;
             }
-            link = self.connect(CONNECT_TIMEOUT)?;
+            // Without a quorum, the other nodes are most likely asleep.
+            let timeout = if without_quorum.is_some() { self.silence() } else { CONNECT_TIMEOUT };
+            let Some(other) = self.connect(timeout) else { return without_quorum };
+            link = other;
         }
     }
 
@@ -152,7 +163,7 @@ impl Exchange<'_> {
         }
         let was_sent_before = std::mem::replace(&mut self.was_sent, true);
         let may_move = self.request.is_repeatable && self.remote.dialer.url.authority.is_some();
-        let silence = HEALTH_CHECK_INTERVAL.min(self.request.timeout / 8);
+        let silence = self.silence();
         let mut health_connection = None;
         let response = loop {
             if let Some(response) = link.connection.response(self.deadline.at_most(silence))? {
@@ -193,6 +204,11 @@ impl Exchange<'_> {
         self.race(vec![route.clone()], HEALTH_CHECK_INTERVAL).ok()
     }
 
+    /// Returns the time for which a node may be silent before it gets a health check.
+    fn silence(&self) -> Duration {
+        HEALTH_CHECK_INTERVAL.min(self.request.timeout / 8)
+    }
+
     fn health_check_deadline(&self) -> Deadline {
         self.deadline.at_most(HEALTH_CHECK_INTERVAL.min(self.request.timeout / 4))
     }
@@ -223,9 +239,9 @@ impl Exchange<'_> {
     }
 }
 
-/// Returns whether a node has declined a request that another node can execute.
-fn is_unavailable(response: &Response) -> bool {
-    response.status != 200
-        && ApiError::from_json(&response.body)
-            .is_some_and(|error| matches!(error.code, ErrorCode::Starting | ErrorCode::Stopping))
+fn refusal_code(response: &Response) -> Option<ErrorCode> {
+    (response.status != 200)
+        .then(|| ApiError::from_json(&response.body))
+        .flatten()
+        .map(|it| it.code)
 }

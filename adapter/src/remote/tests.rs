@@ -81,10 +81,11 @@ fn held_request_moves_to_a_learned_node_when_its_node_freezes() {
     second.set(Mode::Frozen);
     let connect = || client(&authority, &[&first], Some(cache.path()));
     // A busy machine may miss the short timeout for the list.
-    while connect().cache.load().learned.is_empty() {
+    assert!((0..100).any(|_| {
         connect().cache.update(|known| known.fresh = Default::default());
         connect().get::<serde_json::Value>(PATH_NODES).unwrap();
-    }
+        !connect().cache.load().learned.is_empty()
+    }));
     first.set(Mode::Holding);
     let answer = std::thread::scope(|scope| {
         let waiter = scope.spawn(|| post(&connect(), true));
@@ -110,9 +111,25 @@ fn request_without_an_id_is_never_sent_twice() {
     assert!(second.requests().is_empty());
 
     // A node that stops says that it has done nothing.
-    first.set(Mode::Stopping);
+    first.set(Mode::Refusing(ErrorCode::Stopping));
     let answer = post(&remote, false).unwrap();
     assert_eq!((answer.response.status, answer.is_repeat), (200, false));
+}
+
+#[test]
+fn node_without_a_quorum_is_left_only_for_one_that_answers() {
+    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
+    let (first, second) = (FakeNode::on_socket(folder.path()), authority.node());
+    let status = || {
+        let remote = client(&authority, &[&first, &second], None);
+        post(&remote, true).unwrap().response.status
+    };
+    first.set(Mode::Refusing(ErrorCode::NoQuorum));
+    second.set(Mode::Frozen);
+    assert_eq!(status(), 503);
+    second.set(Mode::Answering);
+    // A busy machine may miss the short timeout for the second node.
+    assert!((0..40).any(|_| status() == 200));
 }
 
 #[test]
@@ -144,9 +161,11 @@ fn waiter_follows_the_hooks_and_a_new_session_returns_to_the_socket() {
         waiter.join().unwrap().unwrap();
     });
     second.wait_for(BODY);
-    while connect().cache.load().current.is_some() {
+    // A busy machine may miss the short timeout for the socket.
+    assert!((0..200).any(|_| {
         connect().return_to_socket();
-    }
+        connect().cache.load().current.is_none()
+    }));
 }
 
 #[test]

@@ -74,8 +74,8 @@ pub(super) enum Mode {
     Holding,
     /// Accepts connections, and sends nothing.
     Frozen,
-    /// Refuses each request as `stopping`.
-    Stopping,
+    /// Refuses each request with this code.
+    Refusing(ErrorCode),
     /// Closes the connection after reading a request.
     Crashing,
 }
@@ -121,7 +121,7 @@ impl Shared {
                 .wait(|state| (!is_held(state.mode)).then(|| (state.mode, state.listed.clone())))?;
             let (status, body) = match mode {
                 Mode::Crashing => return None,
-                Mode::Stopping => (503, ApiError::new(ErrorCode::Stopping, "stopping").to_json()),
+                Mode::Refusing(code) => (code.status(), ApiError::new(code, "refused").to_json()),
                 Mode::Answering | Mode::Holding | Mode::Frozen => {
                     let is_list = request.contains(PATH_NODES);
                     (200, if is_list { json!({"addresses": listed}) } else { json!({}) })
