@@ -48,6 +48,9 @@ impl Options {
         tool_set: ToolSet,
         environment: Environment,
     ) -> std::io::Result<Self> {
+        // The node would refuse the other tools, which only take up the model's context.
+        let is_limited = endpoint.remote.is_some() && tool_set == ToolSet::All;
+        let tool_set = if is_limited { ToolSet::AgentToken } else { tool_set };
         Ok(Self {
             endpoint,
             id: id.map(|id| id.trim().to_owned()).filter(|id| !id.is_empty()),
