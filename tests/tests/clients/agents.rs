@@ -25,6 +25,7 @@ mod rewound;
 mod sandbox;
 pub(crate) mod terminal_client;
 mod tutorial;
+mod with_token;
 
 use std::path::Path;
 

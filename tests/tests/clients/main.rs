@@ -10,5 +10,6 @@ mod mcp_stdio;
 mod model_output;
 mod people;
 mod sdks;
+mod small_client;
 mod tools;
 mod web_ui;
