@@ -165,7 +165,7 @@ impl Connection {
         }
     }
 
-    /// Reads a response. Returns `None` if it is incomplete at the deadline; another call continues.
+    /// Reads a response. Returns `None` if it is incomplete at the deadline; a later call resumes.
     pub(crate) fn response(&mut self, deadline: Deadline) -> Result<Option<Response>> {
         let mut is_late = false;
         loop {

@@ -1,8 +1,8 @@
 //! The client of a cluster for a program that has only an agent token (`NEXUS_URL`).
 //!
 //! A request goes to the node that answered last, through a Unix socket or TLS. If that node
-//! refuses the connection, stops, falls silent or has no quorum, the same bytes go to another node; the request id
-//! makes that safe. Everything here blocks, because hooks have no runtime.
+//! refuses the connection, stops, falls silent or has no quorum, the same bytes go to another node;
+//! the request id makes that safe. Everything here blocks, because hooks have no runtime.
 //!
 //! - `dial` connects by one route, with `proxy` and `tls`.
 //! - `race` tries several routes at once, and asks `mdns` for more.

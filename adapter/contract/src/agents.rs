@@ -140,8 +140,8 @@ pub struct Session {
     pub source: String,
     /// True if the agent can resume the session.
     pub resumable: bool,
-    /// The home that holds the session, if it is one of the setting `agentHomes`. Such a session can
-    /// only be read.
+    /// The home that holds the session, if it is one of the setting `agentHomes`. Such a session
+    /// can only be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_home: Option<String>,
     /// True if a process, such as a terminal, has the session open. It cannot be resumed elsewhere

@@ -52,8 +52,8 @@ impl FailureKind {
     pub(super) fn fix(self) -> &'static str {
         match self {
             Self::Certificate => {
-                "use a URL from `nexus token create` in that cluster; a proxy must pass TLS through \
-                 unchanged"
+                "use a URL from `nexus token create` in that cluster; a proxy must pass TLS \
+                 through unchanged"
             }
             Self::Proxy => "check HTTPS_PROXY, allow the address there, or add it to NO_PROXY",
             Self::SocketPermission => {
