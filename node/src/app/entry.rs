@@ -46,7 +46,8 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(30);
 const REFUSAL_WAIT: Duration = Duration::from_secs(5);
 /// The same wait for a node that gets a code at every start, as from a service manager.
 const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
-/// The same wait for a temporary member, whose membership has often expired.
+/// The same wait for a node that is probably removed: a temporary member, or one that its own state
+/// does not list.
 const REFUSAL_WAIT_TEMPORARY: Duration = Duration::from_secs(15);
 /// The poll interval during those waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -326,7 +327,7 @@ impl Parts<'_> {
 
     /// Returns the time to wait for a refusal by another member.
     fn refusal_wait(&self, cluster: &Cluster) -> Duration {
-        if is_temporary(cluster) == Some(true) {
+        if is_temporary(cluster) != Some(false) {
             REFUSAL_WAIT_TEMPORARY
         } else if self.config.discard {
             REFUSAL_WAIT
