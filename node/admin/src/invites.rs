@@ -72,7 +72,7 @@ pub async fn create(
 }
 
 fn invalid(field: &str, message: impl Into<String>) -> ApiError {
-    ApiError::invalid_arguments("invite", Violation::new(field, message.into()))
+    ApiError::invalid_arguments("invite", Violation::new(field, message))
 }
 
 /// Validates a number of seconds in a request.

@@ -170,6 +170,23 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn wrong_secrets_do_not_close_a_reusable_invite() {
+    let one = Node::found("one").await;
+    let version = || one.cluster.read_local(|view| nexus_domain::system::state_version(view)).ok();
+    wait_for("the newest version", version, |seen| *seen == Some(nexus_domain::SUPPORTED)).await;
+    let reuse = nexus_domain::command::Reuse { absence_ticks_max: 3_600_000, uses_max: None };
+    let code = one.cluster.invite_reusable(reuse, TIMEOUT * 10).await.unwrap().code;
+    let text = code.encode();
+    let wrong = format!("{}.{}", text.rsplit_once('.').unwrap().0, "a".repeat(32));
+    for _ in 0..6 {
+        let wrong = nexus_raft::InviteCode::parse(&wrong).unwrap();
+        let refused = Node::join_with("typo", wrong, &one).await;
+        assert!(matches!(refused, Err(nexus_raft::OpenError::Refused(_))), "{:?}", refused.err());
+    }
+    Node::join_with("worker", code, &one).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_code_admits_one_machine_and_a_removed_machine_is_cut_off() {
     let one = Node::found("one").await;
     let invitation = one.cluster.invite(Role::Learner, TIMEOUT).await.unwrap();

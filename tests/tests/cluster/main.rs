@@ -21,6 +21,7 @@ mod presence;
 mod recovery;
 mod repo_backups;
 mod repos;
+mod reusable_invites;
 mod roaming;
 mod service;
 mod sleep;
