@@ -1,16 +1,23 @@
-# Three nodes of one cluster on one host. From the root of the checkout:
-#   podman compose -f ops/container/compose.yaml up --build
-# Containers hear no multicast, so the others find the first one by its name.
+# Three nodes of one cluster on one host, with Podman or Docker. From the root of the checkout:
+#   podman compose -f ops/container/compose.yaml up -d
+#   podman compose -f ops/container/compose.yaml exec one nexus open    # prints a login link
+#
+# The first node creates the cluster, and writes an invite code for each of the others.
 name: nexus
 
 x-node: &node
-  image: nexus
+  image: localhost/nexus
+  pull_policy: never
+  init: true
   restart: unless-stopped
   stop_grace_period: 30s
-  healthcheck:
-    test: [CMD, nexus, status]
-    interval: 5s
-    retries: 60
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges]
+  environment:
+    # Containers hear no multicast, so the nodes find each other by name.
+    NEXUS_SEEDS: one,two,three
+    # A new code, for a node that has lost its volume. Members ignore it.
+    NEXUS_JOIN: ${NEXUS_JOIN:-}
 
 services:
   one:
@@ -18,40 +25,32 @@ services:
     build:
       context: ../..
       dockerfile: ops/container/Containerfile
-    command: [up, --name, one, --cluster, "0.0.0.0:5689", --no-mdns]
-    volumes: ["one:/data"]
-
-  # Writes an invite code for each of the others, once.
-  codes:
-    image: nexus
-    user: root
-    depends_on: { one: { condition: service_healthy } }
-    network_mode: service:one
-    volumes: ["one:/data", "codes:/codes"]
-    entrypoint: [sh, -ec]
     command:
-      - |
-        for name in two three; do
-          [ -s /codes/$$name ] || nexus invite --voter --json |
-            sed -n 's/^ *"code": "\(.*\)",*$$/\1/p' >/codes/$$name
-        done
+      - up
+      - --name=one
+      - --cluster=0.0.0.0:5689
+      - --no-mdns
+      - --invite-file=/invites/two
+      - --invite-file=/invites/three
+      - --http=0.0.0.0:${NEXUS_WEB_PORT:-5680}
+    # The port is the same inside and outside, so that login links work on the host.
+    ports: ["127.0.0.1:${NEXUS_WEB_PORT:-5680}:${NEXUS_WEB_PORT:-5680}"]
+    volumes: ["one:/data", "invites:/invites"]
 
-  two: &joins
+  two:
     <<: *node
-    depends_on: { codes: { condition: service_completed_successfully } }
-    entrypoint: [sh, -ec]
-    command:
-      - exec nexus up --name two --cluster 0.0.0.0:5689 --no-mdns --seed one --join "$$(cat /codes/two)"
-    volumes: ["two:/data", "codes:/codes:ro"]
+    depends_on: [one]
+    command: [up, --name=two, "--cluster=0.0.0.0:5689", --no-mdns, --join-file=/invites/two]
+    volumes: ["two:/data", "invites:/invites:ro"]
 
   three:
-    <<: *joins
-    command:
-      - exec nexus up --name three --cluster 0.0.0.0:5689 --no-mdns --seed one --join "$$(cat /codes/three)"
-    volumes: ["three:/data", "codes:/codes:ro"]
+    <<: *node
+    depends_on: [one]
+    command: [up, --name=three, "--cluster=0.0.0.0:5689", --no-mdns, --join-file=/invites/three]
+    volumes: ["three:/data", "invites:/invites:ro"]
 
 volumes:
   one:
   two:
   three:
-  codes:
+  invites:
