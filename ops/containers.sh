@@ -116,6 +116,7 @@ need_containers() {
   # runc comes first, or apt would choose crun for podman.
   need_package runc containers command -v runc
   need_package podman containers command -v podman
+  need_package podman-compose containers command -v podman-compose
   need_package catatonit containers command -v catatonit
   need_package netavark containers test -x /usr/lib/podman/netavark
   need_package aardvark-dns containers test -x /usr/lib/podman/aardvark-dns

@@ -1,9 +1,12 @@
 //! Real containers, run by podman with the storage and images that `ops/containers.sh` prepares.
 
+mod host;
+
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::command;
+pub use host::Host;
 
 /// The host's release of Debian, with git, curl, ca-certificates, python3 and procps.
 pub const BASE_IMAGE: &str = "localhost/nexus-test-base";
