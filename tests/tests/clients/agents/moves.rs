@@ -97,15 +97,26 @@ async fn is_running(file: &Path) -> bool {
 /// Checks that each machine counts only its own model's tokens, although both session files have
 /// more.
 async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
-    let used = node.nexus(&["usage", "--by", "machine", "--json"]).await.json();
-    for (place, (machine, model)) in models.into_iter().enumerate() {
-        let row = &used["rows"][place];
-        assert_eq!(row["name"], machine, "{used}");
-        assert_eq!(row["usage"]["input_tokens"], response_count(model), "{used}");
-        assert!(row["duration_ms"].as_u64() > Some(0), "{used}");
-    }
-    let whole = node.nexus(&["usage", "--json"]).await.json();
-    assert_eq!(whole["rows"][0]["usage"], used["total"]["usage"], "{whole}");
+    // An agent records the tokens of a response some time after its model has sent it.
+    wait::until("each response counted once", TIMEOUT, async || {
+        let used = node.nexus(&["usage", "--by", "machine", "--json"]).await.json();
+        let whole = node.nexus(&["usage", "--json"]).await.json();
+        let is_right = |(place, (machine, model)): (usize, (&str, &Model))| {
+            let row = &used["rows"][place];
+            row["name"] == machine
+                && row["usage"]["input_tokens"] == response_count(model)
+                && row["duration_ms"].as_u64() > Some(0)
+        };
+        let adds_up = whole["rows"][0]["usage"] == used["total"]["usage"];
+        if adds_up && models.into_iter().enumerate().all(is_right) {
+            return Ok(());
+        }
+        let answers = models.map(|(_, model)| {
+            Value::from_iter(model.requests().iter().map(|request| request["answer"].clone()))
+        });
+        Err(json!({"by_machine": used, "whole": whole, "answers": answers}))
+    })
+    .await;
 }
 
 /// Waits until the desk's session has the tokens of all responses, if the test checks them later.
