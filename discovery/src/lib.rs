@@ -6,7 +6,7 @@
 //! the LAN can read and forge announcements.
 //!
 //! It guarantees that no socket is opened and nothing is sent before [`Discovery::announce`],
-//! [`Discovery::search`] or [`mdns::answer_for_host`]; no secret, user name or name of the machine
+//! [`Discovery::search`] or [`mdns::announce`]; no secret, user name or name of the machine
 //! is announced; every table is bounded; and no failure or panic in this crate stops the node. It
 //! does not guarantee to find any node, since many networks carry no multicast. The fallbacks are
 //! seeds, and the addresses at which members answered before, which the log's transport keeps

@@ -74,7 +74,9 @@ impl PhoneServer {
         if !*has_name && let Some(name) = web.node.lan.host_name().filter(is_used) {
             *has_name = true;
             let clock = Arc::clone(&web.node.context.clock);
-            let answer = mdns::answer_for_host(name, *port, clock, shutdown.clone());
+            let (kind, property) = ("_https._tcp.local.", ("path", "/".to_owned()));
+            let service = mdns::HostService { kind, host: name, port: *port, property };
+            let answer = mdns::announce(service, clock, shutdown.clone());
             self.handshaker.jobs.spawn("name for phones", answer);
         }
         Ok(*port)
