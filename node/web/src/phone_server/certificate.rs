@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use data_encoding::HEXUPPER;
+use nexus_node_http::tls;
 use nexus_raft::identity::NodeIdentity;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -55,13 +56,7 @@ impl Certificate {
         is_custom: bool,
     ) -> Result<Self, rustls::Error> {
         let leaf = chain.first().ok_or(rustls::Error::NoCertificatesPresented)?.to_vec();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13])?
-            .with_no_client_auth()
-            .with_single_cert(chain, key)?;
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self { config: Arc::new(config), is_custom, leaf })
+        Ok(Self { config: tls::server_config(chain, key)?, is_custom, leaf })
     }
 
     /// Returns the SHA-256 fingerprint as browsers show it: colon-separated hex pairs.
