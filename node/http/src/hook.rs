@@ -1,6 +1,6 @@
 //! Routes for hooks: event reports, which return at once, and long polls for news and approvals.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use axum::Json;
@@ -8,9 +8,10 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
+use nexus_contract::ApiError;
 use nexus_contract::approvals::{AskAnswer, AskCall};
 use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
-use nexus_node_core::hook;
+use nexus_node_core::hook::{self, ParsedHook};
 use tokio::time::Instant;
 
 use crate::respond::{ErrorResponse, parse_body};
@@ -26,16 +27,34 @@ pub(super) async fn receive(
     let since = Instant::now();
     let call: HookCall = parse_body(body)?;
     let event = hook::parse(&call)?;
-    shared.hook_limiter.take(&event.id, peer.ip())?;
+    let sender = Sender { address: peer.ip(), owns_session: tokenless::has_token(&headers) };
+    Ok(Json(answer(&shared, event, &sender, since)?))
+}
+
+/// The origin of a hook event.
+pub(super) struct Sender {
+    pub(super) address: IpAddr,
+    /// Set if it may speak for the session on this machine. Any other hook must not end an approval
+    /// or name a process that gets signals.
+    pub(super) owns_session: bool,
+}
+
+/// Records an event that arrived at `since`, and returns the answer for its hook.
+pub(super) fn answer(
+    shared: &Shared,
+    event: ParsedHook,
+    sender: &Sender,
+    since: Instant,
+) -> Result<HookAnswer, ApiError> {
+    shared.hook_limiter.take(&event.id, sender.address)?;
     let name = event.name();
     let agents = &shared.node.agents;
-    // Without the token, a hook must not end an approval or name a process that gets signals.
-    let has_token = tokenless::has_token(&headers);
-    if has_token {
+    if sender.owns_session {
         agents.hooks.on_hook(&event);
     }
     agents.worker.progress.on_hook(&event);
-    let remark = has_token.then(|| agents.approvals.dialogs.take_notice(&event)).flatten();
+    let remark =
+        sender.owns_session.then(|| agents.approvals.dialogs.take_notice(&event)).flatten();
     let mut answer = match agents.terminals.override_hook(&event) {
         Some(answer) => answer,
         None => shared.node.delivery.handle_hook(event),
@@ -45,7 +64,7 @@ pub(super) async fn receive(
         answer.output = Some(nexus_adapter::hook::with_system_message(answer.output, line));
     }
     metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());
-    Ok(Json(answer))
+    Ok(answer)
 }
 
 /// `GET /api/hook`.
