@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{ALARM_TICK, ALARMS};
-use crate::{agents, reminders, tasks};
+use crate::{agents, reminders, tasks, tokens};
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(crate) enum Alarm {
     Promise,
     /// The earliest expiry among a machine's temporary grants, by its node id. State version 7.
     Grant,
+    /// The end of an agent token, by its number. State version 11.
+    Token,
 }
 
 impl Alarm {
@@ -32,6 +34,7 @@ impl Alarm {
             Self::Reminder => 0,
             Self::Promise => 1,
             Self::Grant => 2,
+            Self::Token => 30,
         }
     }
 }
@@ -86,6 +89,8 @@ pub(crate) fn fire(context: &mut Context<'_, impl Store>) -> Result<Reply, Comma
             reminders::deliver(context, id)?;
         } else if kind == Alarm::Grant.number() {
             agents::expire_grant(context, id)?;
+        } else if kind == Alarm::Token.number() {
+            tokens::fire_alarm(context, id)?;
         } else {
             tasks::fire_promise_alarm(context, id)?;
         }

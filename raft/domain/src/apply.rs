@@ -10,7 +10,8 @@
 //! 5. the entry is not too late;
 //! 6. the actor may propose this command through this node;
 //! 7. there is room to record the answer;
-//! 8. the command runs on an overlay of its own; if it is refused, its writes and events are
+//! 8. if the actor belongs to an agent token, that token is valid and within its limits;
+//! 9. the command runs on an overlay of its own; if it is refused, its writes and events are
 //!    discarded.
 //!
 //! Then the answer is recorded, if the command ran or came too late. Any other refusal leaves the
@@ -34,7 +35,7 @@ use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
     agents, bus, chat, cluster, decisions, documents, mail, meetings, notifications, principles,
-    profiles, projects, reminders, repos, revisions, rooms, system, tasks,
+    profiles, projects, reminders, repos, revisions, rooms, system, tasks, tokens,
 };
 
 /// Applies one entry to the state.
@@ -190,6 +191,9 @@ fn run_command(
         actor: &entry.proposal.actor,
         caller,
     };
+    if let Some(refusal) = tokens::refuse_actor(context)? {
+        return Ok(Err(refusal));
+    }
     let done = match &entry.proposal.command {
         Command::System(command) => system::run(context, command),
         Command::Cluster(command) => cluster::run(context, command),
@@ -210,6 +214,7 @@ fn run_command(
         Command::Bus(command) => bus::run(context, command),
         Command::Repo(command) => repos::run(context, command),
         Command::Notification(command) => notifications::run(context, command),
+        Command::Token(command) => tokens::run(context, command),
         Command::Profile(command) => profiles::run(context, command),
     };
     match done {

@@ -25,6 +25,7 @@ pub mod revisions;
 pub mod rooms;
 mod system;
 pub mod tasks;
+pub mod tokens;
 
 use alloc::borrow::Cow;
 
@@ -50,6 +51,7 @@ pub use crate::command::revisions::Revise;
 pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
 pub use crate::command::tasks::TaskCommand;
+pub use crate::command::tokens::TokenCommand;
 
 /// A command, by family.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -111,6 +113,9 @@ pub enum Command {
     /// The webhooks of people, and the Inbox items that were seen or sent.
     #[n(18)]
     Notification(#[n(0)] NotificationCommand),
+    /// Agent tokens, and the listeners that accept them.
+    #[n(19)]
+    Token(#[n(0)] TokenCommand),
     /// Profiles of agents, their mentions and their reviews.
     #[n(20)]
     Profile(#[n(0)] ProfileCommand),
@@ -142,6 +147,7 @@ impl Command {
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
             Self::Notification(command) => command.origin(),
+            Self::Token(_) => Origin::Member,
             Self::Profile(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
@@ -189,6 +195,7 @@ impl Command {
             | Self::Principle(_)
             | Self::Bus(_)
             | Self::Repo(_)
+            | Self::Token(_)
             | Self::Profile(_)
             | Self::Notification(_) => Cow::Borrowed(self),
         }
@@ -205,6 +212,7 @@ impl Command {
                 crate::VERSION_CONTAINERS
             }
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
+            Self::Token(_) => crate::VERSION_CONTAINERS,
             Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {
@@ -266,6 +274,7 @@ impl Command {
             Self::Bus(command) => command.kind(),
             Self::Repo(command) => command.kind(),
             Self::Notification(command) => command.kind(),
+            Self::Token(command) => command.kind(),
             Self::Profile(command) => command.kind(),
         }
     }

@@ -22,7 +22,7 @@ use crate::context::CommandError;
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
-pub(crate) use crate::conversations::presence::{mark_active, take_offline};
+pub(crate) use crate::conversations::presence::{mark_active, set_offline, take_offline};
 pub use crate::conversations::turns::is_awaited;
 use crate::entry::NodeId;
 use crate::limits;

@@ -14,6 +14,7 @@ mod projects;
 mod repos;
 mod tasks;
 mod team;
+mod tokens;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -54,6 +55,7 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     agents::check(state, &mut found)?;
     notifications::check(state, &mut found)?;
     profiles::check(state, &mut found)?;
+    tokens::check(state, &mut found)?;
     Ok(found)
 }
 

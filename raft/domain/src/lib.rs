@@ -26,7 +26,8 @@
 //!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
 //!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
-//!    [`notifications`] the webhooks of people, and [`profiles`] the named settings of agents.
+//!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
+//!    the named settings of agents.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -118,6 +119,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod texts;
+pub mod tokens;
 mod wording;
 
 pub use apply::apply;

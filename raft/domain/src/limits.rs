@@ -9,6 +9,7 @@ pub mod notifications;
 pub mod profiles;
 pub mod repos;
 pub mod team;
+pub mod tokens;
 
 /// One hour of ticks.
 const HOUR: u64 = 60 * 60 * 1000;

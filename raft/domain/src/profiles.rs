@@ -27,7 +27,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{MEMBERS, PROFILES};
-use crate::{chat, cluster, events, people, repos, tasks, texts};
+use crate::{chat, cluster, events, people, repos, tasks, texts, tokens};
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
 pub const PREFIX: &str = "profile:";
@@ -160,7 +160,7 @@ fn add(
         let what = format!("name: {name} is a profile already; change it with `nexus profile set`");
         return Err(Rejection::conflict(what).into());
     }
-    if people::find(context.state, name)?.is_some() {
+    if people::find(context.state, name)?.is_some() || tokens::has_name(context.state, name)? {
         let what = format!("name: {name} is taken by an agent or a person; choose another name");
         return Err(Rejection::conflict(what).into());
     }

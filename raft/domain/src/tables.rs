@@ -42,6 +42,7 @@ use crate::requests::{Record, Watermark};
 use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
+use crate::tokens::Token;
 
 /// The cluster clock, one row.
 pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);
@@ -260,6 +261,17 @@ pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> = Table::new(0x7d);
 pub(crate) const SENT_ITEMS: Table<u64, Deliveries> = Table::new(0x7e);
 /// The Inbox items that each person has seen.
 pub(crate) const SEEN_ITEMS: Table<String, Marks> = Table::new(0x7f);
+
+/// Agent tokens, by the hash of their secret.
+pub(crate) const TOKENS: Table<String, Token> = Table::new(0x80);
+/// The hash of the token that holds each name. A token that was closed holds none.
+pub(crate) const TOKEN_NAMES: Table<String, String> = Table::new(0x81);
+/// The number of conversations and instances under each token name.
+pub(crate) const TOKEN_CALLERS: Table<String, u64> = Table::new(0x82);
+/// The client processes of each token name with their conversations, newest first.
+pub(crate) const TOKEN_PROCESSES: Table<String, Vec<(String, String)>> = Table::new(0x83);
+/// The addresses at which each node accepts tokens over TLS.
+pub(crate) const TOKEN_LISTENERS: Table<u64, Vec<String>> = Table::new(0x84);
 
 /// Profiles by name.
 pub(crate) const PROFILES: Table<String, Profile> = Table::new(0x90);

@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::{agents, conversations, events, repos, requests, tables, tasks};
+use crate::{agents, conversations, events, repos, requests, tables, tasks, tokens};
 
 /// Removes a member, and records that as the event `action`.
 pub(super) fn remove(
@@ -53,6 +53,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
     agents::forget_member(context, node)?;
     repos::forget_member(context, node)?;
     tasks::forget_member(context, node)?;
+    tokens::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });

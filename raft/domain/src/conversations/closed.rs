@@ -17,7 +17,7 @@ use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{chat, clock, limits, mail, notices, reminders, tables};
+use crate::{chat, clock, limits, mail, notices, reminders, tables, tokens};
 
 /// Schedules a check for when today's conversations have been inactive for 30 days.
 pub(super) fn check_in_a_month(state: &mut impl Store) -> Result<(), Fault> {
@@ -139,12 +139,17 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
         .saturating_add(team_rows(state, id)?))
 }
 
-/// Returns the number of a conversation's rows in the tables of gates, the board and the bus.
+/// Returns the number of a conversation's rows in the tables of gates, the board, the bus and
+/// tokens.
 fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
     let has_speaker_state =
         tables::SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;
-    let rows =
-        [has_speaker_state, tables::HISTORIES.has(state, id)?, tables::BUS_AGENTS.has(state, id)?];
+    let rows = [
+        has_speaker_state,
+        tables::HISTORIES.has(state, id)?,
+        tables::BUS_AGENTS.has(state, id)?,
+        tokens::is_counted(state, id)?,
+    ];
     Ok(rows.into_iter().filter(|is_there| *is_there).count())
 }
 
@@ -164,6 +169,7 @@ fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
     mail::forget(state, id)?;
     tables::HISTORIES.delete_if_present(state, id)?;
     tables::BUS_AGENTS.delete_if_present(state, id)?;
+    tokens::forget_caller(state, id)?;
     let notices = notices::forget(state, id)?;
     let watches = turns::forget(state, id)?;
     Ok(notices.saturating_add(watches).saturating_add(7).saturating_add(of_team))

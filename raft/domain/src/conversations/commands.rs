@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts};
+use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts, tokens};
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -135,10 +135,12 @@ fn new_row(
         return Err(Rejection::full(what).into());
     }
     totals.count = totals.count.saturating_add(1);
+    let token = tokens::token_at_version(context.version, id);
     let name = match default_name(registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
-        name => free_name(context.state, &name)?,
+        name => free_name(context.state, token.unwrap_or(&name))?,
     };
+    token.map_or(Ok(()), |token| tokens::count_caller(context.state, token))?;
     tables::TOTALS.put(context.state, (), &totals)?;
     Ok(CallerRow {
         id: id.to_owned(),
@@ -191,7 +193,7 @@ fn transition(
     for change in changes {
         // A conversation that has moved away meanwhile does not block the others.
         let Some(before) = caller_row(context.state, &change.id)? else { continue };
-        if before.home != context.node {
+        if before.home != context.node || !tokens::may_be_online(context, &before)? {
             continue;
         }
         let mut after = before.clone();
@@ -264,6 +266,10 @@ fn set_profile(
     wanted.check()?;
     let mut after = before.clone();
     if let Some(name) = wanted.name {
+        if tokens::token_at_version(context.version, &before.id).is_some() {
+            let what = "name: cannot change, because it is that of the agent token; leave it out";
+            return Err(Rejection::forbidden(what).into());
+        }
         let holder = tables::NAMES.get(context.state, name)?;
         let is_of_profile = crate::profiles::profile(context.state, name)?.is_some();
         if is_of_profile || holder.is_some_and(|holder| holder != before.id) {

@@ -90,25 +90,31 @@ pub(crate) fn take_offline(
     if !after.is_empty() {
         range.start = tables::CALLERS.key(after);
     }
-    let rows: Vec<_> = tables::CALLERS
+    let rows: Vec<(String, CallerRow)> = tables::CALLERS
         .rows(context.state, range, Direction::Forward)
         .filter(|row| row.as_ref().map_or(true, |(id, _)| id != after))
         .take(limits::REMOVAL_ROWS_MAX)
         .collect::<Result<_, Fault>>()?;
-    let mut turned: usize = 0;
+    let last = rows.last().map(|(id, _)| id.clone());
+    let is_online_there = |row: &CallerRow| row.home == node && row.status != Status::Offline;
+    let online: Vec<_> = rows.into_iter().map(|(_, row)| row).filter(is_online_there).collect();
+    set_offline(context, &online)?;
+    Ok((last, online.len()))
+}
+
+/// Takes conversations offline, and ends their turns. An entry may call this only once.
+pub(crate) fn set_offline(
+    context: &mut Context<'_, impl Store>,
+    conversations: &[CallerRow],
+) -> Result<(), Fault> {
     let mut ended = Vec::new();
-    for (id, before) in &rows {
-        if before.home == node && before.status != Status::Offline {
-            let mut offline = before.clone();
-            offline.status = Status::Offline;
-            save(context.state, Some(before), &offline)?;
-            turns::collect_end(context.state, before, &offline, &mut ended)?;
-            context.events.push(Event::Conversation { id: id.clone() });
-            turned = turned.saturating_add(1);
-        }
+    for before in conversations {
+        let offline = CallerRow { status: Status::Offline, ..before.clone() };
+        save(context.state, Some(before), &offline)?;
+        turns::collect_end(context.state, before, &offline, &mut ended)?;
+        context.events.push(Event::Conversation { id: offline.id });
     }
-    turns::announce_ends(context, ended)?;
-    Ok((rows.last().map(|(id, _)| id.clone()), turned))
+    turns::announce_ends(context, ended)
 }
 
 /// Brings a caller back online. It gets its name back, with a numeric suffix if the name is taken.

@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{limits, mail, notices, tasks};
+use crate::{limits, mail, notices, tasks, tokens};
 
 pub(super) fn report(
     context: &mut Context<'_, impl Store>,
@@ -24,7 +24,7 @@ pub(super) fn report(
     for report in reports {
         // A conversation that has moved away meanwhile does not block the others.
         let Some(before) = caller_row(context.state, &report.id)? else { continue };
-        if before.home != context.node {
+        if before.home != context.node || !tokens::may_be_online(context, &before)? {
             continue;
         }
         let mut after = before.clone();

@@ -120,6 +120,9 @@ fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let at = crate::agents::first_expiry(&grants);
         wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine)));
     }
+    for token in crate::tokens::open(state)? {
+        wanted.extend(token.alarm_at().map(|at| (at, Alarm::Token.number(), token.number)));
+    }
     let set = tables::ALARMS.keys(state, tables::ALARMS.all(), Direction::Forward);
     let set: BTreeSet<_> = set.collect::<Result<_, _>>()?;
     if wanted != set {

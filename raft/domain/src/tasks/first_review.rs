@@ -17,7 +17,7 @@ use crate::entry::NodeId;
 use crate::limits::{profiles as limits, team};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{chat, profiles, repos, tally, texts};
+use crate::{chat, profiles, repos, tally, texts, tokens};
 
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
 /// has the profile's agent, preferably the task's own.
@@ -49,6 +49,8 @@ pub(super) fn request(
     card.work.first_reviewer = Some(name.clone());
     let why = if !card.work.is_confirmed {
         "workers start agents only for tasks that a person has added or confirmed"
+    } else if tokens::token_of(&card.by).is_some() {
+        "it was submitted with an agent token, which cannot start agents"
     } else if first_review_machine(context.state, &card.work)?.is_none() {
         "no worker that has its agent is available"
     } else {

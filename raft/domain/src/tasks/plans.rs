@@ -14,7 +14,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::{self, NewTask};
-use crate::{people, tables, texts};
+use crate::{people, tables, texts, tokens};
 
 pub(super) fn create(
     context: &mut Context<'_, impl Store>,
@@ -38,6 +38,11 @@ pub(super) fn create(
         ..Work::default()
     };
     check_owner(&work, work.owner.as_deref())?;
+    let approver = work.approver.as_deref().unwrap_or_default();
+    if tokens::token_at_version(context.version, approver).is_some() {
+        let rule = "uses an agent token, which cannot review tasks; choose another approver";
+        return Err(Rejection::invalid("approver", rule).into());
+    }
     check_lease(work.lease_ticks)?;
     let wanted = NewTask {
         source_meeting: plan.room.as_deref(),

@@ -16,7 +16,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
 use crate::wording::{Approval, Reason};
-use crate::{VERSION_NOTIFICATIONS, people, tally};
+use crate::{VERSION_NOTIFICATIONS, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -71,6 +71,7 @@ pub(super) fn ask_approver(
     check: Option<&Check>,
 ) -> Result<(), Fault> {
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
+    let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.set_deadline(context.now.tick);

@@ -7,6 +7,7 @@ mod profiles;
 mod projects;
 mod repos;
 mod team;
+mod tokens;
 mod work;
 
 use alloc::format;
@@ -185,6 +186,9 @@ impl Sequence {
             let member = self.some_member();
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
+        }
+        if let Some(proposal) = self.token_proposal() {
+            return proposal;
         }
         if let Some(proposal) = self.notification_proposal().or_else(|| self.profile_proposal()) {
             return proposal;

@@ -88,6 +88,7 @@ fn number(command: &Command) -> usize {
         }
         Command::Notification(command) => COMMANDS_BEFORE_10 + logs::notifications::number(command),
         Command::Profile(command) => 2_000 + logs::profiles::number(command),
+        Command::Token(command) => FIRST_TOKEN_NUMBER + logs::tokens::number(command),
     }
 }
 
@@ -96,6 +97,8 @@ const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::v4::COMMANDS;
 /// The number of commands in the families that are older than state version 10.
 const COMMANDS_BEFORE_10: usize =
     COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::COMMANDS;
+/// The number of the first token command, far above those of other families.
+const FIRST_TOKEN_NUMBER: usize = 1_900;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -150,7 +153,8 @@ fn every_command_keeps_its_bytes() {
         COMMANDS_BEFORE_10
             + logs::notifications::COMMANDS
             + logs::nodes::COMMANDS
-            + logs::profiles::COMMANDS,
+            + logs::profiles::COMMANDS
+            + logs::tokens::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -184,6 +188,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x60..0x65)
         .chain(0x68..0x6f)
         .chain(0x70..0x80)
+        .chain(0x80..0x85)
         .chain(0x90..0x93)
         .collect();
     assert_eq!(tables, all, "every table is filled");

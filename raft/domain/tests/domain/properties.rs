@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..19;
 
 /// The commands that must be done in them.
-const DONE: [&str; 112] = [
+const DONE: [&str; 116] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -122,6 +122,10 @@ const DONE: [&str; 112] = [
     "mention_claim",
     "mention_answer",
     "mention_fail",
+    "token_create",
+    "token_revoke",
+    "token_listen",
+    "token_bind_process",
     "decision_open",
     "decision_vote",
     "decision_settle",

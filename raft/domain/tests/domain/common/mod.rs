@@ -7,6 +7,7 @@ mod profiles;
 mod projects;
 mod repos;
 pub(crate) mod team;
+mod tokens;
 mod work;
 
 use nexus_domain::command::{

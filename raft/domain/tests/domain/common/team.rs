@@ -44,6 +44,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         2 => super::repos::command().prop_map(Command::Repo),
         1 => super::notifications::command().prop_map(Command::Notification),
         1 => super::profiles::command().prop_map(Command::Profile),
+        1 => super::tokens::command().prop_map(Command::Token),
     ]
     .boxed()
 }

@@ -12,6 +12,7 @@ pub(crate) mod notifications;
 pub(crate) mod profiles;
 mod projects;
 pub(crate) mod repos;
+pub(crate) mod tokens;
 mod v10;
 mod v11;
 mod v2;
@@ -41,7 +42,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 21] {
+pub(crate) fn all() -> [Log; 22] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -65,5 +66,6 @@ pub(crate) fn all() -> [Log; 21] {
         Log { prefix: "v11/containers-", entries: containers::log(), shared: 0 },
         Log { prefix: "v11/nodes-", entries: nodes::log(), shared: 0 },
         Log { prefix: "v11/profiles-", entries: profiles::log(), shared: 0 },
+        Log { prefix: "v11/tokens-", entries: tokens::log(), shared: 0 },
     ]
 }

@@ -10,7 +10,7 @@ use nexus_domain::{MemoryStore, due};
 
 use super::{
     Result, agents, found, key, meetings, notifications, position, projects, repos, team, text,
-    work,
+    tokens, work,
 };
 
 /// Parses a command of the state machine; `None` if the word is not one.
@@ -42,6 +42,9 @@ pub(super) fn command(
     }
     if let Some(command) = super::profiles::command(state, name, args)? {
         return Ok(Some(Command::Profile(command)));
+    }
+    if let Some(command) = tokens::command(name, args)? {
+        return Ok(Some(Command::Token(command)));
     }
     if let Some(command) = work::command(name, args)? {
         return Ok(Some(command));

@@ -11,6 +11,7 @@ mod queries;
 mod repos;
 mod team;
 mod team_queries;
+mod tokens;
 mod work;
 
 use std::error::Error;
@@ -78,9 +79,14 @@ impl goldenscript::Runner for Runner {
         _context: &goldenscript::Context,
     ) -> Result<String> {
         let mut args = command.consume_args();
-        for query in
-            [repos::query, notifications::query, profiles::query, team_queries::run, queries::run]
-        {
+        for query in [
+            repos::query,
+            notifications::query,
+            profiles::query,
+            tokens::query,
+            team_queries::run,
+            queries::run,
+        ] {
             if let Some(output) = query(&self.store, &command.name, &mut args)? {
                 args.reject_next()?;
                 return Ok(output);

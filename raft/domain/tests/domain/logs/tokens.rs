@@ -1,0 +1,48 @@
+//! A log of state version 11: agent tokens, their agents, and the listeners of nodes.
+
+use nexus_domain::Entry;
+use nexus_domain::command::tokens::TokenSpec;
+use nexus_domain::command::{Client, Command, ConversationCommand, TokenCommand};
+
+use super::{Call, base, v11};
+
+/// The number of token commands.
+pub(crate) const COMMANDS: usize = 4;
+
+/// Returns a number for each command.
+pub(crate) fn number(command: &TokenCommand) -> usize {
+    match command {
+        TokenCommand::Create(_) => 0,
+        TokenCommand::Revoke { .. } => 1,
+        TokenCommand::Listen { .. } => 2,
+        TokenCommand::BindProcess { .. } => 3,
+    }
+}
+
+/// Returns the log.
+pub(crate) fn log() -> Vec<Entry> {
+    base::entries((2u64..).zip([v11::begin(), calls()].concat()), u64::MAX)
+}
+
+fn calls() -> Vec<Call> {
+    let by_node = |command| ("", Command::Token(command));
+    let create = |name: &str, digit: &str, expires_at: Option<u64>| {
+        let (name, hash, allows_lan) = (name.into(), digit.repeat(64), expires_at.is_some());
+        by_node(TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at }))
+    };
+    let register = |id: &'static str| {
+        let (client, cwd) = (Client::Claude, "/src".into());
+        (id, Command::Conversation(ConversationCommand::Register { client, cwd, incarnation: 7 }))
+    };
+    let (process, conversation) = ("a1".into(), "claude:a~token.ci".into());
+    vec![
+        create("ci", "a", Some(1_700_003_600_000)),
+        create("lab", "b", None),
+        by_node(TokenCommand::Listen { addresses: vec!["192.0.2.1:5691".into()] }),
+        register("claude:a~token.ci"),
+        register("claude:a~token.lab"),
+        by_node(TokenCommand::BindProcess { process, conversation }),
+        by_node(TokenCommand::Revoke { name: "lab".into() }),
+        register("claude:a~token.lab"),
+    ]
+}
