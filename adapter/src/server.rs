@@ -12,7 +12,7 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::limits;
 use nexus_contract::mail::Read;
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, DiscoverResult,
     ErrorData, GetPromptRequestParams, GetPromptResponse, Implementation, InitializeRequestParams,
@@ -224,6 +224,10 @@ impl<B: Backend> ServerHandler for Server<B> {
             Ok(result) => page.list(result),
             // Claude Code asks four times after an error, and has no tools until then.
             Err(error) if error.code == ErrorCode::NodeUnreachable => Ok(resources::without_node()),
+            // An agent token has no resources.
+            Err(error) if error.is(Reason::NotAllowed) => {
+                Ok(ListResourcesResult::with_all_items(Vec::new()))
+            }
             Err(error) => Err(resources::to_protocol_error(&error, None)),
         }
     }

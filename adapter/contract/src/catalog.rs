@@ -61,6 +61,21 @@ const CORE: [&str; 11] = [
     "board",
 ];
 
+/// The tools that an agent token may use besides [`CORE`]. `node/tools/src/token_rules.rs` limits
+/// their actions.
+const MORE_FOR_TOKENS: [&str; 10] = [
+    "receipts",
+    "room",
+    "list_meetings",
+    "join_meeting",
+    "leave_meeting",
+    "stance",
+    "decide",
+    "create_task",
+    "get_task",
+    "cancel_task",
+];
+
 /// The tools that clients load from the start, so that an agent can find other agents and read
 /// their messages. Each one takes up context in every conversation.
 pub(crate) const ALWAYS_LOADED: [&str; 4] = ["peers", "send", "read", "reply"];
@@ -76,6 +91,8 @@ pub enum ToolSet {
     All,
     /// The tools for messages and tasks.
     Core,
+    /// The tools that an agent token may use.
+    AgentToken,
 }
 
 impl std::str::FromStr for ToolSet {
@@ -88,7 +105,7 @@ impl std::str::FromStr for ToolSet {
 }
 
 impl ToolSet {
-    /// All sets.
+    /// The sets that users can choose.
     pub const VARIANTS: [ToolSet; 2] = [ToolSet::All, ToolSet::Core];
 
     /// Returns the name by which users choose the set.
@@ -96,6 +113,7 @@ impl ToolSet {
         match self {
             ToolSet::All => "all",
             ToolSet::Core => "core",
+            ToolSet::AgentToken => "token",
         }
     }
 
@@ -109,6 +127,7 @@ impl ToolSet {
         match self {
             ToolSet::All => true,
             ToolSet::Core => CORE.contains(&tool),
+            ToolSet::AgentToken => CORE.contains(&tool) || MORE_FOR_TOKENS.contains(&tool),
         }
     }
 

@@ -18,9 +18,10 @@ pub const ENV_URL: &str = "NEXUS_URL";
 pub const MDNS_SERVICE: &str = "_nexus-agents._tcp.local.";
 /// The number of hex digits of the pin in an mDNS announcement.
 pub const MDNS_AUTHORITY_DIGITS: usize = 16;
+/// The beginning of every agent token.
+pub const TOKEN_PREFIX: &str = "nxa_";
 
 const SCHEME: &str = "nexus://";
-const TOKEN_PREFIX: &str = "nxa_";
 /// The number of hex digits of a SHA-256 hash.
 const AUTHORITY_DIGITS: usize = 64;
 /// Quotation marks that shells, env files and chat programs put around a URL.

@@ -116,7 +116,12 @@ impl ApiError {
     pub fn unknown_tool_of(set: ToolSet, name: &str) -> Self {
         let shown: String = name.chars().take(64).collect();
         let names = set.names();
-        let text = if ToolSet::All.find(name).is_some() {
+        let exists = ToolSet::All.find(name).is_some();
+        if exists && set == ToolSet::AgentToken {
+            let text = format!("an agent token cannot use {shown}: its tools are {names}");
+            return Self::because(Reason::NotAllowed, text);
+        }
+        let text = if exists {
             format!(
                 "tool {shown:?} is not in the set {:?}, whose tools are {names}; for the others, \
                  use --tools all, or \"tools\": \"all\" in settings.json",

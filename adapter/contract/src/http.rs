@@ -42,6 +42,8 @@ pub const PATH_PEERS: &str = "/api/peers";
 /// [`ReceiptList`]. `?of=SESSION` names the conversation, `message=ID` selects one message,
 /// `before=ID` older ones, and `limit=N` the maximum number (1 to 200, default 20).
 pub const PATH_RECEIPTS: &str = "/api/receipts";
+/// `GET` the [`AgentNodes`], with an agent token.
+pub const PATH_NODES: &str = "/api/nodes";
 /// `GET` the [`Health`], without a token.
 pub const PATH_HEALTH: &str = "/health";
 /// `GET`: 200 if a linearizable read has succeeded since the start and, as far as the node knows,
@@ -286,6 +288,14 @@ pub struct ReceiptView {
 pub struct ReceiptList {
     /// The receipts, newest first.
     pub receipts: Vec<ReceiptView>,
+}
+
+/// The nodes to which the client of an agent token can fail over.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentNodes {
+    /// The TLS listeners of all members as `HOST:PORT`, those of the answering node first. Empty if
+    /// the token works only on Unix sockets.
+    pub addresses: Vec<String>,
 }
 
 /// The node's liveness, answered without asking other nodes.

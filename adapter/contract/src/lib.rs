@@ -90,6 +90,7 @@ pub mod tasks;
 pub mod testing;
 pub mod text;
 pub mod timeline;
+pub mod tokens;
 pub mod tool;
 pub mod upgrade;
 pub mod usage;
