@@ -19,6 +19,7 @@ use nexus_rt::{Backoff, Clock, Jobs};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
+use crate::agent_tokens::LocalTokens;
 use crate::caller::{Caller, CallerState};
 use crate::errors::{self, WriteError};
 use crate::outbox::Outbox;
@@ -43,6 +44,8 @@ pub struct Context {
     pub outbox: Outbox,
     /// Recent writes and processes of each caller.
     pub recent: Arc<RecentCallers>,
+    /// The tokens of this node's runs, and the state of its listeners for agent tokens.
+    pub tokens: Arc<LocalTokens>,
     /// Minutes of silence in a meeting before a draft's approvers are reminded; 0 for never.
     pub reminder_minutes: u32,
 }
@@ -62,6 +65,8 @@ pub struct Call<'a> {
     pub bytes_max: Option<usize>,
     /// The cluster tick after which the write must not take effect.
     pub last_tick: u64,
+    /// Set if the call was made with an agent token.
+    pub has_agent_token: bool,
 }
 
 impl Call<'_> {
@@ -74,6 +79,7 @@ impl Call<'_> {
             id_is_optional: false,
             bytes_max: None,
             last_tick: u64::MAX,
+            has_agent_token: false,
         }
     }
 
@@ -144,6 +150,7 @@ impl Context {
             presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
             outbox: Outbox::open(data, jobs.clone(), config.outbox),
             recent: Arc::default(),
+            tokens: Arc::default(),
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,
             cluster,

@@ -3,9 +3,10 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: context → hook, errors, machines, names, peer, `recent_callers` → caller → presence,
-//! outbox → clients.
+//! Layers: context → `agent_tokens` → hook, errors, machines, names, peer, `recent_callers` →
+//! caller → presence, outbox → clients.
 
+pub mod agent_tokens;
 pub mod caller;
 pub mod clients;
 mod context;

@@ -1,0 +1,212 @@
+//! Rewrites the claims of a token's client, so that they can name only the token's own callers.
+//!
+//! - A session or instance gets the token's name appended. The sessions of a run token keep their
+//!   ids instead, and are checked against the ones that it owns.
+//! - A tool use or process becomes a hash together with the token's name. It then matches only what
+//!   the same token has reported, and cannot be read as a process id.
+//! - Paths are dropped, except the working directory, which is only displayed.
+//!
+//! Each body is built anew from the fields that are known here, so a new field is dropped.
+
+use nexus_contract::agents::AgentKind;
+use nexus_contract::hook::{HookCall, HookInput, WaitCall};
+use nexus_contract::http::{Caller, ToolCall};
+use nexus_contract::{ApiError, ErrorCode, Reason, ids};
+use nexus_domain::conversations::caller_row;
+use nexus_domain::{agents, people, tokens};
+use nexus_raft::View;
+
+use super::{Bearer, hash};
+use crate::{Context, errors};
+
+/// The prefixes of conversations that nexus itself creates: people, profiles and bus agents.
+const RESERVED_PROGRAMS: [&str; 3] = ["person", "profile", "bus"];
+/// The instance of a client that names none.
+const DEFAULT_INSTANCE: &str = "client";
+
+impl Bearer {
+    /// Returns whether a conversation or instance belongs to this token.
+    pub fn owns(&self, context: &Context, id: &str) -> bool {
+        if !self.is_run() {
+            return tokens::token_of(id) == Some(self.name()) && !people::is_person(id);
+        }
+        let Some(grant) = context.tokens.run(&self.hash) else { return false };
+        id == self.instance(None)
+            || grant.sessions.contains(id)
+            || grant.sessions.contains(&context.presence.session_of(id))
+    }
+
+    /// Returns a tool call as this token may make it.
+    ///
+    /// # Errors
+    /// If the call claims a conversation that the token cannot have.
+    pub fn scope_call(&self, context: &Context, call: ToolCall) -> Result<ToolCall, ApiError> {
+        let mut client_session = None;
+        let caller = match call.caller {
+            Some(Caller::ToolUse { tool_use_id }) => {
+                let scope = |id: String| self.session(context, Caller::CLIENT_SESSION_AGENT, &id);
+                client_session = call.client_session.map(scope).transpose()?;
+                Some(Caller::ToolUse { tool_use_id: self.opaque(&tool_use_id) })
+            }
+            Some(Caller::Session { session_id }) => {
+                let session_id = self.session(context, Caller::SESSION_AGENT, &session_id)?;
+                Some(Caller::Session { session_id })
+            }
+            None => None,
+        };
+        let conversation = call.conversation.map(|id| self.conversation(context, &id));
+        Ok(ToolCall {
+            tool: call.tool,
+            args: call.args,
+            instance_id: Some(self.instance(call.instance_id.as_deref())),
+            // The instance must be the same on every node.
+            instance_given: true,
+            caller,
+            conversation: conversation.transpose()?,
+            request_id: call.request_id,
+            request_id_is_optional: call.request_id_is_optional,
+            process: call.process,
+            cwd: call.cwd,
+            client_process: self.known_process(context, call.client_process.as_deref())?,
+            client_session,
+            result_bytes_max: call.result_bytes_max,
+            undelivered: call.undelivered,
+            ..ToolCall::default()
+        })
+    }
+
+    /// Returns a hook event as this token may report it.
+    pub(super) fn scope_hook(
+        &self,
+        context: &Context,
+        HookCall { client, input }: HookCall,
+    ) -> Result<HookCall, ApiError> {
+        let input = HookInput {
+            hook_event_name: input.hook_event_name,
+            session_id: self.session(context, client, &input.session_id)?,
+            cwd: input.cwd,
+            stop_hook_active: input.stop_hook_active,
+            tool_use_id: input.tool_use_id.map(|id| self.opaque(&id)),
+            tool_name: input.tool_name,
+            tool_input_hash: input.tool_input_hash,
+            source: input.source,
+            reason: input.reason,
+            agent_id: input.agent_id,
+            title: input.title,
+            automatic: input.automatic,
+            unattended: input.unattended,
+            process: input.process.map(|process| self.opaque(&process)),
+            ..HookInput::default()
+        };
+        Ok(HookCall { client, input })
+    }
+
+    /// Returns a wait as this token may make it.
+    pub(super) fn scope_wait(
+        &self,
+        context: &Context,
+        call: WaitCall,
+    ) -> Result<WaitCall, ApiError> {
+        Ok(WaitCall {
+            client: call.client,
+            session_id: self.session(context, call.client, &call.session_id)?,
+            kind: call.kind,
+            waiter: call.waiter,
+            process: self.known_process(context, call.process.as_deref())?,
+            shown: call.shown,
+            failed: call.failed,
+        })
+    }
+
+    /// Returns the id of the instance that a client names. A run has only one.
+    fn instance(&self, claimed: Option<&str>) -> String {
+        if self.is_run() {
+            format!("mcp-{}", self.name)
+        } else {
+            tokens::caller_id(claimed.unwrap_or(DEFAULT_INSTANCE), &self.name)
+        }
+    }
+
+    /// Returns this token's name for a tool use or process.
+    fn opaque(&self, claimed: &str) -> String {
+        hash(format!("{}/{claimed}", self.name))
+    }
+
+    /// Returns this token's name for a process. Its hooks may have gone to another node, so its
+    /// conversation is taken from the log.
+    fn known_process(
+        &self,
+        context: &Context,
+        claimed: Option<&str>,
+    ) -> Result<Option<String>, ApiError> {
+        let Some(process) = claimed.map(|claimed| self.opaque(claimed)) else { return Ok(None) };
+        if let Some(id) = self.logged_conversation(context, &process)? {
+            context.presence.note_process(&process, &id);
+        }
+        Ok(Some(process))
+    }
+
+    /// Returns the conversation that the log has for a process.
+    pub(super) fn logged_conversation(
+        &self,
+        context: &Context,
+        process: &str,
+    ) -> Result<Option<String>, ApiError> {
+        let query = |view: &View<'_>| tokens::conversation_of_process(view, &self.name, process);
+        context.cluster.read_local(query).map_err(errors::read_failed)
+    }
+
+    /// Returns the session id under which this token acts when it claims a session of an agent.
+    fn session(&self, context: &Context, agent: AgentKind, id: &str) -> Result<String, ApiError> {
+        ids::check_session("session id", id).map_err(|violation| {
+            ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {violation}"))
+        })?;
+        if !self.is_run() {
+            return Ok(tokens::caller_id(id, &self.name));
+        }
+        let conversation = format!("{}:{id}", agent.id());
+        let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        let is_own = self.owns(context, &conversation)
+            || (is_plain
+                && is_unused(context, agent, id)?
+                && context.tokens.claim(&self.hash, &conversation));
+        if is_own { Ok(id.to_owned()) } else { Err(self.not_own(&conversation)) }
+    }
+
+    /// Like [`Self::session`], for a conversation that is claimed as `PROGRAM:ID`.
+    fn conversation(&self, context: &Context, claimed: &str) -> Result<String, ApiError> {
+        let (program, id) = claimed.split_once(':').unwrap_or((claimed, ""));
+        if RESERVED_PROGRAMS.iter().any(|reserved| reserved.eq_ignore_ascii_case(program.trim())) {
+            return Err(self.not_own(claimed));
+        }
+        if !self.is_run() {
+            return Ok(tokens::caller_id(claimed, &self.name));
+        }
+        // A conversation is named after its program, so an unknown one could pass for a person.
+        let agent = AgentKind::ALL.into_iter().find(|agent| agent.id() == program);
+        self.session(context, agent.ok_or_else(|| self.not_own(claimed))?, id)?;
+        Ok(claimed.to_owned())
+    }
+
+    /// Returns the error for a caller that does not belong to this token.
+    pub fn not_own(&self, id: &str) -> ApiError {
+        let text = format!(
+            "agent token {} cannot act as {id:.200}: it acts only as its own agents",
+            self.name
+        );
+        ApiError::because(Reason::NotAllowed, text)
+    }
+}
+
+/// Returns whether neither the log nor this node knows a session.
+fn is_unused(context: &Context, agent: AgentKind, session: &str) -> Result<bool, ApiError> {
+    let (id, presence) = (format!("{}:{session}", agent.id()), &context.presence);
+    if presence.is_watched(&id) || presence.conversation_of_session(&id) != id {
+        return Ok(false);
+    }
+    let query = |view: &View<'_>| {
+        Ok(caller_row(view, &id)?.is_none()
+            && agents::session_owner(view, agent.id(), session)?.is_none())
+    };
+    context.cluster.read_local(query).map_err(errors::read_failed)
+}
