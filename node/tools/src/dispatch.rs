@@ -31,6 +31,7 @@ use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
 use nexus_contract::{ApiError, catalog, ids};
 use nexus_node_coding::{Agents, CodingTool, Worker};
+use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
 use serde_json::{Map, Value};
@@ -39,7 +40,7 @@ use crate::content::{assets, documents, projects};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
 use crate::suggestions::GivenNames;
 use crate::work::{decisions, principles, reminders, tasks};
-use crate::{events, pagination};
+use crate::{events, pagination, token_rules};
 
 /// Serves tool calls.
 #[derive(Debug, Clone)]
@@ -60,6 +61,15 @@ impl Tools {
     /// # Errors
     /// Any error of the contract. Nothing was changed then, except perhaps with `unknown_outcome`.
     pub async fn call(&self, request: ToolCall) -> ToolResult {
+        self.call_as(request, None).await
+    }
+
+    /// Like [`Self::call`], within the limits of an agent token if one is given. The call must then
+    /// come from [`Bearer::scope_call`].
+    ///
+    /// # Errors
+    /// Same as [`Self::call`].
+    pub async fn call_as(&self, request: ToolCall, bearer: Option<&Bearer>) -> ToolResult {
         let Some(spec) = catalog::find(&request.tool) else {
             return Err(ApiError::unknown_tool(&request.tool));
         };
@@ -78,7 +88,16 @@ impl Tools {
         let request_id = request.request_id.as_deref();
         let id_is_optional = request.request_id_is_optional;
         let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
-        let call = Call { request_id, id_is_optional, bytes_max, ..Call::new(spec.name, caller) };
+        let call = Call {
+            request_id,
+            id_is_optional,
+            bytes_max,
+            has_agent_token: bearer.is_some(),
+            ..Call::new(spec.name, caller)
+        };
+        if let Some(bearer) = bearer {
+            Box::pin(token_rules::check(&self.context, bearer, &call, &request.args)).await?;
+        }
         let offset = pagination::offset(&request.args);
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));

@@ -4,7 +4,7 @@
 //! one, define the tool in `nexus_contract`, write the handler in the module of its family, and
 //! list it in the table in [`dispatch`].
 //!
-//! Layers: inbox → dispatch, people → work → messaging, content, events, visitors →
+//! Layers: inbox → dispatch, people → `token_rules` → work → messaging, content, events, visitors →
 //! pagination, suggestions.
 
 pub mod content;
@@ -15,5 +15,6 @@ pub mod messaging;
 mod pagination;
 pub mod people;
 mod suggestions;
+mod token_rules;
 pub mod visitors;
 pub mod work;

@@ -237,6 +237,15 @@ impl Delivery {
         with_note(result, self.announce(id, FormatOptions::default()))
     }
 
+    /// Records that a conversation's waiter has come from another node. A turn that this node saw
+    /// begin may have ended there, and must not keep the waiter from delivering.
+    pub fn note_arrival(&self, id: &str) {
+        self.with_state(id, |state| state.set_working(false));
+        if self.idle_status(id) == Status::Listening {
+            self.presence.record_status(id, Status::Listening);
+        }
+    }
+
     /// Records a hook event, and returns its answer.
     pub fn handle_hook(&self, event: ParsedHook) -> HookAnswer {
         hook::handle(&self.presence, event, |event| {

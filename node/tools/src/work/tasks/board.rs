@@ -55,7 +55,8 @@ pub(crate) async fn create(
         owner: input.owner,
         approver: input.approver,
         needs: parse_dependencies(context, &input.depends_on)?,
-        is_risky: input.risk == Some(Risk::High),
+        // Otherwise the scheduler would give a token's task to any agent that is listening.
+        is_risky: input.risk == Some(Risk::High) || call.has_agent_token,
         project: names::composed(&input.project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
