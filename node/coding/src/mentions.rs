@@ -147,11 +147,13 @@ impl Mentions {
     fn check_agent(&self, agent: &str, trust: LocalTrust) -> Result<(), String> {
         let session = self.context.presence.session_of(agent);
         let is_of_run = |run: &Run| session_key(run.agent, &run.session_id) == session;
+        let is_in_container =
+            [agent, session.as_str()].iter().any(|id| self.context.tokens.is_run_session(id));
         let setting = if trust == LocalTrust::Open {
             "localTrust: open"
         } else if self.confirms_runs {
             "confirmOrders"
-        } else if self.runs.list(usize::MAX).iter().any(is_of_run) {
+        } else if is_in_container || self.runs.list(usize::MAX).iter().any(is_of_run) {
             // It may work for a sender who has no permission of its own.
             return Err("an agent that nexus has started cannot start a profile".to_owned());
         } else {
