@@ -49,7 +49,7 @@ use nexus_node_core::Context;
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
 use nexus_node_http::socket::{ClientConnection, HttpListener};
-use nexus_node_http::{BodyLimits, BootstrapServer, Guard, Limiter, Shared, Spool};
+use nexus_node_http::{AgentServer, BodyLimits, BootstrapServer, Guard, Limiter, Shared, Spool};
 use nexus_node_tools::messaging::posting;
 use nexus_node_web::{WebUi, server};
 use nexus_rt::{Clock, Jobs};
@@ -217,6 +217,7 @@ impl App {
         node.notifier.start(shared.guard.url());
         let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
         served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
+        jobs.spawn("agent tokens", AgentServer::new(Arc::clone(&shared), &config).run());
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));

@@ -4,7 +4,7 @@
 //! `--cluster` is the user's consent to open the LAN. One job reconciles the announcements and the
 //! log whenever interfaces, members, invites or that consent change.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use nexus_discovery::{
     Role, Search, interfaces,
 };
 use nexus_domain::cluster::{self, InviteState, Member};
+use nexus_domain::limits;
 use nexus_node_config::{Advertised, ClusterBind, Config, GivenSeed, Settings, SettingsError};
 use nexus_raft::{Cluster, MemberRole, OpenError, ProposeError, ReadError};
 use nexus_rt::{Clock, Jobs};
@@ -187,6 +188,29 @@ impl Lan {
     /// Returns this node's advertised addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         advertised(*self.place.borrow(), self.cluster.address(), &self.advertise)
+    }
+
+    /// Returns the LAN address to which the user has restricted this node, if any.
+    pub fn only_address(&self) -> Option<IpAddr> {
+        let ip = self.place.borrow().bind().ip();
+        (!ip.is_unspecified() && !ip.is_loopback()).then_some(ip)
+    }
+
+    /// Returns the addresses of a TCP port that is bound on [`Self::only_address`], or else on all
+    /// interfaces.
+    pub fn addresses_at(&self, port: u16) -> Vec<SocketAddr> {
+        let place = *self.place.borrow();
+        let mut ips: Vec<IpAddr> = self.advertise.iter().map(|given| given.ip).collect();
+        if ips.is_empty() {
+            let found = || interfaces::advertised().unwrap_or_default();
+            ips = self.only_address().map_or_else(found, |ip| vec![ip]);
+        }
+        // The members of a cluster on loopback are all on this machine, and so are most clients.
+        let is_local = place != ClusterBind::Loopback && !place.is_open();
+        if ips.is_empty() || (is_local && !ips.iter().any(IpAddr::is_loopback)) {
+            ips.insert(0, Ipv4Addr::LOCALHOST.into());
+        }
+        ips.into_iter().take(limits::ADDRESSES_MAX).map(|ip| SocketAddr::new(ip, port)).collect()
     }
 
     /// Returns the `.local` name under which phones can find this node, unless mDNS is off.

@@ -11,4 +11,5 @@ mod local_network;
 pub mod peer_requests;
 pub mod quota;
 pub mod status;
+pub mod tokens;
 pub mod upgrade;

@@ -41,6 +41,8 @@ const REMINDER_DEFAULT: u32 = 10;
 
 /// The default number of daily backups to keep.
 const BACKUPS_DEFAULT: u32 = 7;
+/// The default port for agent tokens, after that for phones.
+const AGENT_PORT_DEFAULT: u16 = 5691;
 
 /// The command-line flags of `nexus up`.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -227,6 +229,8 @@ pub struct Config {
     pub mdns: bool,
     /// Set if `--no-mdns` was given.
     pub no_mdns: bool,
+    /// The port of the TLS listener for agent tokens; 0 for any.
+    pub agent_port: u16,
     /// The timing profile, if one is set.
     pub timing: Option<Timing>,
     /// Calls per second for each caller; 0 means no limit.
@@ -333,6 +337,7 @@ impl Config {
             expected: settings.cluster_id,
             mdns: settings.mdns && !flags.no_mdns,
             no_mdns: flags.no_mdns,
+            agent_port: settings.agent_port.unwrap_or(AGENT_PORT_DEFAULT),
             timing: settings.timing,
             rate_limit: settings.rate_limit.unwrap_or(RATE_DEFAULT),
             rate_burst: settings.rate_burst.unwrap_or(BURST_DEFAULT),

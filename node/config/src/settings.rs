@@ -111,6 +111,8 @@ pub struct Settings {
     pub(crate) cluster_id: Option<String>,
     /// Enables discovery by multicast DNS.
     pub mdns: bool,
+    /// The port of the TLS listener for agent tokens.
+    pub agent_port: Option<u16>,
     /// The Raft timing profile.
     pub timing: Option<Timing>,
     /// The sustained rate of calls for each caller.
@@ -203,6 +205,9 @@ impl Settings {
             lan: keys.switch("lan")?.unwrap_or(false),
             cluster_id: keys.trimmed("clusterId")?,
             mdns: keys.switch("mdns")?.unwrap_or(true),
+            agent_port: keys
+                .number("agentPort", 0..=65_535, "a port from 0 (any) to 65535")?
+                .and_then(|port| port.try_into().ok()),
             timing: keys.timing()?,
             rate_limit: keys.number(
                 "rateLimit",

@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, Method};
 use nexus_adapter::proof;
+use nexus_contract::client_url::TOKEN_PREFIX;
 use nexus_contract::coding::PATH_SOCKET;
 use nexus_contract::http::{PATH_CALL, PATH_HEALTH, PATH_HOOK, PATH_READY, PATH_TOOLS};
 use nexus_contract::{ApiError, ErrorCode};
@@ -158,6 +159,9 @@ impl Guard {
         let token = given.to_str().ok().and_then(bearer_token);
         match token {
             Some(token) if self.is_valid_token(token) => Ok(()),
+            Some(token) if token.starts_with(TOKEN_PREFIX) => {
+                Err(refused("is an agent token, which works only through NEXUS_URL"))
+            }
             Some(_) => Err(refused("is wrong")),
             None => Err(refused("is not given as a bearer token")),
         }
@@ -168,7 +172,7 @@ fn header_text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str>
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-fn bearer_token(value: &str) -> Option<&str> {
+pub(super) fn bearer_token(value: &str) -> Option<&str> {
     let (scheme, token) = value.trim().split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
 }

@@ -6,9 +6,9 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
-use nexus_contract::ApiError;
 use nexus_contract::http::{Done, InviteList, InviteRequest, NewInvite};
-use nexus_node_admin::invites;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_admin::{invites, tokens};
 
 use crate::Shared;
 use crate::respond::{ErrorResponse, parse_body, path_segment};
@@ -62,5 +62,9 @@ pub(super) async fn withdraw(
 pub(super) async fn close_lan(
     State(shared): State<Arc<Shared>>,
 ) -> Result<Json<Done>, ErrorResponse> {
+    if tokens::needs_lan(&shared.node.context) {
+        let text = "agent tokens for the LAN exist: revoke them first with `nexus token revoke`";
+        return Err(ErrorResponse(ApiError::new(ErrorCode::Conflict, text)));
+    }
     Ok(Json(invites::close_lan(&shared.node.cluster, &shared.node.lan).await?))
 }

@@ -1,7 +1,9 @@
 //! The HTTP API: `/api`, `/mcp`, health, and the checks and limits for requests.
 //!
 //! [`routes`] lists all routes. `nexus_node_web::server` serves them, together with the web UI.
+//! [`AgentServer`] serves the few that agent tokens may use, on listeners of its own.
 
+mod agents;
 pub mod assets;
 mod backup;
 mod bodies;
@@ -31,12 +33,14 @@ mod spool;
 pub mod tasks;
 pub mod tls;
 mod tokenless;
+mod tokens;
 mod tools;
 mod upgrade;
 mod workers;
 
 use std::sync::Arc;
 
+pub use agents::AgentServer;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{delete, get, post};
@@ -59,6 +63,7 @@ use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
+use nexus_contract::tokens::PATH_TOKENS;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_rt::Jobs;
@@ -92,7 +97,8 @@ pub struct Shared {
 ///
 /// Each method of a route needs a comment line, from which the reference of routes is generated.
 pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S> {
-    let mcp = mcp::Mcp::new(mcp::ThisNode(Arc::clone(&shared)), shared.set);
+    let node = mcp::ThisNode { shared: Arc::clone(&shared), bearer: None };
+    let mcp = mcp::Mcp::new(node, shared.set);
     let mcp = Router::new()
         // POST: Serve MCP over Streamable HTTP
         .route(PATH_MCP, post(mcp::post).layer(DefaultBodyLimit::max(CALL_BYTES_MAX)))
@@ -169,7 +175,17 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         .merge(coding::routes())
         .merge(repo_routes())
         .merge(profiles::routes())
+        .merge(token_routes())
         .with_state(shared)
+}
+
+fn token_routes() -> Router<Arc<Shared>> {
+    Router::new()
+        // GET: List the agent tokens (`all`)
+        // POST: Create an agent token
+        .route(PATH_TOKENS, get(tokens::list).post(tokens::create))
+        // DELETE: Revoke an agent token
+        .route(&format!("{PATH_TOKENS}/{{name}}"), delete(tokens::revoke))
 }
 
 fn repo_routes() -> Router<Arc<Shared>> {

@@ -23,6 +23,7 @@ use http_body::{Frame, SizeHint};
 use nexus_adapter::streamable::{self, DeliveryGuard, McpHttpServer, Node, Sender};
 use nexus_contract::ApiError;
 use nexus_contract::http::ToolCall;
+use nexus_node_core::agent_tokens::Bearer;
 use serde_json::{Map, Value};
 
 use crate::respond::{ErrorResponse, panicked};
@@ -34,17 +35,26 @@ pub(super) type Mcp = McpHttpServer<ThisNode>;
 
 /// This node, as the MCP server sees it.
 #[derive(Debug)]
-pub(super) struct ThisNode(pub(super) Arc<Shared>);
+pub(super) struct ThisNode {
+    pub(super) shared: Arc<Shared>,
+    /// The agent token for which the server acts, if any.
+    pub(super) bearer: Option<Bearer>,
+}
 
 impl Node for ThisNode {
     async fn call(&self, call: ToolCall, from: IpAddr) -> Result<Map<String, Value>, ApiError> {
         // rmcp serves a call in its own task, and would wait forever for one that panicked.
-        let served = AssertUnwindSafe(self.0.call(call, from)).catch_unwind();
+        let called = self.shared.call_as(call, from, self.bearer.as_ref());
+        let served = AssertUnwindSafe(called).catch_unwind();
         served.await.unwrap_or_else(|panic| Err(panicked(&*panic)))
     }
 
     fn note_undelivered(&self, call: &ToolCall) {
-        self.0.node.tools.note_undelivered(call);
+        let node = &self.shared.node;
+        let Some(bearer) = &self.bearer else { return node.tools.note_undelivered(call) };
+        if let Ok(call) = bearer.scope_call(&node.context, call.clone()) {
+            node.tools.note_undelivered(&call);
+        }
     }
 }
 

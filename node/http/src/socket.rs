@@ -4,7 +4,7 @@
 //! connection closes earlier, the response counts as lost.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
 use nexus_adapter::streamable::DeliveryGuard;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream, unix};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep};
 
@@ -64,10 +64,40 @@ impl Listener for HttpListener {
     }
 }
 
+/// The HTTP listener on a Unix socket.
+#[derive(Debug)]
+pub(crate) struct SocketListener {
+    listener: UnixListener,
+    permits: Arc<Semaphore>,
+}
+
+impl SocketListener {
+    /// Wraps a bound listener.
+    pub(crate) fn new(listener: UnixListener, connections_max: usize) -> Self {
+        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
+    }
+}
+
+impl Listener for SocketListener {
+    type Io = Connection<UnixStream>;
+    type Addr = unix::SocketAddr;
+
+    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
+        // The semaphore is never closed.
+        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+        let (stream, address) = Listener::accept(&mut self.listener).await;
+        (Connection::new(stream, permit), address)
+    }
+
+    fn local_addr(&self) -> io::Result<Self::Addr> {
+        self.listener.local_addr()
+    }
+}
+
 /// An HTTP connection.
 #[derive(Debug)]
-pub struct Connection {
-    stream: TcpStream,
+pub struct Connection<S = TcpStream> {
+    stream: S,
     unwritten: UnwrittenResponses,
     active: ActiveRequests,
     /// Fires when the connection has been idle for too long.
@@ -75,8 +105,8 @@ pub struct Connection {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Connection {
-    fn new(stream: TcpStream, permit: Option<OwnedSemaphorePermit>) -> Self {
+impl<S> Connection<S> {
+    fn new(stream: S, permit: Option<OwnedSemaphorePermit>) -> Self {
         let idle_timer = Box::pin(tokio::time::sleep(IDLE_TIMEOUT));
         Self {
             stream,
@@ -88,7 +118,7 @@ impl Connection {
     }
 
     /// Returns its socket.
-    pub fn stream(&self) -> &TcpStream {
+    pub fn stream(&self) -> &S {
         &self.stream
     }
 
@@ -119,7 +149,7 @@ impl Connection {
     }
 }
 
-impl Drop for Connection {
+impl<S> Drop for Connection<S> {
     fn drop(&mut self) {
         // Handlers may still hold the list, but its responses are lost with the connection.
         drop(self.unwritten.take());
@@ -176,7 +206,8 @@ pub struct ClientConnection {
     pub(crate) unwritten: UnwrittenResponses,
     /// The active requests on the connection.
     pub active: ActiveRequests,
-    /// Set for TLS connections, which come from phones and may use only the web UI.
+    /// Set for TLS connections. On the main router they come from phones, which may use only the
+    /// web UI.
     pub is_phone: bool,
 }
 
@@ -186,7 +217,14 @@ impl Connected<IncomingStream<'_, HttpListener>> for ClientConnection {
     }
 }
 
-impl AsyncRead for Connection {
+impl Connected<IncomingStream<'_, SocketListener>> for ClientConnection {
+    fn connect_info(stream: IncomingStream<'_, SocketListener>) -> Self {
+        // The clients of a socket are on this machine.
+        stream.io().client(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false)
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -197,7 +235,7 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncWrite for Connection {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

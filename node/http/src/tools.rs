@@ -10,6 +10,7 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
+use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
@@ -42,11 +43,20 @@ impl Shared {
     ///
     /// # Errors
     /// `rate_limited`, or any error of the tool.
-    pub async fn call(
+    pub async fn call(&self, call: ToolCall, from: IpAddr) -> Result<Map<String, Value>, ApiError> {
+        self.call_as(call, from, None).await
+    }
+
+    /// Like [`Self::call`], with the identity and the limits of an agent token if one is given.
+    pub(crate) async fn call_as(
         &self,
         mut call: ToolCall,
         from: IpAddr,
+        bearer: Option<&Bearer>,
     ) -> Result<Map<String, Value>, ApiError> {
+        if let Some(bearer) = bearer {
+            call = bearer.scope_call(&self.node.context, call)?;
+        }
         let key = caller::rate_limit_key(&call, from, &*self.node.presence);
         self.limiter.take(&key, from)?;
         if !catalog::depends_on_caller(&call.tool) {
@@ -56,7 +66,7 @@ impl Shared {
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
         let hookless = call.conversation.clone().filter(|_| call.caller.is_none());
-        let outcome = self.node.tools.call(call).await;
+        let outcome = self.node.tools.call_as(call, bearer).await;
         record_metrics(tool, started, &outcome);
         let Some(conversation) = hookless else { return outcome };
         outcome.map(|result| self.node.delivery.add_news(&conversation, result))

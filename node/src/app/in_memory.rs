@@ -8,10 +8,13 @@
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
+use nexus_contract::ApiError;
 use nexus_node_admin::lan;
 use nexus_node_config::{AgentPaths, Config, Flags, Folder};
+use nexus_node_core::agent_tokens;
 use nexus_raft::transport::memory::MemoryNet;
 use nexus_raft::{Cluster, Role};
 use nexus_vendors::Homes;
@@ -66,6 +69,19 @@ impl InMemoryNode {
     /// Returns the node's log and state.
     pub fn cluster(&self) -> &Cluster {
         &self.running.node.cluster
+    }
+
+    /// Issues a token as for a run in a container, and returns its name and secret.
+    ///
+    /// # Errors
+    /// If the socket cannot be opened.
+    pub async fn issue_run_token(
+        &self,
+        resumes: Option<&str>,
+    ) -> Result<(String, String), ApiError> {
+        let (context, valid_for) = (&self.running.node.context, Duration::from_secs(3_600));
+        let token = agent_tokens::issue_for_run(context, "test", resumes, valid_for).await?;
+        Ok((token.name, token.secret))
     }
 
     /// Returns the network of the node's cluster.

@@ -12,13 +12,16 @@ const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OP
 /// The server that gives the binary to invited machines. It has its own port, and is not the API.
 const BOOTSTRAP_PATH: &str = "node/http/src/bootstrap.rs";
 
+/// The server for agent tokens. The page names its routes in a paragraph.
+const AGENTS_PATH: &str = "node/http/src/agents.rs";
+
 /// The values of string constants, by name.
 type Constants = BTreeMap<String, String>;
 
 pub(super) fn page() -> String {
     let constants = path_constants();
     let mut files = source_paths("node/http/src");
-    files.retain(|file| file != BOOTSTRAP_PATH);
+    files.retain(|file| file != BOOTSTRAP_PATH && file != AGENTS_PATH);
     files.push("node/web/src/server.rs".to_owned());
     let mut routes: Vec<[String; 3]> =
         files.iter().flat_map(|file| routes_in(file, &source(file), &constants)).collect();
@@ -32,6 +35,10 @@ parentheses; `adapter/contract/src` defines the bodies. Internal routes may chan
 
 Routes under `/api/coding` use the records and error codes of nanoMuse. Most take `device` to select
 another machine.
+
+Agent tokens work only on their own socket and TLS port. Those serve `/api/tools`,
+`/api/tools/call`, `/mcp`, `POST /api/hook`, `/api/wait`, `/health`, and `GET /api/nodes`, which
+lists the TLS addresses of all machines.
 
 {routes}
 "

@@ -27,6 +27,7 @@ use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
 use nexus_contract::notifications::{PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS};
 use nexus_contract::search::PATH_SEARCH_ALL;
+use nexus_contract::tokens::PATH_TOKENS;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
@@ -190,6 +191,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_SOCKET,
         PATH_TASKS,
         PATH_WORKERS,
+        PATH_TOKENS,
         PATH_NOTIFICATIONS,
     ]
     .into_iter()

@@ -29,6 +29,9 @@ pub(super) const KEYS: &[&str] = &[
     "clusterId",
     // Find other machines by multicast DNS. Default: `true`.
     "mdns",
+    // The TCP port for agent tokens, which is open only while one with `--lan` is valid. With 0, or
+    // if the port is taken, nexus picks one. Default: `5691`.
+    "agentPort",
     // The longest time until a silent leader is replaced: `"wired"` (1.5 s), `"wifi"` (3 s) or
     // `"relaxed"` (5 s), the same on every machine. `"auto"` measures the network.
     // Default: `"auto"`.
