@@ -21,7 +21,7 @@ use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
     principles, profile, quota, receipts, remind, repo, report, restart, room, runs, search, send,
-    service, sessions, setup, status, task, upgrade, usage, version,
+    service, sessions, setup, status, task, token, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -124,6 +124,9 @@ enum Verb {
     Install(install::InstallArgs),
     /// Disconnect Claude Code, Codex and Cursor from nexus
     Uninstall(install::UninstallArgs),
+    /// Connect agents in containers, or on computers without nexus
+    #[command(alias = "tokens")]
+    Token(token::TokenArgs),
     /// Manage listening on the local network
     Lan(lan::LanArgs),
     /// Back up the cluster's data to a file
@@ -309,6 +312,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Logs(args) => service::logs(&args, out),
         Verb::Install(args) => install::run(&args, out),
         Verb::Uninstall(args) => install::run_uninstall(&args, out),
+        Verb::Token(args) => token::run(args, out).await,
         Verb::Lan(args) => lan::run(args, out).await,
         Verb::Backup(args) => backup::run(args, out).await,
         Verb::Restore(args) => Box::pin(recovery::restore(args, out)).await,
@@ -367,6 +371,7 @@ impl Verb {
             Self::Restart(args) => args.json,
             Self::Upgrade(args) => args.json,
             Self::Invite(args) => args.json,
+            Self::Token(args) => args.json,
             Self::Status(args) => args.json,
             Self::Node(args) => args.json(),
             Self::Open(args) => args.json,

@@ -54,6 +54,7 @@ pub mod sessions;
 pub mod setup;
 pub mod status;
 pub mod task;
+pub mod token;
 pub mod upgrade;
 pub mod usage;
 pub mod version;

@@ -7,7 +7,7 @@ use nexus_adapter::LocalNode;
 use nexus_contract::Tool as _;
 use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Status};
 use nexus_contract::http::{PATH_PEERS, ToolCall};
-use nexus_node_format::names::shown_name;
+use nexus_node_format::names::{shown_name, token_of};
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value, json};
 
@@ -145,11 +145,16 @@ fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
         Status::Asleep => "asleep",
         Status::Offline => "offline",
     };
+    // A token's agent may run anywhere, and only connects through this machine.
+    let machine = match token_of(&peer.id) {
+        Some(_) => format!("token, via {}", peer.node),
+        None => peer.node.clone(),
+    };
     let mut row = vec![
         peer.name.clone(),
         status.to_owned(),
         peer.client.as_str().to_owned(),
-        peer.node.clone(),
+        machine,
         age_cell(&peer.last_active_at),
         peer.title.clone(),
         peer.note.clone(),

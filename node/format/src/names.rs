@@ -2,6 +2,7 @@
 
 use nexus_contract::browsers::PERSON;
 use nexus_domain::chat::CLUSTER;
+pub use nexus_domain::tokens::token_of;
 
 /// The name of the cluster as a sender.
 const PRODUCT: &str = "nexus";

@@ -34,7 +34,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Manage machines",
         everyday: &["up", "down", "invite", "upgrade", "logs"],
-        rare: &["restart", "service", "node", "lan"],
+        rare: &["restart", "service", "node", "lan", "token"],
     },
     Group {
         heading: "Manage data",

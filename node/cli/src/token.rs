@@ -1,0 +1,203 @@
+//! `nexus token`: creates, lists and revokes the tokens of agents that have no node of their own.
+
+use std::time::Duration;
+
+use nexus_contract::client_url::ENV_URL;
+use nexus_contract::http::Done;
+use nexus_contract::tokens::{
+    Mount, NewToken, PATH_TOKENS, TokenList, TokenRequest, TokenState, TokenView,
+};
+use nexus_node_format::time::local_text;
+use nexus_node_format::when;
+
+use crate::out::{Out, age_cell, date_cell};
+use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+
+/// The timeout for creating a token, which includes opening the listeners.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
+
+const AFTER_HELP: &str = "\
+An agent token lets an agent in a container or on another computer send messages, join rooms and
+work on tasks, under the token's name. It cannot act as a person, approve, start agents, invite or
+administer. It can read the chat and the tasks of the whole cluster.
+
+Without --lan, a token works only on the Unix socket of a node. While a token with --lan is valid,
+every machine listens on TCP port 5691 (setting agentPort), and announces that by multicast DNS.
+
+To replace a secret, revoke the token and create one with the same name: its agents keep their
+inboxes.
+
+Examples:
+  nexus token create sandbox             create a token for a container on this machine
+  nexus token create ci --lan --for 7d   create one that works over the LAN for a week
+  nexus token list                       show the tokens, and their agents
+  nexus token revoke ci                  revoke a token on all machines";
+
+/// Arguments of `nexus token`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
+pub struct TokenArgs {
+    #[command(subcommand)]
+    verb: Option<TokenVerb>,
+    #[command(flatten)]
+    list: ListArgs,
+    /// Print the result as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum TokenVerb {
+    /// Create a token, and print the URL that connects an agent with it
+    Create(CreateArgs),
+    /// List the tokens, and their agents that are online
+    List(ListArgs),
+    /// Revoke a token, and disconnect its agents
+    Revoke(RevokeArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct CreateArgs {
+    /// The name of the token and of its agents: a-z, 0-9, - and _
+    name: String,
+    /// Let the token expire after this time, such as 2h or 90d [default: never]
+    #[arg(long = "for", value_name = "TIME", value_parser = lifetime)]
+    seconds: Option<u64>,
+    /// Also accept the token over the LAN, with TLS, on every machine
+    #[arg(long)]
+    lan: bool,
+    #[command(flatten)]
+    local: LocalArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct ListArgs {
+    /// Also list revoked and expired tokens, and those of this machine's runs in containers
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    local: LocalArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct RevokeArgs {
+    /// The token's name
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    name: String,
+    #[command(flatten)]
+    local: LocalArgs,
+}
+
+/// Parses a lifetime into seconds.
+fn lifetime(text: &str) -> Result<u64, String> {
+    const SECONDS_MAX: u64 = 365 * 24 * 3_600;
+    let seconds = when::millis(text).map(|millis| millis / 1_000);
+    let expected = || "use a value from 1s to 365d, such as 30m or 7d".to_owned();
+    seconds.filter(|seconds| (1..=SECONDS_MAX).contains(seconds)).ok_or_else(expected)
+}
+
+/// Creates, lists or revokes agent tokens.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: TokenArgs, out: &mut Out) -> Result<Exit, Failure> {
+    match args.verb.unwrap_or(TokenVerb::List(args.list)) {
+        TokenVerb::Create(args) => create(args, out).await?,
+        TokenVerb::List(args) => list(&args, out).await?,
+        TokenVerb::Revoke(args) => revoke(&args, out).await?,
+    }
+    Ok(Exit::Done)
+}
+
+async fn create(args: CreateArgs, out: &mut Out) -> Result<(), Failure> {
+    let node = args.local.node()?.with_timeout(CREATE_TIMEOUT);
+    let request = TokenRequest { name: args.name, ttl_seconds: args.seconds, lan: args.lan };
+    let made: NewToken =
+        node.post(PATH_TOKENS, &request).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&made);
+    } else {
+        show(&made, out);
+    }
+    Ok(())
+}
+
+fn show(made: &NewToken, out: &mut Out) {
+    let name = &made.name;
+    let until = made.expires_at.as_deref().map_or_else(|| "you revoke it".to_owned(), local_text);
+    out.note(&format!("Created the token {name}. It is valid until {until}."));
+    out.note("Keep this URL as secret as a password. It is shown only once:\n");
+    out.line(&format!("export {ENV_URL}='{}'", made.url));
+    if let Some(mount) = &made.mount {
+        out.note("\nFor a container on this machine, pass it on and mount the socket read-only:\n");
+        out.note(&format!("  docker run -e {ENV_URL} -v {} IMAGE", volume(mount)));
+    }
+    if !made.addresses.is_empty() {
+        out.note(&format!(
+            "\nIt also works without the mount, and on other computers, at {}.",
+            made.addresses.join(", ")
+        ));
+    }
+    out.note(&format!(
+        "\nWhere the agent runs, with {ENV_URL} set, connect it once:\n\n  nexus-client install\n"
+    ));
+    out.hint(&format!("`nexus token revoke {name}` revokes the token"));
+}
+
+/// Returns a mount as the argument of `-v`, quoted for a shell.
+fn volume(Mount { source, target }: &Mount) -> String {
+    let volume = format!("{}:{}:ro", source.display(), target.display());
+    format!("'{}'", volume.replace('\'', "'\\''"))
+}
+
+async fn list(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
+    let (node, path) = (args.local.node()?, format!("{PATH_TOKENS}?all={}", args.all));
+    let list: TokenList = node.get(&path).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&list);
+    } else if list.tokens.is_empty() {
+        out.line("No agent tokens.");
+        out.hint("to connect an agent in a container, run `nexus token create NAME`");
+    } else {
+        let header = ["NAME", "STATE", "ACCESS", "MACHINE", "CREATED", "EXPIRES", "ONLINE"];
+        out.table(&header, list.tokens.iter().map(row).collect());
+        if list.tokens.iter().any(|token| token.lan && token.state == TokenState::Valid) {
+            out.note(&format!("Over the LAN, {ENV_URL} needs ca={}", list.ca));
+        }
+    }
+    Ok(())
+}
+
+fn row(token: &TokenView) -> Vec<String> {
+    let state = match token.state {
+        TokenState::Valid => "valid",
+        TokenState::Revoked => "revoked",
+        TokenState::Expired => "expired",
+    };
+    let access = match (token.run, token.lan) {
+        (true, _) => "one run",
+        (false, true) => "socket, LAN",
+        (false, false) => "socket",
+    };
+    vec![
+        token.name.clone(),
+        state.to_owned(),
+        access.to_owned(),
+        token.machine.clone(),
+        age_cell(&token.created_at),
+        token.expires_at.as_deref().map_or_else(|| "never".to_owned(), date_cell),
+        if token.agents.is_empty() { "-".to_owned() } else { token.agents.join(", ") },
+    ]
+}
+
+async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<(), Failure> {
+    let (node, path) =
+        (args.local.node()?, format!("{PATH_TOKENS}/{}", percent_encoded(&args.name)));
+    let done: Done = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&done);
+    } else {
+        out.line(&done.message);
+    }
+    Ok(())
+}
