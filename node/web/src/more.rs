@@ -6,6 +6,7 @@ mod permissions;
 mod phone;
 mod projects;
 mod repositories;
+mod tokens;
 mod usage;
 
 use maud::{Markup, html};

@@ -10,7 +10,7 @@ use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::tasks::{self, Stage};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
-use nexus_node_format::names::shown_name;
+use nexus_node_format::names::{shown_name, token_of};
 use nexus_node_format::time;
 use nexus_node_tools::messaging::conversations::{needing_approval, profile};
 use nexus_raft::MemberState;
@@ -103,6 +103,9 @@ impl Agent {
             }
             @if let Some(branch) = &self.branch {
                 span.agent-branch { (ui::chip(lucide::LuGitBranch, branch)) }
+            }
+            @if let Some(token) = token_of(&self.id) {
+                (ui::chip(lucide::LuKeyRound, &strings::token(token)))
             }
             @if !self.machine.is_empty() { (ui::chip(lucide::LuServer, &self.machine)) }
         }

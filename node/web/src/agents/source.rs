@@ -46,6 +46,10 @@ pub(super) async fn find(
 ) -> Result<Place, Option<String>> {
     let (kind, own_id) = id.split_once(':').unwrap_or_default();
     let Ok(agent) = kind.parse::<AgentKind>() else { return Err(None) };
+    // The session of a token's agent is not on the machine through which it connects.
+    if nexus_domain::tokens::token_of(id).is_some() {
+        return Err(None);
+    }
     let filter = SessionFilter {
         agent: Some(agent),
         id: Some(id.to_owned()),

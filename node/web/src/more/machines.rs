@@ -1,4 +1,5 @@
-//! The Machines page: the cluster's health, its members, invites, and signing in a phone.
+//! The Machines page: the cluster's health, its members, invites, agent tokens, and signing in a
+//! phone.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -6,10 +7,11 @@ use nexus_contract::http::{
     ClusterView, InviteRequest, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
 };
 use nexus_node_admin::{invites, status};
+use nexus_node_core::agent_tokens;
 use nexus_node_format::health::{HealthLevel, other_warnings, summary};
 use nexus_node_format::versions;
 
-use super::{listed, phone};
+use super::{listed, phone, tokens};
 use crate::address::Form;
 use crate::pages::{self, Outcome};
 use crate::strings::{layout, more as strings};
@@ -22,8 +24,12 @@ const PATH: &str = "/machines";
 /// `/machines`
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let node = visit.node();
-    let (cluster, invites) =
-        tokio::join!(Box::pin(status::view(&node.context)), Box::pin(invites::list(&node.cluster)));
+    let (cluster, invites, token_list) = tokio::join!(
+        Box::pin(status::view(&node.context)),
+        Box::pin(invites::list(&node.cluster)),
+        Box::pin(nexus_node_admin::tokens::list(&node.context, false)),
+    );
+    let token_list = token_list?;
     let mut invites = invites?.invites;
     invites.retain(|invite| invite.state == InviteState::Open);
     let (tone, headline) = health(&cluster);
@@ -46,6 +52,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 ul.rows.boxed { @for invite in &invites { (invite_row(invite)) } }
             }
         }
+        (tokens::section(&token_list.tokens, PATH))
         @if may_grant {
             (ui::dialog("invite", strings::add_machine(), &invite_form()))
             (ui::dialog("phone", strings::add_phone(), &phone::form(visit)))
@@ -219,7 +226,8 @@ fn invitation(invite: &NewInvite) -> Markup {
     }
 }
 
-/// Creates or revokes an invite, creates a phone's login link, or removes a machine.
+/// Creates or revokes an invite, creates a phone's login link, revokes a token, or removes a
+/// machine.
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let node = visit.node();
     match form.get("do") {
@@ -238,6 +246,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
             return Ok(Outcome::Notice(phone::invitation(&link)?));
         }
         "withdraw" => drop(invites::withdraw(&node.cluster, form.get("id")).await?),
+        "revoke-token" => agent_tokens::revoke(&node.context, form.get("name")).await?,
         "remove" => drop(status::remove(&node.cluster, form.get("name"), false).await?),
         action => return Err(pages::unknown_action(action)),
     }

@@ -56,6 +56,9 @@ catalogue! {
     cluster_restored = "The cluster was restored from a backup", "集群已从备份还原";
     timing_changed = "The network timing was changed", "网络时序设置已更改";
     format_upgraded = "The data format was upgraded", "数据格式已升级";
+    token_created(name) = "The agent token {name} was created", "智能体令牌 {name} 已创建";
+    token_expired(name) = "The agent token {name} expired", "智能体令牌 {name} 已过期";
+    token_revoked(name) = "The agent token {name} was revoked", "智能体令牌 {name} 已撤销";
     invite_blocked(id) = "The invite {id} was blocked", "邀请 {id} 已被封禁";
     invite_created(id) = "The invite {id} was created", "邀请 {id} 已创建";
     invite_revoked(id) = "The invite {id} was revoked", "邀请 {id} 已撤销";

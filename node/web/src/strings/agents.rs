@@ -8,6 +8,7 @@ catalogue! {
     idle = "Idle", "空闲";
     ended = "Ended", "已结束";
     task(id) = "Task {id}", "任务 {id}";
+    token(name) = "Token {name}", "令牌 {name}";
     filter = "Filter", "筛选";
     kind = "Kind of agent", "智能体类型";
     all_kinds = "All kinds", "全部类型";

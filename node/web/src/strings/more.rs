@@ -94,6 +94,12 @@ catalogue! {
     create_invite = "Create an invite", "创建邀请";
     temporary = "Temporary", "临时";
     reusable = "Reusable", "可重复使用";
+    agent_tokens = "Agent tokens", "智能体令牌";
+    token_agents(count) = "{count} agent online", "{count} agents online", "{count} 个智能体在线";
+    token_for_lan = "LAN", "局域网";
+    revoke_token(name) = "Revoke {name}", "撤销 {name}";
+    about_revoking_token = "Its agents are disconnected from all machines at once.",
+        "使用它的智能体会立即与所有机器断开连接。";
     open_invites = "Open invites", "未使用的邀请";
     without_nexus = "On a machine without nexus", "在未安装 nexus 的机器上";
     downloads_binary = "This downloads the binary from this machine, and joins the cluster.",

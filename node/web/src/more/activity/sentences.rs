@@ -48,7 +48,7 @@ impl Topic {
         match family {
             "task" | "board" | "repo" => Self::Tasks,
             "agents" | "approval" | "conversation" | "profile" | "run" | "session" => Self::Agents,
-            "cluster" | "invite" | "node" => Self::Machines,
+            "cluster" | "invite" | "node" | "token" => Self::Machines,
             _ => Self::Content,
         }
     }
@@ -111,7 +111,7 @@ impl Entry {
             }
             "repo" => Some(link(&["repositories"])),
             "agents" => Some(link(&["permissions"])),
-            "cluster" | "invite" | "node" => Some(link(&["machines"])),
+            "cluster" | "invite" | "node" | "token" => Some(link(&["machines"])),
             "conversation" | "run" | "session" => Some(link(&["agents"])),
             "principle" => Some("/documents?view=principles".to_owned()),
             "strategy" => Some(link(&["documents"])),
@@ -253,6 +253,9 @@ fn about_machines(action: &str, name: &str) -> Option<String> {
         "node.remove" => strings::machine_removed(name),
         "node.signer" => strings::machine_admits(name),
         "node.sleep" => strings::machine_asleep(name),
+        "token.create" => strings::token_created(name),
+        "token.expire" => strings::token_expired(name),
+        "token.revoke" => strings::token_revoked(name),
         _ => return None,
     })
 }
@@ -334,7 +337,7 @@ fn symbol(event: &EventRow) -> (Tone, Icon) {
             "repo" | "project" => lucide::LuFolder,
             "agents" | "approval" => lucide::LuShieldCheck,
             "conversation" | "run" | "session" => lucide::LuBot,
-            "cluster" | "invite" | "node" => lucide::LuServer,
+            "cluster" | "invite" | "node" | "token" => lucide::LuServer,
             "meeting" | "room" | "maintenance" => lucide::LuMessagesSquare,
             _ => lucide::LuFileText,
         },
