@@ -28,3 +28,4 @@ mod task_code;
 mod task_edits;
 mod task_pages;
 mod tasks;
+mod tokens;

@@ -63,6 +63,11 @@ impl Node {
         &self.data
     }
 
+    /// Issues the token of a run in a container, and returns its name and secret.
+    pub(crate) async fn issue_run_token(&self, resumes: Option<&str>) -> (String, String) {
+        self.running.issue_run_token(resumes).await.unwrap()
+    }
+
     /// Cuts the node off from all other members. It still answers HTTP.
     pub(crate) fn disconnect(&self) {
         let own = self.running.cluster().node();

@@ -6,6 +6,7 @@
 use nexus_contract::profiles::PATH_PROFILES;
 use nexus_domain::limits::profiles::{INSTRUCTIONS_CHARS_MAX, PROFILES_MAX};
 use nexus_tests::api::bus::person_call;
+use nexus_tests::api::tokens::{self, TokenClient};
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::{TIMEOUT, text};
@@ -186,6 +187,14 @@ async fn mention_by_an_agent_needs_the_consent_of_the_profile_and_the_machine() 
     set(&node, "bot", json!({"answersAgents": true})).await;
     assert_has(&mention(&node, &codex("ada")).await, ALLOWED);
     assert_has(&mention(&node, &instance("script")).await, "cannot start agents");
+
+    // A container can invent a session that belongs to no run, and its token can end at any time.
+    let (name, secret) = node.issue_run_token(None).await;
+    let container = TokenClient::connect(node.data(), &secret).await;
+    call(&container, &codex("invented"), "peers", json!({})).await;
+    assert_has(&mention(&node, &codex("invented")).await, "that nexus has started");
+    tokens::revoke(&node, &name).await;
+    assert_has(&mention(&node, &codex("invented")).await, "that nexus has started");
 
     for (setting, value) in [("confirmOrders", json!(true)), ("localTrust", json!("open"))] {
         let node = Node::with_settings("desk", &json!({"rateLimit": 0, setting: value})).await;

@@ -10,6 +10,7 @@ pub mod mail;
 pub mod mcp;
 pub mod meetings;
 pub mod projects;
+pub mod tokens;
 
 use std::time::Duration;
 

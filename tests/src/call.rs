@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 
 /// The timeout of a request. A node ends every call by itself well before that.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout of a request on a Unix socket, which may be a long poll.
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(nexus_contract::hook::WAIT_SECONDS + 20);
 
 /// A failed call.
 #[derive(Debug, Clone)]
@@ -67,6 +69,8 @@ pub struct Http {
     url: String,
     data: PathBuf,
     client: reqwest::Client,
+    /// The token to send instead of the data folder's.
+    agent_token: Option<String>,
     pub(crate) is_reachable: bool,
 }
 
@@ -156,7 +160,23 @@ impl Http {
     pub fn at(url: &str, data: &Path, is_reachable: bool) -> Self {
         let client = nexus_rt::http::plain_client().timeout(RESPONSE_TIMEOUT).build();
         let client = client.expect("an HTTP client can be made");
-        Self { url: url.to_owned(), data: data.to_owned(), client, is_reachable }
+        Self { url: url.to_owned(), data: data.to_owned(), client, agent_token: None, is_reachable }
+    }
+
+    /// Creates a client that sends an agent token to a Unix socket.
+    ///
+    /// # Panics
+    /// When no HTTP client can be made.
+    pub fn on_socket(socket: &Path, agent_token: &str) -> Self {
+        let client = nexus_rt::http::plain_client().timeout(SOCKET_TIMEOUT);
+        let client = client.unix_socket(socket.to_owned()).build();
+        Self {
+            url: "http://localhost".to_owned(),
+            data: PathBuf::new(),
+            client: client.expect("an HTTP client can be made"),
+            agent_token: Some(agent_token.to_owned()),
+            is_reachable: true,
+        }
     }
 
     /// Returns `http://ADDRESS:PORT`.
@@ -169,11 +189,14 @@ impl Http {
         &self.client
     }
 
-    /// Returns the token of the data folder.
+    /// Returns the agent token, or else the token of the data folder.
     ///
     /// # Panics
     /// When there is none.
     pub fn token(&self) -> String {
+        if let Some(token) = &self.agent_token {
+            return token.clone();
+        }
         let path = self.data.join("token");
         let text = std::fs::read_to_string(&path);
         text.unwrap_or_else(|error| panic!("{}: {error}", path.display())).trim().to_owned()

@@ -16,4 +16,5 @@ mod restarts;
 mod search_speed;
 mod status;
 mod team;
+mod tokens;
 mod web_speed;
