@@ -10,6 +10,7 @@ mod lookup;
 mod metadata;
 pub mod slug;
 pub mod source;
+pub(crate) mod tail;
 pub mod text;
 mod tool_output;
 pub(crate) mod tools;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{Read as _, Seek as _, SeekFrom};
+use std::io::Read as _;
 use std::path::Path;
 
 use nexus_contract::agents::AgentKind;
@@ -14,9 +14,8 @@ use super::{INFO, status};
 use crate::hooks::{
     CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Host, IdentitySource, Wake,
 };
+use crate::sessions::tail;
 
-/// Number of bytes at the end of a transcript that are searched for a title.
-const TAIL_BYTES: u64 = 64 * 1024;
 /// Prefix of the prompts that Claude Code writes for background tasks.
 const TASK_NOTIFICATION: &str = "<task-notification>";
 /// The source of a session that starts with a copy of another one's history.
@@ -107,27 +106,15 @@ impl Hooks for ClaudeHooks {
 /// returned. Claude Code repeats the title near the end of its transcript.
 fn user_title(transcript: Option<&Path>) -> Option<String> {
     let transcript = transcript?;
-    let lines = tail(transcript)?;
-    let title = lines.lines().rev().filter(|line| line.contains("\"custom-title\""));
-    let title = title
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+    let lines = tail::read(transcript);
+    let title = tail::lines_with(&lines, "\"custom-title\"")
         .find_map(|line| line.get("customTitle")?.as_str().map(str::to_owned))?;
     // Older versions write no such file.
-    let record = tail(&transcript.with_extension("").join(TITLE_FILE));
-    let record = record.and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    let record = tail::read(&transcript.with_extension("").join(TITLE_FILE));
+    let record = serde_json::from_slice::<Value>(&record).ok();
     let author = record.as_ref().and_then(|record| record.get("by")?.as_str());
     let is_chosen = author.is_none_or(|author| USER_AUTHORS.contains(&author));
     (is_chosen && !title.contains(BRANCH_SUFFIX)).then_some(title)
-}
-
-/// Returns the last lines of a file, which may be very long.
-fn tail(path: &Path) -> Option<String> {
-    let mut file = File::open(path).ok()?;
-    let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES))).ok()?;
-    let mut text = Vec::new();
-    file.take(TAIL_BYTES).read_to_end(&mut text).ok()?;
-    Some(String::from_utf8_lossy(&text).into_owned())
 }
 
 /// The daemon's list of background sessions.
