@@ -17,6 +17,7 @@ pub(crate) mod json;
 mod known_folders;
 mod leftovers;
 mod mcp_json;
+pub(crate) mod permissions;
 pub(crate) mod servers;
 pub(crate) mod skill;
 pub(crate) mod toml_edit;

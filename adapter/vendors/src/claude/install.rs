@@ -5,24 +5,24 @@
 //! plugin's server if a user's server has the same command line, so the plugin copies the command
 //! line of an existing entry.
 
-mod permissions;
-
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json as value};
 
 use super::{Claude, INFO};
 use crate::install::duplicates::{self, NamedServer};
-use crate::install::files::{self, EditError, Entries, Scope};
+use crate::install::files::{self, Combined, EditError, Entries, Scope};
 use crate::install::hooks::{self, Hook, HookEntries};
+use crate::install::permissions::{self, Permissions, Rules};
 use crate::install::servers::{self, JsonServer, Server};
 use crate::install::{
     InstallError, Installer, Layout, Plan, Problem, ProblemKind, Setup, UserServers, folder, json,
     skill,
 };
-use permissions::SettingsEntries;
 
 const PLUGIN: &str = "skills/nexus";
+/// The name of the plugin's MCP server in tool names.
+const PLUGIN_SERVER: &str = "plugin_nexus_n2n-nexus";
 const MANIFEST: &str = ".claude-plugin/plugin.json";
 const HOOKS_FILE: &str = "hooks/hooks.json";
 const SERVER: &str = ".mcp.json";
@@ -87,7 +87,8 @@ impl Installer for ClaudeInstaller {
     fn uninstall(&self, at: &Path, home: &Path) -> Result<Plan, InstallError> {
         let mut plan = Plan::default();
         // The settings come first, because the plugin's folder records the rules to remove.
-        let entries = SettingsEntries::recorded(&at.join(PLUGIN));
+        let (no_hooks, rules) = (HookEntries::none(), Rules::recorded(&at.join(PLUGIN)));
+        let entries = Combined(&no_hooks, &rules);
         plan.remove_entries(&at.join(SETTINGS), &entries, "the hooks and permission rules")?;
         plan.steps.extend(folder::remove_entries(&at.join(PLUGIN), &FILES)?);
         for (file, _) in states(at, home)? {
@@ -98,7 +99,7 @@ impl Installer for ClaudeInstaller {
 
     fn allow_tools(&self, at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         let kept = OtherServers::new(at, &states(at, &setup.home)?, setup).kept;
-        let step = permissions::allow(&at.join(SETTINGS), &at.join(PLUGIN), kept.as_deref())?;
+        let step = tool_permissions(at, kept.as_deref()).allow(&HookEntries::none())?;
         Ok(Plan { steps: Vec::from_iter(step), ..Plan::default() })
     }
 
@@ -136,9 +137,10 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     if let Some(step) = folder::put(&at.join(PLUGIN), &files, what)? {
         plan.steps.push(step);
         plan.notes.push("restart any open Claude Code to load the plugin".to_owned());
-        plan.permission_hint = permissions::hint(&at.join(SETTINGS), others.kept.as_deref())?;
+        plan.permission_hint = tool_permissions(at, others.kept.as_deref()).hint(INFO.kind)?;
     }
-    let entries = SettingsEntries::recorded(&at.join(PLUGIN));
+    let (no_hooks, rules) = (HookEntries::none(), Rules::recorded(&at.join(PLUGIN)));
+    let entries = Combined(&no_hooks, &rules);
     if let Some(change) = files::put(&at.join(SETTINGS), &entries)? {
         let manual_fix = "remove the hooks whose command contains `nexus hook` or `n2n-nexus`";
         let what = "remove the hooks of nexus and n2n-nexus, which the plugin replaces";
@@ -164,6 +166,12 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         }
     }
     Ok(plan)
+}
+
+/// Returns the permissions for the plugin's server, and for the user's own one, named `kept`.
+fn tool_permissions(at: &Path, kept: Option<&str>) -> Permissions {
+    let servers = std::iter::once(PLUGIN_SERVER).chain(kept).map(str::to_owned).collect();
+    Permissions { settings: at.join(SETTINGS), folder: at.join(PLUGIN), servers }
 }
 
 /// Returns the files that an install writes, in the order of [`FILES`].

@@ -72,6 +72,23 @@ pub(crate) trait Entries {
     fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError>;
 }
 
+/// Two kinds of entries in one file, which has only one backup.
+pub(crate) struct Combined<'a>(pub(crate) &'a dyn Entries, pub(crate) &'a dyn Entries);
+
+impl Entries for Combined<'_> {
+    fn put(&self, text: &str) -> Result<String, EditError> {
+        self.1.put(&self.0.put(text)?)
+    }
+
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
+        self.1.remove_entries(&self.0.remove_entries(text, scope)?, scope)
+    }
+
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
+        self.1.restore_entries(&self.0.restore_entries(text, old)?, old)
+    }
+}
+
 /// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
