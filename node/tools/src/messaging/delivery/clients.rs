@@ -34,12 +34,15 @@ impl Client {
     pub(super) fn record_event(&mut self, event: &ParsedHook, now: u64) {
         self.last_event_at = now;
         if let Some(process) = event.process() {
-            self.process = process.parse().ok();
-            self.status = event.status_file().map(|path| StatusFile {
+            let process: Option<Process> = process.parse().ok();
+            // The events of tools name the process, but not the file.
+            let known = self.status.take().filter(|_| self.process == process);
+            let named = event.status_file().map(|path| StatusFile {
                 agent: event.agent(),
                 session: event.session().to_owned(),
                 path: path.into(),
             });
+            (self.process, self.status) = (process, named.or(known));
         }
     }
 }
