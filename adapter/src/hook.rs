@@ -18,7 +18,7 @@ mod wait;
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use nexus_contract::hook::{HookAnswer, HookCall, INTERRUPT, SESSION_END, SESSION_START, WaitKind};
+use nexus_contract::hook::{HookAnswer, HookCall, SESSION_END, SESSION_START, WaitKind};
 use nexus_contract::http::PATH_HOOK;
 use nexus_vendors::hooks::{Environment, Hooks};
 
@@ -81,22 +81,17 @@ impl Hook {
             if input.hook_event_name == SESSION_END { SESSION_END_TIMEOUT } else { TIMEOUT };
         let call = HookCall { client: self.hooks.info().agent, input };
         let Some(answer) = self.report(&call, timeout) else { return Outcome::Done };
-        if let Some(text) = answer.output {
+        if let Some(text) = answer.output.map(|shared| self.hooks.translate_output(shared)) {
             // A write fails only if the client has exited.
             writeln!(output, "{text}").and_then(|()| output.flush()).ok();
         }
+        let (event, session) = (&call.input.hook_event_name, &call.input.session_id);
         match answer.wait {
             Some(WaitKind::Listen) => self.listen(&call.input, output),
-            Some(WaitKind::Idle)
-                if call.input.hook_event_name == INTERRUPT
-                    && !self
-                        .hooks
-                        .can_wake_interrupted(&self.environment, &call.input.session_id) =>
-            {
-                Outcome::Done
+            Some(WaitKind::Idle) if self.hooks.wants_waiter_after(&self.environment, event, session) => {
+                wait::spawn_waiter(&call.input)
             }
-            Some(WaitKind::Idle) => wait::spawn_waiter(&call.input),
-            Some(WaitKind::Monitor) | None => Outcome::Done,
+            Some(WaitKind::Idle | WaitKind::Monitor) | None => Outcome::Done,
         }
     }
 

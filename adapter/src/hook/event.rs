@@ -7,7 +7,7 @@ use nexus_contract::hook::{
     HookInput, INTERRUPT, POST_TOOL_USE, POST_TOOL_USE_FAILURE, SESSION_START, STOP,
     USER_PROMPT_SUBMIT,
 };
-use nexus_vendors::hooks::{Details, Environment, Hooks, IdentitySource};
+use nexus_vendors::hooks::{Details, Environment, Hooks, IdentitySource, Translation};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, IgnoredAny, SeqAccess, Visitor};
 use serde_json::Value;
@@ -41,7 +41,7 @@ struct Event {
     process: Option<String>,
 }
 
-/// Reads the event, and adds the client's details; `None` if the input is not a valid event.
+/// Reads the event, and adds the client's details; `None` if there is nothing to report.
 pub(super) fn read(
     input: impl Read,
     hooks: &dyn Hooks,
@@ -49,19 +49,29 @@ pub(super) fn read(
 ) -> Option<HookInput> {
     let mut text = Vec::new();
     input.take(EVENT_BYTES_MAX).read_to_end(&mut text).ok()?;
-    let event: Event = serde_json::from_slice(&text).ok()?;
+    let mut event: Event = serde_json::from_slice(&text).ok()?;
     if event.session_id.is_empty() || event.hook_event_name.is_empty() {
         return None;
+    }
+    let translation = hooks.translate_event(environment, &event.hook_event_name, &text);
+    match translation {
+        Translation::Renamed(name) => name.clone_into(&mut event.hook_event_name),
+        Translation::Ignored => return None,
+        Translation::Unchanged | Translation::GeneratedPrompt => {}
     }
     let name = event.hook_event_name.as_str();
     let is_prompt = name == USER_PROMPT_SUBMIT;
     let prompt = event.prompt.unwrap_or_default().0;
     let prompt = prompt.trim_start();
-    let automatic =
-        is_prompt.then(|| prompt.starts_with(NOTICE) || hooks.is_generated_prompt(prompt));
+    let automatic = is_prompt.then(|| {
+        translation == Translation::GeneratedPrompt
+            || prompt.starts_with(NOTICE)
+            || hooks.is_generated_prompt(prompt)
+    });
     // The other events come with every tool call, and the details have not changed by then.
     let details = if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
-        hooks.details(environment, event.transcript_path.as_deref())
+        let known = || hooks.transcript(environment, &event.session_id);
+        hooks.details(environment, event.transcript_path.or_else(known).as_deref())
     } else if hooks.info().identity == IdentitySource::ParentProcess {
         Details { process: environment.parent, ..Details::default() }
     } else {

@@ -156,7 +156,13 @@ impl Hook {
             return Outcome::Done;
         }
         let (session, process) = (&event.session_id, event.process.as_deref());
-        let mut wait = Wait::new(self, WaitKind::Idle, session, process, IDLE_TIMEOUT_MILLIS);
+        // A spawned waiter has no hook timeout. It needs no limit if its session ends with its
+        // process, or is dismissed by the next session.
+        let ends_with_session = self.hooks.info().needs_waiter
+            && self.hooks.has_one_session_per_process()
+            && process.is_some();
+        let millis = if ends_with_session { u64::MAX } else { IDLE_TIMEOUT_MILLIS };
+        let mut wait = Wait::new(self, WaitKind::Idle, session, process, millis);
         let mut retry = Backoff::new(WAKE_RETRY_DELAYS.0, WAKE_RETRY_DELAYS.1);
         while let Some((text, number)) = wait.next() {
             let outcome =

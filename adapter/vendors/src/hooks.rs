@@ -1,16 +1,20 @@
 //! Hooks: the parts of reporting turns and waking an agent that differ between vendors.
 //!
-//! Agents with hooks share one JSON format for events and answers; `nexus_adapter::hook` handles
-//! that. Everything reachable from [`Hooks`] is linked into `nexus-hook`, which runs at every step
-//! of a turn: keep it small and synchronous.
+//! `nexus_adapter::hook` handles events and answers in one JSON format, that of Claude Code. An
+//! agent that differs from it translates. Everything reachable from [`Hooks`] is linked into
+//! `nexus-hook`, which runs at every step of a turn: keep it small and synchronous.
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
+use serde_json::Value;
 
 use crate::Info;
+
+/// The variable that marks the processes of a run with the run's id.
+pub const ENV_RUN: &str = "NEXUS_RUN";
 
 /// The hook support of one agent.
 pub trait Hooks: Debug + Sync {
@@ -20,6 +24,33 @@ pub trait Hooks: Debug + Sync {
     /// Returns the facts that the agent puts into the environment of its child processes.
     fn host(&self, _environment: &Environment) -> Host {
         Host::default()
+    }
+
+    /// Tells what an event means in the shared format. `event` is its JSON, as the agent wrote it.
+    fn translate_event(&self, _: &Environment, _name: &str, _event: &[u8]) -> Translation {
+        Translation::Unchanged
+    }
+
+    /// Converts an answer from the shared format to the agent's.
+    fn translate_output(&self, output: Value) -> Value {
+        output
+    }
+
+    /// Returns the transcript of a session, for events that do not name it.
+    fn transcript(&self, _environment: &Environment, _session: &str) -> Option<PathBuf> {
+        None
+    }
+
+    /// Returns true if the model gets the answer to a start event with this `source`. Otherwise the
+    /// agent is introduced at its next prompt.
+    fn shows_start_context(&self, _source: &str) -> bool {
+        true
+    }
+
+    /// Returns true if a process has one session at a time, so that a new session ends the previous
+    /// one, even without an end event.
+    fn has_one_session_per_process(&self) -> bool {
+        false
     }
 
     /// Collects the details for an event at the start or end of a turn. May read files.
@@ -43,14 +74,16 @@ pub trait Hooks: Debug + Sync {
     /// Starts a turn with a message in an idle session, whose agent runs in `process`.
     fn wake(
         &self,
-        environment: &Environment,
-        process: Option<&Process>,
-        session: &str,
-        text: &str,
-    ) -> Wake;
+        _environment: &Environment,
+        _process: Option<&Process>,
+        _session: &str,
+        _text: &str,
+    ) -> Wake {
+        Wake::Failed
+    }
 
-    /// Returns true if [`Self::wake`] works after the user has interrupted a turn.
-    fn can_wake_interrupted(&self, _environment: &Environment, _session: &str) -> bool {
+    /// Returns true if a waiter is of use after this event; see [`HookInfo::needs_waiter`].
+    fn wants_waiter_after(&self, _environment: &Environment, _event: &str, _session: &str) -> bool {
         true
     }
 
@@ -79,6 +112,19 @@ pub struct HookInfo {
     pub tracks_processes: bool,
     /// The advice of `nexus doctor` for a session that nothing wakes.
     pub wake_fix: &'static str,
+}
+
+/// The meaning of an agent's event in the shared format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Translation {
+    /// The event has its shared name.
+    Unchanged,
+    /// The event stands for the one with this shared name.
+    Renamed(&'static str),
+    /// The event is a prompt that the user did not write.
+    GeneratedPrompt,
+    /// The event must not be reported.
+    Ignored,
 }
 
 /// The source from which nexus learns the session of an agent's MCP call.
@@ -116,6 +162,13 @@ impl Environment {
     pub fn host(&self) -> Host {
         let mut hosts = crate::all_hooks().map(|hooks| hooks.host(self));
         hosts.find(|host| *host != Host::default()).unwrap_or_default()
+    }
+
+    /// Returns the details of an agent that is the parent of its hooks, and that has a user unless
+    /// nexus runs it.
+    pub(crate) fn parent_details(&self) -> Details {
+        let is_unattended = (self.variable)(ENV_RUN).is_some();
+        Details { process: self.parent, is_unattended, ..Details::default() }
     }
 
     /// Returns an agent's configuration folder.

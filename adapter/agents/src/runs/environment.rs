@@ -4,9 +4,7 @@ use std::ffi::{OsStr, OsString};
 
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
-
-/// Marks the processes of a run with the run's id.
-pub(super) const ENV_RUN: &str = "NEXUS_RUN";
+pub(super) use nexus_vendors::hooks::ENV_RUN;
 
 /// A name with one of these parts may hold a secret.
 const SECRET_PARTS: [&str; 10] = [

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use nexus_contract::agents::AgentKind;
-use nexus_contract::hook::Process;
+use nexus_contract::hook::{INTERRUPT, Process, SESSION_START};
 
 use super::INFO;
 use crate::hooks::{
@@ -71,9 +71,16 @@ impl Hooks for CodexHooks {
         if is_queued { Wake::Delivered } else { Wake::Failed }
     }
 
-    /// After an interrupt, only the server starts a turn before the next prompt.
-    fn can_wake_interrupted(&self, environment: &Environment, session: &str) -> bool {
-        environment.home(&INFO).is_some_and(|home| socket::has_open(&home, session))
+    fn wants_waiter_after(&self, environment: &Environment, event: &str, session: &str) -> bool {
+        match event {
+            // The start is reported together with the first prompt.
+            SESSION_START => false,
+            // Only the server starts a turn before the next prompt.
+            INTERRUPT => {
+                environment.home(&INFO).is_some_and(|home| socket::has_open(&home, session))
+            }
+            _ => true,
+        }
     }
 
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {

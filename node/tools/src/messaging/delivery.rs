@@ -125,31 +125,8 @@ impl Delivery {
             }
         }
         match event.kind() {
-            Kind::Start => {
-                self.client_started.notify_one();
-                self.note_process(event);
-                if event.starts_run() {
-                    self.with_state(id, |state| state.set_working(false));
-                }
-                Reaction::context(event, self.introduce(event))
-            }
-            Kind::Prompt => {
-                self.note_process(event);
-                let automatic = event.automatic();
-                let (is_from_user, woke) = self.with_state(id, |state| {
-                    let woke = automatic.unwrap_or(false).then(|| state.confirm(None)).flatten();
-                    (state.note_prompt(automatic, now), woke)
-                });
-                if let Some(marks) = woke {
-                    self.presence.record_announced(id, marks);
-                }
-                self.wake(id);
-                let options = FormatOptions { counts_earlier: is_from_user, turn: None };
-                let mut reaction = Reaction::context(event, self.announce(id, options));
-                // If the turn is interrupted, no later hook can start a waiter.
-                reaction.answer.wait = must_spawn_waiter(event).then_some(WaitKind::Idle);
-                reaction
-            }
+            Kind::Start => self.start(event),
+            Kind::Prompt => self.prompt(event),
             Kind::AfterTool => {
                 self.with_state(id, |state| state.set_working(true));
                 Reaction::context(event, self.announce(id, FormatOptions::default()))
@@ -175,6 +152,47 @@ impl Delivery {
             }
             Kind::BeforeTool | Kind::AfterTools | Kind::Other => Reaction::default(),
         }
+    }
+
+    /// Handles the start of a session: introduces it, unless the model would not get that.
+    fn start(&self, event: &ParsedHook) -> Reaction {
+        self.client_started.notify_one();
+        self.note_process(event);
+        let is_shown = event.shows_start_context();
+        self.with_state(&event.id, |state| {
+            state.needs_introduction = !is_shown;
+            if event.starts_run() {
+                state.set_working(false);
+            }
+        });
+        let introduction = is_shown.then(|| self.introduce(event)).flatten();
+        let mut reaction = Reaction::context(event, introduction);
+        let waits = event.starts_run() && must_spawn_waiter(event);
+        reaction.answer.wait = waits.then_some(WaitKind::Idle);
+        reaction
+    }
+
+    /// Handles a prompt: starts a turn, and announces the news.
+    fn prompt(&self, event: &ParsedHook) -> Reaction {
+        let (id, now) = (event.id.as_str(), self.clock.boot_millis());
+        self.note_process(event);
+        let automatic = event.automatic();
+        let (is_from_user, woke, is_new) = self.with_state(id, |state| {
+            let woke = automatic.unwrap_or(false).then(|| state.confirm(None)).flatten();
+            let is_new = std::mem::take(&mut state.needs_introduction);
+            (state.note_prompt(automatic, now), woke, is_new)
+        });
+        if let Some(marks) = woke {
+            self.presence.record_announced(id, marks);
+        }
+        self.wake(id);
+        let introduction = is_new.then(|| self.introduce(event)).flatten();
+        let options = FormatOptions { counts_earlier: is_from_user, turn: None };
+        let text = joined(introduction, self.announce(id, options));
+        let mut reaction = Reaction::context(event, text);
+        // If the turn is interrupted, no later hook can start a waiter.
+        reaction.answer.wait = must_spawn_waiter(event).then_some(WaitKind::Idle);
+        reaction
     }
 
     /// Handles the end of a turn: continues it with news, waits for news, or lets it end.
@@ -257,9 +275,7 @@ impl Delivery {
     /// Returns the announcement to attach to an event that reaches the model anyway.
     fn announce(&self, id: &str, options: FormatOptions) -> Option<String> {
         let unsent = text::unsent(&self.outbox.take_unnotified(id));
-        let news = self.announce_news(id, options);
-        let texts: Vec<String> = unsent.into_iter().chain(news).collect();
-        (!texts.is_empty()).then(|| texts.join("\n"))
+        joined(unsent, self.announce_news(id, options))
     }
 
     fn announce_news(&self, id: &str, options: FormatOptions) -> Option<String> {
@@ -345,9 +361,15 @@ impl Delivery {
     fn note_process(&self, event: &ParsedHook) {
         let before =
             event.process().and_then(|process| self.presence.note_process(process, &event.id));
-        // The previous conversation's monitor now serves this one.
-        if let Some(before) = before {
-            self.wake(&before);
+        let Some(before) = before else { return };
+        if !event.replaces_previous_session() {
+            // The previous conversation's monitor now serves this one.
+            return self.wake(&before);
+        }
+        self.with_state(&before, DeliveryState::dismiss);
+        self.mark_ended(&before);
+        if self.presence.is_watched(&before) {
+            self.presence.record_gone(&before);
         }
     }
 
@@ -382,6 +404,12 @@ impl Delivery {
         // Nothing panics while it holds the lock, so the data is consistent.
         nexus_rt::lock(&self.inner)
     }
+}
+
+/// Returns the texts that exist, one below the other.
+fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+    let texts: Vec<String> = first.into_iter().chain(second).collect();
+    (!texts.is_empty()).then(|| texts.join("\n"))
 }
 
 /// Returns whether the hook must spawn a process that waits for news.

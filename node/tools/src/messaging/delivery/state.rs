@@ -50,6 +50,8 @@ pub(super) struct DeliveryState {
     /// Waiters that must exit at their next request.
     dismissed: Vec<String>,
     working: bool,
+    /// Set if the model has not been given its introduction.
+    pub(super) needs_introduction: bool,
     /// Turns that nexus began since the user's last input.
     turns: u32,
     auto_turn_at: Option<u64>,
