@@ -8,6 +8,7 @@ mod ledger;
 pub mod lineage;
 mod lookup;
 mod metadata;
+pub(crate) mod parts;
 pub mod slug;
 pub mod source;
 pub(crate) mod tail;

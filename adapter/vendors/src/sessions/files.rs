@@ -94,6 +94,16 @@ impl SessionFile {
         since.as_millis().try_into().unwrap_or(u64::MAX)
     }
 
+    /// Returns the JSON Lines files in a folder of this session's subagents, under its id.
+    pub(crate) fn parts_in(&self, folder: &Path) -> Vec<Self> {
+        if !folder.exists() || within(&self.root, folder).is_none() {
+            return Vec::new();
+        }
+        let files = entries_named(&self.root, folder, |name| name.ends_with(".jsonl"));
+        let part = |file: Entry| Self::new(self.vendor, &self.root, &self.id, &self.project, &file);
+        files.filter_map(part).collect()
+    }
+
     /// Reads the size and time again; `None` if the file is gone, or now lies outside the root.
     pub fn refreshed(&self) -> Option<Self> {
         let now = fs::metadata(within(&self.root, &self.path)?).ok().filter(Metadata::is_file)?;

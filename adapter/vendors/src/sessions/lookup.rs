@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::files::{SessionFile, within};
 use super::slug;
 
-/// Size limit of a JSON file that describes a session or a project.
-const JSON_BYTES_MAX: u64 = 64 * 1024;
+/// Size limit of a file that describes a session or a project.
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Lazily loaded data of one agent, kept for the duration of one request.
 #[derive(Debug)]
@@ -63,9 +63,14 @@ impl<'a> Lookup<'a> {
 
     /// Reads a small JSON file, unless a symbolic link leads out of the root.
     pub(crate) fn read_json(root: &Path, path: &Path) -> Option<Value> {
-        let mut text = Vec::new();
-        Self::open(&within(root, path)?)?.take(JSON_BYTES_MAX).read_to_end(&mut text).ok()?;
-        serde_json::from_slice(&text).ok()
+        serde_json::from_str(&Self::read_text(root, path)?).ok()
+    }
+
+    /// Reads a small text file, unless a symbolic link leads out of the root.
+    pub(crate) fn read_text(root: &Path, path: &Path) -> Option<String> {
+        let mut text = String::new();
+        Self::open(&within(root, path)?)?.take(FILE_BYTES_MAX).read_to_string(&mut text).ok()?;
+        Some(text)
     }
 }
 

@@ -124,6 +124,12 @@ impl Record {
         (!text.is_empty()).then(|| Self { role, text, ..Self::empty(Position::End) })
     }
 
+    /// Returns an answer with its tool calls; `None` if it has neither text nor calls.
+    pub(crate) fn answer(text: String, steps: Vec<String>) -> Option<Self> {
+        let is_empty = text.is_empty() && steps.is_empty();
+        (!is_empty).then(|| Self { text, steps, ..Self::empty(Position::End) })
+    }
+
     /// Returns a tool call without text.
     pub fn step(step: String) -> Self {
         Self { steps: vec![step], ..Self::empty(Position::End) }

@@ -98,6 +98,12 @@ pub(crate) fn call(kind: ToolKind, name: &str, summary: &str, input: String) -> 
     ToolUse { kind, name, summary, input, ..ToolUse::default() }
 }
 
+/// Returns the short description of a call that a transcript shows, such as `bash: make`.
+pub(crate) fn step(call: &ToolUse) -> String {
+    let ToolUse { name, summary, .. } = call;
+    if summary.is_empty() { name.clone() } else { format!("{name}: {summary}") }
+}
+
 /// Returns a call that changes files.
 pub(crate) fn edit_call(name: &str, edits: Vec<FileEdit>) -> ToolUse {
     let paths = edits.iter().map(|edit| match edit {

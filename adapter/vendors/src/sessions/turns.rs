@@ -1,6 +1,7 @@
 //! The turn that each line belongs to, in formats where a line names its parent line.
 //!
-//! A rewind leaves the old lines in the file: the next prompt just links to an earlier line.
+//! A rewind leaves the old lines in the file: the next prompt just links to an earlier line. A
+//! format without links names the first prompt that the rewind removes.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
@@ -51,6 +52,21 @@ impl Turns {
         let id = hash(id);
         lines.push((id, if is_prompt { id } else { after }));
         if is_prompt { Position::Turn { id, after } } else { Position::End }
+    }
+
+    /// Records a prompt, in a format without links; see [`Self::remove_from`].
+    pub(crate) fn add_prompt(&mut self, id: &str) {
+        if let Self::Tracked(lines) = self {
+            lines.push((hash(id), hash(id)));
+        }
+    }
+
+    /// Removes a prompt and all later ones, and returns the point before it.
+    pub(crate) fn remove_from(&mut self, id: &str) -> Position {
+        let Self::Tracked(lines) = self else { return Position::End };
+        let id = hash(id);
+        let first = lines.iter().rposition(|(line, _)| *line == id);
+        first.map_or(Position::End, |first| Position::Back(lines.split_off(first).len() as u64))
     }
 }
 
