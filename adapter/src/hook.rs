@@ -88,7 +88,9 @@ impl Hook {
         let (event, session) = (&call.input.hook_event_name, &call.input.session_id);
         match answer.wait {
             Some(WaitKind::Listen) => self.listen(&call.input, output),
-            Some(WaitKind::Idle) if self.hooks.wants_waiter_after(&self.environment, event, session) => {
+            Some(WaitKind::Idle)
+                if self.hooks.wants_waiter_after(&self.environment, event, session) =>
+            {
                 wait::spawn_waiter(&call.input)
             }
             Some(WaitKind::Idle | WaitKind::Monitor) | None => Outcome::Done,

@@ -12,6 +12,7 @@ mod command_line;
 pub(crate) mod duplicates;
 pub(crate) mod files;
 pub(crate) mod folder;
+pub(crate) mod hooked_json;
 pub(crate) mod hooks;
 pub(crate) mod json;
 mod known_folders;
@@ -140,6 +141,8 @@ pub struct Problem {
 pub enum ProblemKind {
     /// The agent runs the hooks only after its user has trusted them.
     UntrustedHooks,
+    /// A setting turns all of the agent's hooks off.
+    DisabledHooks,
     /// Another program gives the agent a second MCP server of nexus.
     ConflictingServer,
 }

@@ -170,7 +170,8 @@ impl ParsedHook {
     /// Returns whether the conversation ends the one that its process had before. A run may keep
     /// several sessions in one process.
     pub fn replaces_previous_session(&self) -> bool {
-        !self.is_unattended() && self.vendor().is_some_and(|hooks| hooks.has_one_session_per_process())
+        !self.is_unattended()
+            && self.vendor().is_some_and(|hooks| hooks.has_one_session_per_process())
     }
 
     fn vendor(&self) -> Option<&'static dyn Hooks> {

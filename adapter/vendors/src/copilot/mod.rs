@@ -1,12 +1,15 @@
 //! GitHub Copilot CLI.
 
+mod hooks;
 mod install;
 mod sessions;
+mod workspace;
 
 use nexus_contract::agents::AgentKind;
 
 use crate::acp::Acp;
 use crate::driver::Driver;
+use crate::hooks::Hooks;
 use crate::install::Installer;
 use crate::sessions::SessionReader;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
@@ -54,5 +57,9 @@ impl Vendor for Copilot {
 
     fn installer(&self) -> &'static dyn Installer {
         &install::INSTALLER
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&hooks::CopilotHooks)
     }
 }

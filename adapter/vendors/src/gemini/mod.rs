@@ -1,5 +1,6 @@
 //! Gemini CLI.
 
+mod hooks;
 mod install;
 mod sessions;
 
@@ -7,6 +8,7 @@ use nexus_contract::agents::AgentKind;
 
 use crate::acp::Acp;
 use crate::driver::Driver;
+use crate::hooks::Hooks;
 use crate::install::Installer;
 use crate::sessions::SessionReader;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
@@ -54,5 +56,9 @@ impl Vendor for Gemini {
 
     fn installer(&self) -> &'static dyn Installer {
         &install::INSTALLER
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&hooks::GeminiHooks)
     }
 }

@@ -22,7 +22,9 @@ pub(crate) struct Hook {
     pub(crate) matcher: Option<&'static str>,
     /// The arguments after the shared command.
     pub(crate) arguments: &'static str,
-    /// The timeout in seconds.
+    /// The name that the agent shows in place of the command.
+    pub(crate) name: Option<&'static str>,
+    /// The timeout, in the agent's unit: seconds for most.
     pub(crate) timeout: u32,
     /// True if the hook runs in the background, and starts a turn by exiting with code 2.
     pub(crate) wakes: bool,
@@ -31,7 +33,7 @@ pub(crate) struct Hook {
 impl Hook {
     /// Returns a plain hook for an event.
     pub(crate) const fn new(event: &'static str, arguments: &'static str, timeout: u32) -> Self {
-        Self { event, matcher: None, arguments, timeout, wakes: false }
+        Self { event, matcher: None, arguments, name: None, timeout, wakes: false }
     }
 
     /// Returns the hook's group. It must not change between versions, because Codex asks its user
@@ -42,6 +44,9 @@ impl Hook {
             ("command".to_owned(), input!(format!("{command} {}", self.arguments))),
             ("timeout".to_owned(), input!(self.timeout)),
         ];
+        if let Some(name) = self.name {
+            handler.push(("name".to_owned(), input!(name)));
+        }
         if self.wakes {
             handler.push(("asyncRewake".to_owned(), input!(true)));
         }

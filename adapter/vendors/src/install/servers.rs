@@ -85,7 +85,7 @@ impl Server {
                 .filter_map(|(name, value)| Some((name.clone(), text(value)?)))
                 .collect(),
             passes_agent_token: false,
-            url: entry.get("url").and_then(text).unwrap_or_default(),
+            url: entry.get("httpUrl").or(entry.get("url")).and_then(text).unwrap_or_default(),
             is_disabled: entry.get("disabled").and_then(Value::as_bool).unwrap_or_default(),
         }
     }

@@ -1,5 +1,7 @@
 //! Qwen Code.
 
+mod hooks;
+mod inbox;
 mod install;
 mod sessions;
 
@@ -7,6 +9,7 @@ use nexus_contract::agents::AgentKind;
 
 use crate::acp::Acp;
 use crate::driver::Driver;
+use crate::hooks::Hooks;
 use crate::install::Installer;
 use crate::sessions::SessionReader;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
@@ -53,5 +56,9 @@ impl Vendor for Qwen {
 
     fn installer(&self) -> &'static dyn Installer {
         &install::INSTALLER
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&hooks::QwenHooks)
     }
 }
