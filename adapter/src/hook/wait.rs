@@ -156,8 +156,8 @@ impl Hook {
             return Outcome::Done;
         }
         let (session, process) = (&event.session_id, event.process.as_deref());
-        // A spawned waiter has no hook timeout. It needs no limit if its session ends with its
-        // process, or is dismissed by the next session.
+        // A spawned waiter has no hook timeout. It needs no limit if it ends with the agent's
+        // process, or with that process's next session.
         let ends_with_session = self.hooks.info().needs_waiter
             && self.hooks.has_one_session_per_process()
             && process.is_some();

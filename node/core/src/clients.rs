@@ -42,6 +42,11 @@ pub(crate) fn is_known_by_process(id: &str) -> bool {
     hooks.is_some_and(|hooks| hooks.info().identity == IdentitySource::ParentProcess)
 }
 
+/// Returns whether a new session in a process of this agent ends the previous one.
+pub fn has_one_session_per_process(agent: AgentKind) -> bool {
+    nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.has_one_session_per_process())
+}
+
 /// Explains why an agent with hooks cannot use `listen` if the log records it as
 /// [`Client::Other`]. The state machine would refuse too, but claim that the agent has no hooks.
 ///

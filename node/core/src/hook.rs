@@ -39,7 +39,7 @@ use nexus_contract::hook::{
 use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::command::{Client, Status};
 use nexus_domain::limits;
-use nexus_vendors::hooks::{HookInfo, Hooks, IdentitySource};
+use nexus_vendors::hooks::{HookInfo, IdentitySource};
 
 use crate::caller;
 use crate::presence::{Activity, HookEvent, Presence};
@@ -164,18 +164,13 @@ impl ParsedHook {
     /// Returns whether the model gets the answer to this start event.
     pub fn shows_start_context(&self) -> bool {
         let source = self.input.source.as_deref().unwrap_or_default();
-        self.vendor().is_none_or(|hooks| hooks.shows_start_context(source))
+        nexus_vendors::hooks_of(self.agent()).is_none_or(|hooks| hooks.shows_start_context(source))
     }
 
     /// Returns whether the conversation ends the one that its process had before. A run may keep
     /// several sessions in one process.
     pub fn replaces_previous_session(&self) -> bool {
-        !self.is_unattended()
-            && self.vendor().is_some_and(|hooks| hooks.has_one_session_per_process())
-    }
-
-    fn vendor(&self) -> Option<&'static dyn Hooks> {
-        nexus_vendors::hooks_of(self.agent())
+        !self.is_unattended() && crate::clients::has_one_session_per_process(self.agent())
     }
 
     /// Returns the activity that the event implies, or `None` for an unknown event.

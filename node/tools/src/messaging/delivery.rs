@@ -366,7 +366,6 @@ impl Delivery {
             // The previous conversation's monitor now serves this one.
             return self.wake(&before);
         }
-        self.with_state(&before, DeliveryState::dismiss);
         self.mark_ended(&before);
         if self.presence.is_watched(&before) {
             self.presence.record_gone(&before);

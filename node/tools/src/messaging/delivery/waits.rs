@@ -8,7 +8,7 @@ use nexus_contract::hook::{WAIT_SECONDS, WaitAnswer, WaitCall, WaitKind};
 use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::Event;
 use nexus_domain::command::{Room, Status};
-use nexus_node_core::{caller, hook};
+use nexus_node_core::{caller, clients, hook};
 use nexus_raft::Hint;
 use tokio::sync::Notify;
 use tokio::sync::broadcast::error::RecvError;
@@ -71,15 +71,19 @@ impl Delivery {
                 self.end_wait(&id, &call.waiter);
                 id = current;
             }
+            let news = self.news_of(&id);
+            let mut arrival = std::pin::pin!(news.notified());
+            // From here on, nothing that arrives is missed.
+            arrival.as_mut().enable();
+            if self.is_replaced(&id, &call) {
+                self.end_wait(&id, &call.waiter);
+                return Ok(ended("its process has started another session"));
+            }
             if !self.attach(&id, &call) {
                 return Ok(ended(
                     "a turn has begun, or something else waits for this conversation",
                 ));
             }
-            let news = self.news_of(&id);
-            let mut arrival = std::pin::pin!(news.notified());
-            // From here on, nothing that arrives is missed.
-            arrival.as_mut().enable();
             let mut held = WaitGuard {
                 delivery: self,
                 id: id.clone(),
@@ -106,6 +110,14 @@ impl Delivery {
         let process = call.process.as_ref().filter(|_| call.kind == WaitKind::Monitor);
         let current = process.and_then(|process| self.presence.conversation_of_process(process));
         current.unwrap_or_else(|| given.to_owned())
+    }
+
+    /// Returns whether the waiter's agent has left this conversation for another one.
+    fn is_replaced(&self, id: &str, call: &WaitCall) -> bool {
+        let is_single = clients::has_one_session_per_process(call.client);
+        let process = call.process.as_deref().filter(|_| is_single);
+        let current = process.and_then(|process| self.presence.conversation_of_process(process));
+        current.is_some_and(|current| current != id)
     }
 
     /// Records the waiter's report on the previous offer.
