@@ -19,8 +19,9 @@
 //! 1. Create a folder beside `example/`, a small vendor with hooks to copy from, and declare it
 //!    with `mod` below. Its `mod.rs` fills in an [`Info`] and implements [`Vendor`]; `sessions.rs`
 //!    and `driver.rs` implement the first two traits. For an agent with an `mcpServers` JSON
-//!    file and no hooks, [`install::McpJson`] is the whole installer. For an agent that loads
-//!    JavaScript plugins, `plugin.rs` has the hooks and most of the installer.
+//!    file and no hooks, [`install::McpJson`] is the whole installer; with hooks,
+//!    `install/hooked_json.rs` is. For an agent that loads JavaScript plugins, `plugin.rs` has the
+//!    hooks and most of the installer.
 //! 2. Add a line to `registry.rs`.
 //!
 //! That line defines the agent's `AgentKind`, and so adds it to the tool schemas, the CLI and the
