@@ -189,6 +189,41 @@ mod tests {
     }
 
     #[test]
+    fn events_of_other_agents_are_translated() {
+        use AgentKind::{Copilot, Gemini, Qwen};
+        let environment = Environment {
+            variable: |name| (name == "COPILOT_CLI").then(|| "1".to_owned()),
+            parent: Some(std::process::id()),
+        };
+        let prompt = |is_automatic| Some((USER_PROMPT_SUBMIT, Some(is_automatic)));
+        let idle = r#""notification_type": "idle_prompt""#;
+        for (client, name, fields, expected) in [
+            (Gemini, "BeforeAgent", r#""prompt": "fix the lid""#, prompt(false)),
+            (Gemini, "BeforeAgent", r#""prompt": "[nexus] 1 new message""#, prompt(true)),
+            (Gemini, "BeforeTool", r#""tool_name": "replace""#, Some(("PreToolUse", None))),
+            (Gemini, "AfterAgent", r#""prompt": "fix the lid""#, Some((STOP, None))),
+            (
+                Qwen,
+                USER_PROMPT_SUBMIT,
+                r#""prompt": "go", "submitted_prompt": "go""#,
+                prompt(false),
+            ),
+            (Qwen, USER_PROMPT_SUBMIT, r#""prompt": "said another hook""#, prompt(true)),
+            (Qwen, USER_PROMPT_SUBMIT, r#""prompt": """#, None),
+            (Qwen, "Notification", idle, Some((INTERRUPT, None))),
+            (Copilot, STOP, r#""stop_reason": "end_turn""#, Some((STOP, None))),
+            (Copilot, STOP, r#""agent_id": "s", "parent_agent_id": "p""#, None),
+        ] {
+            let text = format!(r#"{{"hook_event_name": "{name}", "session_id": "s", {fields}}}"#);
+            let hooks = nexus_vendors::hooks_of(client).unwrap();
+            let input = read(text.as_bytes(), hooks, &environment);
+            let reported = input.as_ref().map(|it| (it.hook_event_name.as_str(), it.automatic));
+            assert_eq!(reported, expected, "{text}");
+            assert!(input.is_none_or(|input| input.process.is_some()), "{text}");
+        }
+    }
+
+    #[test]
     fn generated_thread_names_are_not_reported() {
         let folder = tempfile::tempdir().unwrap();
         let index = r#"{"id":"s","thread_name":"Migrate with password hunter2"}"#;

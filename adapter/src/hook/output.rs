@@ -42,3 +42,24 @@ pub fn with_system_message(output: Option<Value>, line: String) -> Value {
     fields.insert("systemMessage".to_owned(), line.into());
     fields.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::agents::AgentKind;
+
+    use super::*;
+
+    #[test]
+    fn answers_are_translated_for_other_agents() {
+        let translated =
+            |agent, output| nexus_vendors::hooks_of(agent).unwrap().translate_output(output);
+        let news = with_system_message(context(POST_TOOL_USE, "news"), "line".to_owned());
+        let top_level = json!({"additionalContext": "news", "systemMessage": "line"});
+        assert_eq!(translated(AgentKind::Copilot, news.clone()), top_level);
+        assert_eq!(translated(AgentKind::Gemini, news.clone()), news);
+        assert_eq!(translated(AgentKind::Copilot, deny_tool("why")), deny_tool("why"));
+        let reason = "Tools are blocked for the rest of this turn: why";
+        let denial = json!({"decision": "deny", "reason": reason});
+        assert_eq!(translated(AgentKind::Gemini, deny_tool("why")), denial);
+    }
+}

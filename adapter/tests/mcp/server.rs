@@ -6,6 +6,7 @@ use crate::support::{Action, FakeNode, RawClient, meta, options};
 use nexus_adapter::stdio::Options;
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::{ApiError, ErrorCode, catalog};
+use nexus_vendors::hooks::Environment;
 use serde_json::{Value, json};
 
 fn text(result: &Value) -> &str {
@@ -48,7 +49,7 @@ async fn only_clients_with_sessions_are_told_to_use_direct_messages() {
         ("opencode", "1.19.5", true),
         ("pi", "1.10.0", true),
         ("pieces", "1.0.0", false),
-        ("gemini-cli-mcp-client", "0.72.0", false),
+        ("gemini-cli-mcp-client", "0.72.0", true),
     ] {
         let info = json!({"name": name, "version": version});
         let hello =
@@ -188,6 +189,26 @@ async fn the_prompt_works_with_both_protocols() {
         assert_eq!(answer["error"]["message"], words);
         client.close().await;
     }
+}
+
+#[tokio::test]
+async fn the_client_name_decides_between_parent_process_and_variable() {
+    let data = tempfile::tempdir().unwrap();
+    let node = FakeNode::start(data.path(), vec![Action::Result(sent())]).await;
+    let environment = Environment {
+        variable: |name| (name == "COPILOT_AGENT_SESSION_ID").then(|| "s-1".to_owned()),
+        parent: Some(std::process::id()),
+    };
+    for name in ["copilot-cli", "qwen-cli-mcp-client-n2n-nexus", "other"] {
+        let mut client = RawClient::start(Options { environment, ..options(data.path()) });
+        let info = json!({"io.modelcontextprotocol/clientInfo": {"name": name, "version": "1"}});
+        client.ask("tools/call", json!({"name": "peers", "_meta": meta(&info)})).await;
+        client.close().await;
+    }
+    let own = nexus_adapter::process::find(std::process::id()).unwrap().to_string();
+    let identity = |call: &Value| json!([call["conversation"], call["clientProcess"]]);
+    let identities: Value = node.calls().iter().map(identity).collect();
+    assert_eq!(identities, json!([["copilot:s-1", null], [null, own], [null, null]]));
 }
 
 #[tokio::test]

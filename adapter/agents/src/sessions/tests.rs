@@ -8,6 +8,7 @@ mod damaged;
 mod fields;
 mod lists;
 mod other_homes;
+mod recorded;
 mod timeline;
 mod tool_output;
 mod typed;

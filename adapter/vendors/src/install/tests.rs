@@ -11,6 +11,7 @@ use homes::{Files, HOMES};
 mod agent_token;
 mod choices;
 mod homes;
+mod hooked_json;
 mod leftovers;
 mod older;
 mod plugins;
