@@ -14,6 +14,7 @@ mod guest;
 mod interrupted;
 mod long_session;
 mod moves;
+mod other_terminals;
 mod phone;
 mod plugins;
 mod privacy;
