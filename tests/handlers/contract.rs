@@ -246,6 +246,9 @@ async fn people_and_mail(scenario: &mut Scenario<'_>) {
     assert_eq!(receipts["receipts"][0]["state"], "answered", "{receipts}");
     let read = scenario.call(&a, "read", json!({})).await;
     assert_eq!((&read["messages"][0]["replyTo"], &read["remaining"]), (&json!(sent), &json!(0)));
+    // Without recipients, since the agents of earlier scenarios are still online.
+    let nobody = json!({"text": "anyone?", "project": "/nowhere"});
+    scenario.make(&a, ("broadcast", nobody), "broadcastId", "BROADCAST").await;
 }
 
 async fn chat(scenario: &mut Scenario<'_>) {

@@ -154,9 +154,11 @@ pub struct ReadMessagesInput {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
     /// Newest history.
+    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest: Option<bool>,
     /// History after this id.
+    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_id: Option<u64>,
     /// With `after_id`: where to continue a long message.

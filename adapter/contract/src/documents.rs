@@ -50,8 +50,9 @@ pub fn invalid_expected_time() -> Violation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateGlobalStrategyInput {
-    /// Markdown.
+    /// The text, in Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
+    #[schemars(transform = no_description)]
     pub content: String,
     /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
@@ -220,8 +221,9 @@ pub struct SyncGlobalDocInput {
         length(min = 1, max = limits::DOCUMENT_TITLE_CHARS_MAX)
     )]
     pub title: String,
-    /// Markdown.
+    /// The text, in Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
+    #[schemars(transform = no_description)]
     pub content: String,
     /// Fail if lastUpdated differs.
     #[schemars(with = "Option<ReadAt>")]

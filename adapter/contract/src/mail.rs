@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::conversations::{Listen, Status};
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, no_description};
+use crate::schema::{KnownId, ShortText, brief, listed_as, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 
 /// The tools of this family, and the one that waits for direct messages.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] =
-    &[ToolSpec::of::<Send>, ToolSpec::of::<Read>, ToolSpec::of::<Reply>, ToolSpec::of::<Listen>];
+    &[ToolSpec::of::<Send>, ToolSpec::of::<Read>, ToolSpec::of::<Reply>, ToolSpec::of::<Broadcast>, ToolSpec::of::<Listen>];
 
 /// Arguments of `send`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,7 +34,8 @@ pub struct SendInput {
     #[schemars(transform = no_description)]
     #[serde(default = "default_true")]
     pub expects_reply: bool,
-    /// False: seen at its next prompt or tool call.
+    /// If false, the recipient sees the message at its next prompt or tool call.
+    #[schemars(transform = listed_as("False: seen at its next step."))]
     #[serde(default = "default_true")]
     pub wake: bool,
 }
@@ -189,6 +190,9 @@ pub struct DirectMessage {
     /// be out of date.
     #[serde(default, skip_serializing_if = "is_false")]
     pub earlier: bool,
+    /// The id of the broadcast, if other agents got the same message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub broadcast_id: Option<String>,
 }
 
 /// Result of `read`.
@@ -235,4 +239,49 @@ impl Tool for Reply {
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ReplyInput;
     type Output = SentOutput;
+}
+
+/// Arguments of `broadcast`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BroadcastInput {
+    /// The text.
+    #[schemars(
+        transform = no_description,
+        transform = brief,
+        length(min = 1, max = limits::MESSAGE_CHARS_MAX)
+    )]
+    pub text: String,
+    /// Only those in this folder.
+    #[schemars(with = "Option<ShortText<4096>>")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
+    /// True if the sender wants answers.
+    #[schemars(transform = no_description)]
+    #[serde(default)]
+    pub expects_reply: bool,
+}
+
+/// Result of `broadcast`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BroadcastOutput {
+    /// The id that every copy carries.
+    pub broadcast_id: String,
+    /// The number of agents that got a copy.
+    pub recipients: u64,
+}
+
+/// The tool `broadcast`.
+#[derive(Debug)]
+pub struct Broadcast;
+
+impl Tool for Broadcast {
+    const NAME: &'static str = "broadcast";
+    const TITLE: &'static str = "Broadcast";
+    const DESCRIPTION: &'static str = "Messages all online agents.";
+    const HINTS: Hints = Hints::ADDS;
+    const PUBLISHES_OUTPUT: bool = false;
+    type Input = BroadcastInput;
+    type Output = BroadcastOutput;
 }

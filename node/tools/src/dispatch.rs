@@ -12,7 +12,7 @@ use nexus_contract::documents::{
 };
 use nexus_contract::events::ListEvents;
 use nexus_contract::http::ToolCall;
-use nexus_contract::mail::{Read, Reply, Send};
+use nexus_contract::mail::{Broadcast, Read, Reply, Send};
 use nexus_contract::maintenance::HostMaintenance;
 use nexus_contract::meetings::{
     ArchiveMeeting, EndMeeting, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting, Stance,
@@ -164,6 +164,7 @@ dispatch! {
     Send => mail::send,
     Read => mail::read,
     Reply => mail::reply,
+    Broadcast => mail::broadcast,
     SendMessage => chat::send_message,
     ReadMessages => chat::read_messages,
     ListMeetings => meetings::list_meetings,

@@ -497,6 +497,12 @@ pub const MAIL_KEPT_TICKS: u64 = 30 * DAY_TICKS;
 /// Messages whose texts one step deletes, with as many envelopes: four rows each.
 pub const MAIL_SWEPT_MAX: u64 = 48;
 
+/// Recipients of one broadcast. A copy changes up to 12 rows, and all are written by one command.
+pub const BROADCAST_RECIPIENTS_MAX: usize = 80;
+
+/// Bytes of text in all copies of one broadcast, which are applied in one write.
+pub const BROADCAST_BYTES_MAX: usize = 4 * 1024 * 1024;
+
 /// Messages of 30 days that one `Fire` deletes: four rows each, and a notice to the sender.
 pub const MAIL_EXPIRED_MAX: usize = 24;
 

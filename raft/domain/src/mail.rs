@@ -19,6 +19,7 @@
 //! that died are offered again, so reading is a write. The price is that messages are read only in
 //! order, and a receipt has no time for each step.
 
+mod broadcasts;
 mod commands;
 mod expiry;
 mod inbox;
@@ -89,6 +90,9 @@ pub struct Envelope {
     /// The subject, if the message is from the cluster itself.
     #[n(13)]
     pub subject: Option<Subject>,
+    /// The id of the broadcast, if the message is a copy of one.
+    #[n(14)]
+    pub broadcast: Option<u64>,
 }
 
 /// The machine-readable subject of a message from the cluster.

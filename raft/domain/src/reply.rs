@@ -219,6 +219,16 @@ pub enum Reply {
         #[n(1)]
         epoch: u64,
     },
+    /// A broadcast was sent.
+    #[n(50)]
+    Broadcast {
+        /// Its id, which is the index of its entry.
+        #[n(0)]
+        id: u64,
+        /// The number of agents that got a copy.
+        #[n(1)]
+        recipients: u64,
+    },
 }
 
 impl Reply {

@@ -160,6 +160,7 @@ pub(crate) async fn post(node: &Node, id: &str, text: &str) -> Result<u64, Propo
         | Reply::Task { .. }
         | Reply::Held { .. }
         | Reply::Numbered { .. }
+        | Reply::Broadcast { .. }
         | Reply::Moved { .. }
         | Reply::Pruned { .. }) => panic!("a post answered {other:?}"),
     }

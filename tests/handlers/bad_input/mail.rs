@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::table::{Fixture, Table, node_caller};
 
 /// The tools that this module covers.
-pub(crate) const TOOLS: &[&str] = &["send", "read", "reply", "listen", "receipts"];
+pub(crate) const TOOLS: &[&str] = &["send", "read", "reply", "broadcast", "listen", "receipts"];
 
 /// Ids that name no message.
 const UNKNOWN: [&str; 7] =
@@ -41,7 +41,8 @@ async fn mail_tools_reject_bad_input() {
         &["messageId: message ", " does not exist; messages are deleted a day after they are read"];
     let read =
         Table::of("read").by_conversation().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
-    let own = [send(), read, others, Table::of("listen").by_conversation(), receipts];
+    let [broadcast, listen] = ["broadcast", "listen"].map(|tool| Table::of(tool).by_conversation());
+    let own = [send(), read, others, broadcast, listen, receipts];
     fixture.check(TOOLS, own).await;
 }
 

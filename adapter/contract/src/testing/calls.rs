@@ -41,6 +41,7 @@ fn communication() -> Vec<(&'static str, Value)> {
                 "messageId": "dm-000000000012", "text": "yes", "expectsReply": false, "wake": true,
             }),
         ),
+        ("broadcast", json!({"text": "stop", "project": "/srv/shop", "expectsReply": true})),
         ("listen", json!({"on": false})),
         (
             "coding_agents",

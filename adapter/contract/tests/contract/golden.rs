@@ -99,7 +99,7 @@ fn every_code_has_one_name_everywhere() {
 
 /// All tools: name, title, the hints for read-only, destructive and idempotent, and whether the
 /// result's schema is listed.
-const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
+const TABLE: [(&str, &str, [bool; 3], bool); 44] = {
     const READS: [bool; 3] = [true, false, true];
     const ADDS: [bool; 3] = [false, false, false];
     const ADDS_ONCE: [bool; 3] = [false, false, true];
@@ -111,6 +111,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
         ("send", "Send Direct Message", ADDS, false),
         ("read", "Read Direct Messages", ADDS, true),
         ("reply", "Reply", ADDS, false),
+        ("broadcast", "Broadcast", ADDS, false),
         ("listen", "Listen", REPLACES_ONCE, false),
         ("send_message", "Post Message", ADDS, false),
         ("read_messages", "Read Messages", ADDS, true),
@@ -166,7 +167,7 @@ fn catalog_matches_the_table_of_tools() {
     assert_eq!(whole, TABLE);
     let count = |is: fn(&[bool; 3]) -> bool| whole.iter().filter(|(_, _, h, _)| is(h)).count();
     assert_eq!(count(|hints| hints[0]), 12, "tools that only read");
-    assert_eq!(count(|hints| !hints[0] && !hints[1]), 15, "tools that only add");
+    assert_eq!(count(|hints| !hints[0] && !hints[1]), 16, "tools that only add");
     assert_eq!(count(|hints| hints[1]), 16, "tools that replace or remove");
     assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 15);
 }

@@ -1,4 +1,4 @@
-//! Direct messages: sending, reading and replying.
+//! Direct messages: sending, broadcasting, reading and replying.
 //!
 //! A message id is a number from the log, formatted so that ids sort as strings. Reading moves the
 //! reader's cursor, so it is a write, unless there is nothing to read. A delivered message counts
@@ -9,7 +9,7 @@ use std::time::Duration;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::conversations::Status;
 use nexus_contract::mail::{
-    DirectMessage, ReadInput, ReadOutput, Receipt, Recipient, ReplyInput, SendInput, Sender,
+    BroadcastInput, BroadcastOutput, DirectMessage, ReadInput, ReadOutput, Receipt, Recipient, ReplyInput, SendInput, Sender,
     SentOutput,
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
@@ -20,7 +20,7 @@ use nexus_domain::{Command, Fault, Reply, command, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
-use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors};
+use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
@@ -79,6 +79,27 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
         }
     })?;
     posted_output(context, call, posted, wake).await
+}
+
+/// `broadcast`. It is never queued, because its recipients are the agents that are online now.
+pub(crate) async fn broadcast(
+    context: &Context,
+    call: &Call<'_>,
+    input: BroadcastInput,
+) -> ToolResult {
+    require_conversation(call)?;
+    let BroadcastInput { text, project, expects_reply } = input;
+    let folder = project.unwrap_or_default();
+    let command = Command::Mail(MailCommand::Broadcast { text, folder, expects_reply });
+    let committed = context.propose(call, command).await?;
+    let Reply::Broadcast { id, recipients } = committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    write_marks(&committed).stamp(&BroadcastOutput { broadcast_id: broadcast_id(id), recipients })
+}
+
+fn broadcast_id(number: u64) -> String {
+    format!("bc-{number}")
 }
 
 /// The hint for an id that does not exist.
@@ -256,6 +277,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         again,
         // 0 means that the reader's process was unknown when the message was sent.
         earlier: envelope.incarnation != 0 && envelope.incarnation != now,
+        broadcast_id: envelope.broadcast.map(broadcast_id),
     }
 }
 
@@ -438,6 +460,7 @@ mod tests {
             envelope: mail::Envelope {
                 id: 12,
                 subject: None,
+                broadcast: None,
                 from: "codex:a".into(),
                 from_name: "codex@app".into(),
                 reply_to: Some(7),

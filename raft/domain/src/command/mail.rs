@@ -49,6 +49,19 @@ pub enum MailCommand {
         #[n(0)]
         limit: u32,
     },
+    /// Sends a copy of a message to every other agent that is online. State version 11.
+    #[n(50)]
+    Broadcast {
+        /// Its text, 1 to 32,000 characters.
+        #[n(0)]
+        text: String,
+        /// The folder in or below which the recipients work; empty for all agents.
+        #[n(1)]
+        folder: String,
+        /// True if the sender wants answers.
+        #[n(2)]
+        expects_reply: bool,
+    },
 }
 
 impl MailCommand {
@@ -58,6 +71,7 @@ impl MailCommand {
             Self::Send { .. } => "mail_send",
             Self::Reply { .. } => "mail_reply",
             Self::Take { .. } => "mail_take",
+            Self::Broadcast { .. } => "mail_broadcast",
         }
     }
 }

@@ -1,14 +1,14 @@
-//! Commands of direct messages: send, reply and take.
+//! Commands of direct messages: send, broadcast, reply and take.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
 
 use super::expiry::sweep;
 use super::inbox::save;
-use super::{Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, numbers};
+use super::{Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, numbers};
 use crate::chat;
-use crate::command::Client;
 use crate::command::mail::MailCommand;
+use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, nodes, turns};
 use crate::event::Event;
@@ -35,6 +35,9 @@ pub(crate) fn run(
             reply(context, *message, &outgoing)
         }
         MailCommand::Take { limit } => take(context, *limit),
+        MailCommand::Broadcast { text, folder, expects_reply } => {
+            broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
+        }
     }
 }
 
@@ -45,11 +48,12 @@ struct Outgoing<'a> {
     wake: bool,
     reply_to: Option<u64>,
     subject: Option<&'a Subject>,
+    broadcast: Option<u64>,
 }
 
 impl<'a> Outgoing<'a> {
     fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
-        Self { text, expects_reply, wake, reply_to: None, subject: None }
+        Self { text, expects_reply, wake, reply_to: None, subject: None, broadcast: None }
     }
 
     fn bytes(&self) -> u64 {
@@ -102,13 +106,44 @@ pub(crate) fn notify(
     let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
     let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
     let outgoing = Outgoing { subject: Some(subject), ..Outgoing::new(&text, false, wake) };
-    match capacity(context.state, &recipient, &outgoing) {
-        // One entry may notify many recipients, and has no room for sweeping their inboxes.
-        Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
-            let from = (chat::CLUSTER, chat::CLUSTER);
-            deliver(context, from, &recipient, &outgoing, capacity).map(drop)
+    deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
+}
+
+/// Sends a copy of a message to each recipient whose inbox has room. A copy wakes only an agent
+/// that is waiting for messages.
+fn broadcast(
+    context: &mut Context<'_, impl Store>,
+    folder: &str,
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    texts::check_message(outgoing.text)?;
+    let sender = &context.caller()?.id;
+    let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
+    let caller = conversations::mark_active(context)?;
+    let (id, mut recipients) = (context.index, 0_u64);
+    for recipient in &all {
+        let wake = recipient.status == Status::Listening;
+        let copy = Outgoing { wake, broadcast: Some(id), ..*outgoing };
+        if deliver_unless_full(context, (&caller.id, &caller.name), recipient, &copy)? {
+            recipients = recipients.saturating_add(1);
         }
-        Ok(_) | Err(CommandError::Refused(_)) => Ok(()),
+    }
+    Ok(Reply::Broadcast { id, recipients })
+}
+
+/// Delivers one of an entry's many messages; returns whether the inbox had room.
+fn deliver_unless_full(
+    context: &mut Context<'_, impl Store>,
+    from: (&str, &str),
+    recipient: &CallerRow,
+    outgoing: &Outgoing<'_>,
+) -> Result<bool, Fault> {
+    match capacity(context.state, recipient, outgoing) {
+        // One entry may reach many recipients, and has no room for sweeping their inboxes.
+        Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
+            deliver(context, from, recipient, outgoing, capacity).map(|_| true)
+        }
+        Ok(_) | Err(CommandError::Refused(_)) => Ok(false),
         Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
@@ -244,6 +279,7 @@ fn deliver(
         incarnation: recipient.incarnation,
         answered_by: None,
         subject: outgoing.subject.cloned(),
+        broadcast: outgoing.broadcast,
     };
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
     let text = Text { text: outgoing.text.to_owned() };

@@ -318,6 +318,10 @@ pub(super) type BySender = alloc::collections::BTreeMap<String, (u64, u64)>;
 
 /// Counts a message for its sender.
 pub(super) fn count(senders: &mut BySender, envelope: &Envelope) {
+    // A broadcast would bring its sender one notice for each agent that did not read it.
+    if envelope.broadcast.is_some() {
+        return;
+    }
     let (_, number) = senders.entry(envelope.from.clone()).or_insert((envelope.id, 0));
     *number = number.saturating_add(1);
 }

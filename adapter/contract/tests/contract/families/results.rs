@@ -23,7 +23,7 @@ use nexus_contract::conversations::{
 use nexus_contract::events::{Event, ListEvents, ListEventsOutput};
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::{
-    DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send, Sender, SentOutput,
+    Broadcast, BroadcastOutput, DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send, Sender, SentOutput,
 };
 use nexus_contract::maintenance::{HostMaintenance, HostMaintenanceOutput};
 use nexus_contract::receipts::Receipts;
@@ -193,6 +193,7 @@ fn mail(coverage: &mut Coverage) {
     let sent = SentOutput { message_id: "12".into(), to, state, delivery };
     coverage.fit::<Send>(vec![sent.clone()]);
     coverage.fit::<Reply>(vec![sent]);
+    coverage.fit::<Broadcast>(vec![BroadcastOutput { broadcast_id: "bc-7".into(), recipients: 2 }]);
     let direct = DirectMessage {
         message_id: "12".into(),
         from: Sender { id: "claude:0a".into(), name: "claude@app".into() },
@@ -202,6 +203,7 @@ fn mail(coverage: &mut Coverage) {
         expects_reply: true,
         again: false,
         earlier: false,
+        broadcast_id: Some("bc-7".into()),
     };
     let odd =
         DirectMessage { reply_to: Some("7".into()), again: true, earlier: true, ..direct.clone() };

@@ -117,7 +117,8 @@ fn heading(heading: &Heading) -> String {
         " (no reply needed)"
     };
     let (at, text) = (clock_time(envelope.at), quoted(&heading.first_line));
-    format!("- {}, {at}: {text}{mark}", plain(name))
+    let kind = if envelope.broadcast.is_some() { " (broadcast)" } else { "" };
+    format!("- {}{kind}, {at}: {text}{mark}", plain(name))
 }
 
 /// Formats a time as hours and minutes in UTC.

@@ -74,6 +74,9 @@ pub(super) fn mail() -> BoxedStrategy<MailCommand> {
         (number(), text(), flags()).prop_map(|(message, text, (expects_reply, wake, _))| {
             MailCommand::Reply { message, text, expects_reply, wake }
         }),
+        (text(), text(), any::<bool>()).prop_map(|(text, folder, expects_reply)| {
+            MailCommand::Broadcast { text, folder, expects_reply }
+        }),
         any::<u32>().prop_map(|limit| MailCommand::Take { limit }),
     ]
     .boxed()

@@ -102,6 +102,11 @@ fn mail_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ma
             expects_reply: key(args, "reply")?.unwrap_or(true),
             wake: key(args, "wake")?.unwrap_or(true),
         },
+        "broadcast" => MailCommand::Broadcast {
+            text: text(args.next_pos().unwrap_or_default()),
+            folder: text(args.take_key("folder").unwrap_or_default()),
+            expects_reply: key(args, "reply")?.unwrap_or(false),
+        },
         "read" => MailCommand::Take { limit: key(args, "limit")?.unwrap_or(10) },
         _ => return Ok(None),
     }))
