@@ -14,8 +14,13 @@ use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 
 /// The tools of this family, and the one that waits for direct messages.
-pub(crate) const TOOLS: &[fn() -> ToolSpec] =
-    &[ToolSpec::of::<Send>, ToolSpec::of::<Read>, ToolSpec::of::<Reply>, ToolSpec::of::<Broadcast>, ToolSpec::of::<Listen>];
+pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
+    ToolSpec::of::<Send>,
+    ToolSpec::of::<Read>,
+    ToolSpec::of::<Reply>,
+    ToolSpec::of::<Broadcast>,
+    ToolSpec::of::<Listen>,
+];
 
 /// Arguments of `send`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -2,14 +2,17 @@
 //!
 //! The messages of a meeting are sent and read with the tools of the chat.
 
+mod seat;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::seat::{Seat, SeatStance};
 use crate::chat::Identity;
 use crate::conversations::Status;
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, no_description};
+use crate::schema::{KnownId, brief, listed_as, no_description};
 use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -94,6 +97,9 @@ pub struct Approvals {
     /// The reservations of those who endorsed it nevertheless.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reservations: Vec<Remark>,
+    /// The holder of the user's seat, who decides and is in none of the lists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seat: Option<SeatStance>,
     /// The reason why the proposal is not decided yet, and the next step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
@@ -170,6 +176,9 @@ pub struct Meeting {
     pub summary: Option<String>,
     /// The reason why the meeting ended; null while it is active.
     pub end_reason: Option<EndReason>,
+    /// The member that holds the user's seat.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seat: Option<String>,
     /// The current draft; null if there is none.
     pub proposal: Option<Proposal>,
 }
@@ -224,7 +233,7 @@ pub struct ListMeetings;
 impl Tool for ListMeetings {
     const NAME: &'static str = "list_meetings";
     const TITLE: &'static str = "List Meetings";
-    const DESCRIPTION: &'static str = "Lists meetings with members and drafts, newest first.";
+    const DESCRIPTION: &'static str = "Lists meetings, newest first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListMeetingsInput;
@@ -242,6 +251,9 @@ pub struct StartMeetingInput {
         length(min = 1, max = limits::TOPIC_CHARS_MAX)
     )]
     pub topic: String,
+    /// Decide drafts for your user, if asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seat: Option<Seat>,
 }
 
 /// Result of `start_meeting`.
@@ -312,8 +324,7 @@ pub struct EndMeeting;
 impl Tool for EndMeeting {
     const NAME: &'static str = "end_meeting";
     const TITLE: &'static str = "End Meeting";
-    const DESCRIPTION: &'static str =
-        "Ends a meeting without consensus and sends members the summary.";
+    const DESCRIPTION: &'static str = "Ends a meeting without consensus.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = EndMeetingInput;
@@ -336,7 +347,7 @@ pub struct ArchiveMeeting;
 impl Tool for ArchiveMeeting {
     const NAME: &'static str = "archive_meeting";
     const TITLE: &'static str = "Archive Meeting";
-    const DESCRIPTION: &'static str = "Archives an ended meeting. It stays readable.";
+    const DESCRIPTION: &'static str = "Archives an ended meeting.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -350,7 +361,7 @@ pub struct ReopenMeeting;
 impl Tool for ReopenMeeting {
     const NAME: &'static str = "reopen_meeting";
     const TITLE: &'static str = "Reopen Meeting";
-    const DESCRIPTION: &'static str = "Reopens a closed or archived meeting and drops its draft.";
+    const DESCRIPTION: &'static str = "Reopens a meeting and drops its draft.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -384,15 +395,19 @@ pub struct JoinMeetingInput {
     /// The meeting.
     #[schemars(transform = no_description, with = "KnownId")]
     pub meeting_id: String,
-    /// async: messages never wake you or delay your turn.
+    /// async: messages never wake you.
     #[serde(default)]
     pub mode: Mode,
     /// Default: required if active, else optional.
+    #[schemars(transform = listed_as("Default: required if active."))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approver: Option<Approver>,
     /// Start after this message number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Since>,
+    /// Decide drafts for your user, if asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seat: Option<Seat>,
 }
 
 impl JoinMeetingInput {
@@ -433,8 +448,8 @@ pub struct JoinMeetingOutput {
     pub identity: Identity,
     /// The way in which the caller is notified of new messages.
     pub delivery: Delivery,
-    /// If this change completed the endorsements of the draft, and so ended the meeting: the number
-    /// of the message that records the decision.
+    /// If this change completed the endorsements of the draft: the number of the message that
+    /// records the decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_id: Option<u64>,
     /// The reason why the caller's endorsement does not count, and the fix.
@@ -449,7 +464,7 @@ pub struct JoinMeeting;
 impl Tool for JoinMeeting {
     const NAME: &'static str = "join_meeting";
     const TITLE: &'static str = "Join Meeting";
-    const DESCRIPTION: &'static str = "Joins a meeting to get its messages, or changes your role.";
+    const DESCRIPTION: &'static str = "Joins a meeting, or changes your role.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = JoinMeetingInput;
@@ -500,12 +515,12 @@ pub struct StanceInput {
     #[schemars(transform = no_description, with = "KnownId")]
     pub meeting_id: String,
     /// The proposal's number.
-    #[schemars(range(min = 1))]
+    #[schemars(transform = no_description, range(min = 1))]
     pub message_id: u64,
     /// The opinion.
     #[schemars(transform = no_description)]
     pub stance: Opinion,
-    /// Reason; required to object.
+    /// Required to object.
     #[schemars(length(max = limits::STANCE_NOTE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -534,7 +549,7 @@ pub struct StanceOutput {
     pub approvals: Approvals,
     /// True if this was the last stance needed, so that the meeting is closed.
     pub decided: bool,
-    /// With `decided`: the number of the message that records the decision.
+    /// The number of the message that records the decision, if this stance adopted the draft.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_id: Option<u64>,
 }
@@ -546,8 +561,8 @@ pub struct Stance;
 impl Tool for Stance {
     const NAME: &'static str = "stance";
     const TITLE: &'static str = "Take Stance";
-    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft passes once its \
-        author and all required approvers endorse it.";
+    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft needs all \
+        required approvers, including its author.";
     // Like a vote, a stance changes only the caller's own answer. Clients ask their user before a
     // destructive tool, which would stall the meeting.
     const HINTS: Hints = Hints::ADDS;

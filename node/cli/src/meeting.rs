@@ -8,7 +8,7 @@ use nexus_contract::limits;
 use nexus_contract::meetings::{
     Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, JoinMeeting, JoinMeetingInput,
     LeaveMeeting, ListMeetings, ListMeetingsInput, MeetingInput, MeetingStatus, Mode, Opinion,
-    ReopenMeeting, Stance, StanceInput, StartMeeting, StartMeetingInput,
+    ReopenMeeting, Seat, Stance, StanceInput, StartMeeting, StartMeetingInput,
 };
 use nexus_contract::tool::Tool;
 
@@ -20,6 +20,9 @@ const AFTER_HELP: &str = "\
 A meeting is a chat about one topic. It ends with a decision when all required
 members endorse a draft. Members are required unless they join with --optional,
 and at least two must join before the draft is posted.
+
+With --seat, you take the user's seat and decide alone: your endorsement adopts
+a draft, and your objection drops it. The meeting continues until you end it.
 
 Name a meeting by its id or its topic.
 
@@ -65,6 +68,9 @@ enum Verb {
         /// The topic, on one line
         #[arg(required = true)]
         topic: Vec<String>,
+        /// Take the user's seat, and decide drafts yourself
+        #[arg(long)]
+        seat: bool,
     },
     /// Join a meeting
     Join {
@@ -73,6 +79,9 @@ enum Verb {
         /// Let drafts be decided without your endorsement
         #[arg(long)]
         optional: bool,
+        /// Take the user's seat, and decide drafts yourself
+        #[arg(long)]
+        seat: bool,
     },
     /// Leave a meeting
     Leave(MeetingRef),
@@ -152,18 +161,22 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
                 .await
         }
         Verb::Show { meeting, count } => show::meeting(caller, &meeting.meeting, count, out).await,
-        Verb::Start { topic } => {
-            let input = StartMeetingInput { topic: topic.join(" ") };
+        Verb::Start { topic, seat } => {
+            let input =
+                StartMeetingInput { topic: topic.join(" "), seat: seat.then_some(Seat::User) };
             caller.call::<StartMeeting>(&input, out, show::started).await
         }
-        Verb::Join { meeting, optional } => {
+        Verb::Join { meeting, optional, seat } => {
             let input = JoinMeetingInput {
                 meeting_id: meeting.id(caller).await?,
                 mode: Mode::Active,
                 approver: Some(if optional { Approver::Optional } else { Approver::Required }),
                 since: None,
+                seat: seat.then_some(Seat::User),
             };
-            caller.call::<JoinMeeting>(&input, out, show::joined).await
+            caller
+                .call::<JoinMeeting>(&input, out, |done, out| show::joined(&done, seat, out))
+                .await
         }
         Verb::Say { meeting, text, draft } => {
             let id = meeting.id(caller).await?;

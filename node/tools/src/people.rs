@@ -127,7 +127,7 @@ pub(crate) async fn pending_items(
         for found in meetings::newest(view, Some(Phase::Active), None)?.take(SCANNED_MAX) {
             let found = found?;
             let draft = found.proposal.as_ref();
-            if draft.is_some_and(|draft| draft.waiting.iter().any(|id| id == person)) {
+            if draft.is_some_and(|draft| draft.waits_for(person)) {
                 drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
             }
         }

@@ -213,7 +213,10 @@ impl Command {
             }
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Token(_) => crate::VERSION_CONTAINERS,
-            Self::Mail(MailCommand::Broadcast { .. }) => crate::VERSION_CONTAINERS,
+            Self::Mail(MailCommand::Broadcast { .. })
+            | Self::Meeting(
+                MeetingCommand::StartInSeat { .. } | MeetingCommand::JoinInSeat { .. },
+            ) => crate::VERSION_CONTAINERS,
             Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {

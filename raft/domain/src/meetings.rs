@@ -19,6 +19,7 @@ mod lifecycle;
 mod members;
 mod news;
 mod retention;
+mod seat;
 mod view;
 
 use alloc::format;
@@ -32,7 +33,7 @@ use crate::command::{Category, Room};
 use crate::context::{CommandError, Context};
 #[cfg(feature = "testing")]
 pub(crate) use crate::meetings::approvals::stances_on;
-pub use crate::meetings::approvals::{Approvals, StanceNote};
+pub use crate::meetings::approvals::{Approvals, SeatStance, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
 pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
@@ -140,6 +141,9 @@ pub struct Meeting {
     /// The tick until which it is kept; 0 if it is not archived.
     #[n(15)]
     pub kept_until: u64,
+    /// The member that holds the user's seat, and so decides drafts.
+    #[n(16)]
+    pub seat: Option<String>,
 }
 
 impl Meeting {
@@ -152,6 +156,11 @@ impl Meeting {
     /// Returns whether this meeting can receive messages that name no meeting.
     pub(crate) fn may_be_default(&self) -> bool {
         self.phase == Phase::Active && !rooms::is_named(&self.id)
+    }
+
+    /// Returns whether a caller holds the user's seat.
+    pub(crate) fn is_in_seat(&self, caller: &str) -> bool {
+        self.seat.as_deref() == Some(caller)
     }
 
     /// Returns the current draft's number; 0 if there is none.
@@ -192,6 +201,9 @@ pub struct Draft {
     /// True if the author was told whose stances are missing.
     #[n(8)]
     pub delivered_missing: bool,
+    /// True if the user's seat was told that the required approvers agree; `None` means false.
+    #[n(9)]
+    pub is_agreed: Option<bool>,
 }
 
 /// A member of a meeting: joined, and has not left.
@@ -274,7 +286,20 @@ pub(crate) fn run(
     command: &MeetingCommand,
 ) -> Result<Reply, CommandError> {
     match command {
-        MeetingCommand::Start { topic } => lifecycle::start(context, topic),
+        MeetingCommand::Start { topic } => {
+            Ok(Reply::Meeting { id: lifecycle::start(context, topic)? })
+        }
+        MeetingCommand::StartInSeat { topic } => {
+            let id = lifecycle::start(context, topic)?;
+            seat::take(context, &id)?;
+            Ok(Reply::Meeting { id })
+        }
+        MeetingCommand::JoinInSeat { meeting, mode, approver, since } => {
+            // The seat comes first, so that a change of role cannot complete a consensus.
+            seat::take(context, meeting)?;
+            let part = members::Participation { mode: *mode, approver: *approver, since: *since };
+            members::join(context, meeting, &part)
+        }
         MeetingCommand::End { meeting, summary } => {
             rooms::check_closer(context, meeting)?;
             end(context, meeting, summary)

@@ -16,7 +16,9 @@ use alloc::string::String;
 use crate::VERSION_REPOSITORIES;
 use crate::wording::legacy::Legacy;
 pub(crate) use crate::wording::repos::{Absence, RepoText};
-pub(crate) use crate::wording::rooms::{ApproverChange, Named, Refusal, RoomText, VoteText};
+pub(crate) use crate::wording::rooms::{
+    ApproverChange, Named, Refusal, RoomText, SeatNews, VoteText,
+};
 pub(crate) use crate::wording::tasks::{
     Approval, Brief, Reason, TaskNews, TaskNotification, comment_list,
 };

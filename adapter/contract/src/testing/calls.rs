@@ -61,7 +61,7 @@ fn communication() -> Vec<(&'static str, Value)> {
         ("read_messages", json!({"count": 500, "meetingId": meeting, "latest": true})),
         ("read_messages", json!({"count": 1, "afterId": 7, "offset": 4_000})),
         ("list_meetings", json!({"status": "closed", "limit": 200, "before": meeting})),
-        ("start_meeting", json!({"topic": "Übergabe"})),
+        ("start_meeting", json!({"topic": "Übergabe", "seat": "user"})),
         ("end_meeting", json!({"meetingId": meeting, "summary": "Nothing.\nTwice."})),
         ("archive_meeting", json!({"meetingId": meeting})),
         ("reopen_meeting", json!({"meetingId": meeting})),
@@ -71,7 +71,7 @@ fn communication() -> Vec<(&'static str, Value)> {
                 "meetingId": meeting, "mode": "async", "approver": "required", "since": "latest",
             }),
         ),
-        ("join_meeting", json!({"meetingId": meeting, "since": 0})),
+        ("join_meeting", json!({"meetingId": meeting, "since": 0, "seat": "user"})),
         ("leave_meeting", json!({"meetingId": meeting})),
         (
             "stance",

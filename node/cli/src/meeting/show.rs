@@ -67,6 +67,9 @@ pub(super) async fn meeting(
         let members: Vec<_> = meeting.members.iter().map(member_with_role).collect();
         out.line(&format!("Members: {}", members.join(", ")));
     }
+    if let Some(holder) = &meeting.seat {
+        out.line(&format!("User's seat: {}", name_in(&meeting, holder)));
+    }
     if let Some(summary) = &meeting.summary {
         out.line(&format!("Summary: {summary}"));
     }
@@ -123,7 +126,7 @@ async fn show_draft(
         let name = name_in(meeting, agent);
         out.hint(&format!("{name} needs approval to continue: see `nexus inbox`"));
     }
-    if approvals.required.len() < 2 {
+    if approvals.required.len() < 2 && approvals.seat.is_none() {
         out.warning(TOO_FEW_MEMBERS);
     } else if !approvals.endorsed.contains(&caller.person.id()) {
         out.hint(&format!(
@@ -141,14 +144,15 @@ pub(super) fn started(done: StartMeetingOutput, out: &mut Out) {
     ));
 }
 
-pub(super) fn joined(done: JoinMeetingOutput, out: &mut Out) {
+pub(super) fn joined(done: &JoinMeetingOutput, is_in_seat: bool, out: &mut Out) {
     let role = match done.approver {
+        _ if is_in_seat => "You hold the user's seat, and decide drafts.",
         Approver::Required => "New drafts need your endorsement.",
         Approver::Optional => "Drafts do not need your endorsement.",
     };
     out.line(&format!("Joined meeting {}. {role}", short_id(&done.meeting_id)));
     if done.decision_id.is_some() {
-        out.line("The draft is decided, and the meeting has ended.");
+        out.line("The draft is decided.");
     }
 }
 
@@ -171,6 +175,8 @@ pub(super) fn stance(done: StanceOutput, out: &mut Out) {
     out.line(&format!("{did} draft {}.", done.message_id));
     if done.decided {
         out.line("The draft is decided, and the meeting has ended.");
+    } else if done.decision_id.is_some() {
+        out.line("The draft is decided, and the meeting continues.");
     } else if let Some(current) = done.current_proposal_id.filter(|it| *it != done.message_id) {
         out.warning(&format!("the current draft is {current}: see `nexus meeting show`"));
     } else if let Some(reason) = done.uncounted {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::conversations::Status;
 use nexus_contract::mail::{
-    BroadcastInput, BroadcastOutput, DirectMessage, ReadInput, ReadOutput, Receipt, Recipient, ReplyInput, SendInput, Sender,
-    SentOutput,
+    BroadcastInput, BroadcastOutput, DirectMessage, ReadInput, ReadOutput, Receipt, Recipient,
+    ReplyInput, SendInput, Sender, SentOutput,
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;

@@ -8,7 +8,7 @@ pub mod view;
 use nexus_contract::meetings::{
     Approver, Delivery, EndMeetingInput, JoinMeetingInput, JoinMeetingOutput, LeaveMeetingOutput,
     ListMeetings, ListMeetingsInput, ListMeetingsOutput, Meeting, MeetingChangedOutput,
-    MeetingInput, MeetingStatus, Mode, Place, Since, StartMeetingInput, StartMeetingOutput,
+    MeetingInput, MeetingStatus, Mode, Place, Seat, Since, StartMeetingInput, StartMeetingOutput,
 };
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Listing, ReadMarks};
@@ -113,7 +113,10 @@ pub(crate) async fn start_meeting(
     input: StartMeetingInput,
 ) -> ToolResult {
     let topic = input.topic;
-    let start = MeetingCommand::Start { topic: topic.clone() };
+    let start = match input.seat {
+        Some(Seat::User) => MeetingCommand::StartInSeat { topic: topic.clone() },
+        None => MeetingCommand::Start { topic: topic.clone() },
+    };
     let (meeting_id, committed) = propose(context, call, "", start).await?;
     let status = MeetingStatus::Active;
     write_marks(&committed).stamp(&StartMeetingOutput { ok: true, meeting_id, topic, status })
@@ -206,25 +209,8 @@ pub(crate) async fn join_meeting(
     input: JoinMeetingInput,
 ) -> ToolResult {
     let who = call.require_caller()?;
-    let approver = input.approver();
-    let JoinMeetingInput { meeting_id, mode, since, .. } = input;
-    let join = MeetingCommand::Join {
-        meeting: meeting_id.clone(),
-        mode: match mode {
-            Mode::Active => command::Mode::Active,
-            Mode::Async => command::Mode::Async,
-        },
-        approver: match approver {
-            Approver::Required => command::Approver::Required,
-            Approver::Optional => command::Approver::Optional,
-        },
-        since: match since {
-            None => command::Since::Unspecified,
-            Some(Since::Place(Place::Latest)) => command::Since::Latest,
-            Some(Since::Place(Place::Beginning)) => command::Since::After(0),
-            Some(Since::After(number)) => command::Since::After(number),
-        },
-    };
+    let join = join_command(&input);
+    let JoinMeetingInput { meeting_id, seat, .. } = input;
     let committed = context.propose(call, Command::Meeting(join)).await;
     let committed = committed.map_err(|error| explain_error(error, &meeting_id))?;
     let Reply::Joined { mode, approver, decision, .. } = committed.reply else {
@@ -232,6 +218,7 @@ pub(crate) async fn join_meeting(
     };
     let mode = view::mode(mode);
     let uncounted = match reasons::not_required(who.client, approver) {
+        _ if seat.is_some() => None,
         None if decision == 0 => {
             let joined_late =
                 context.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
@@ -251,11 +238,34 @@ pub(crate) async fn join_meeting(
     })
 }
 
-/// Returns the number of a meeting's draft, unless `member` is one of its required approvers.
+fn join_command(input: &JoinMeetingInput) -> MeetingCommand {
+    let meeting = input.meeting_id.clone();
+    let mode = match input.mode {
+        Mode::Active => command::Mode::Active,
+        Mode::Async => command::Mode::Async,
+    };
+    let approver = match input.approver() {
+        Approver::Required => command::Approver::Required,
+        Approver::Optional => command::Approver::Optional,
+    };
+    let since = match input.since {
+        None => command::Since::Unspecified,
+        Some(Since::Place(Place::Latest)) => command::Since::Latest,
+        Some(Since::Place(Place::Beginning)) => command::Since::After(0),
+        Some(Since::After(number)) => command::Since::After(number),
+    };
+    match input.seat {
+        Some(Seat::User) => MeetingCommand::JoinInSeat { meeting, mode, approver, since },
+        None => MeetingCommand::Join { meeting, mode, approver, since },
+    }
+}
+
+/// Returns the number of a meeting's draft, unless `member` takes part in deciding it.
 fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<u64>, Fault> {
     let draft = meetings::meeting(view, meeting)?.map_or(0, |meeting| meeting.draft_number());
     let Some(found) = meetings::approvals(view, meeting, draft)? else { return Ok(None) };
-    Ok((!found.required.iter().any(|id| id == member)).then_some(draft))
+    let is_in_seat = found.seat.is_some_and(|seat| seat.id == member);
+    Ok((!is_in_seat && !found.required.iter().any(|id| id == member)).then_some(draft))
 }
 
 /// Returns how a member gets news: conversations through hooks, which instances do not have.

@@ -31,7 +31,8 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
     let is_open = meeting.status == MeetingStatus::Active;
     let has_person = |ids: &[String]| is_open && ids.iter().any(|id| id == visit.person);
     let approvals = &draft.approvals;
-    let (tone, state) = if has_person(&approvals.waiting) {
+    let is_in_seat = is_open && meeting.seat.as_deref() == Some(visit.person);
+    let (tone, state) = if is_in_seat || has_person(&approvals.waiting) {
         (Tone::Attention, strings::waits_for_you())
     } else if is_open {
         (Tone::Active, strings::awaiting_approval())
@@ -59,7 +60,7 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
             }
             @if let Some(text) = text { (markdown::render(text)) }
             (stances(meeting, approvals))
-            @if has_person(&approvals.required) {
+            @if is_in_seat || has_person(&approvals.required) {
                 form.actions method="post" action=(to) {
                     (fields)
                     @if !has_person(&approvals.endorsed) {
@@ -98,9 +99,15 @@ fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
             @for id in &approvals.waiting {
                 (stance(id, Tone::Neutral, strings::no_response(), ""))
             }
+            @if let Some(seat) = &approvals.seat {
+                @let label =
+                    if seat.stance.is_some() { strings::endorses() } else { strings::seat() };
+                (stance(&seat.id, Tone::Active, label, seat.note.as_deref().unwrap_or_default()))
+            }
         }
         // Otherwise the list says it.
-        @if approvals.waiting.is_empty() && approvals.objections.is_empty() {
+        @if approvals.waiting.is_empty() && approvals.objections.is_empty()
+            && approvals.seat.is_none() {
             @if let Some(why) = &approvals.undecided { p.muted.small { (ui::text(why)) } }
         }
     }

@@ -7,7 +7,7 @@ use nexus_contract::mail::{self, SendInput};
 use nexus_contract::meetings::{
     Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, EndReason, JoinMeeting,
     JoinMeetingInput, LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting, MeetingInput,
-    MeetingStatus, Mode, Opinion, ReopenMeeting, Stance, StanceInput, StartMeeting,
+    MeetingStatus, Mode, Opinion, ReopenMeeting, Seat, Stance, StanceInput, StartMeeting,
     StartMeetingInput,
 };
 use nexus_domain::rooms::is_named;
@@ -130,7 +130,9 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
                             (ui::avatar(&member.id, name))
                             span.row-title { (ui::name(&member.id, name)) }
                             span.row-meta {
-                                @if member.approver == Approver::Required {
+                                @if meeting.seat.as_ref() == Some(&member.id) {
+                                    (ui::badge(Tone::Active, strings::seat()))
+                                } @else if member.approver == Approver::Required {
                                     (strings::must_approve())
                                 }
                                 @if let Some(status) = member.status { (presence(status)) }
@@ -151,6 +153,19 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
         }
     };
     ui::dialog("members", strings::members(), &body)
+}
+
+/// Renders the line that names the holder of the user's seat.
+pub(super) fn seat_notice(visit: &Visit<'_>, meeting: &Meeting) -> Markup {
+    let holder = meeting.seat.as_deref().filter(|_| meeting.status == MeetingStatus::Active);
+    html! {
+        @if let Some(holder) = holder {
+            p #seat.muted.small {
+                (ui::badge(Tone::Active, strings::seat())) " " (visit.name_of(holder)) " · "
+                (strings::seat_hint())
+            }
+        }
+    }
 }
 
 /// Renders the dialog that ends a meeting.
@@ -192,7 +207,7 @@ pub(super) fn footer(meeting: &Meeting) -> Markup {
 
 /// Starts a meeting, and returns its path.
 pub(super) async fn start(visit: &Visit<'_>, form: &Form) -> Result<String, ApiError> {
-    let input = StartMeetingInput { topic: form.get("topic").trim().to_owned() };
+    let input = StartMeetingInput { topic: form.get("topic").trim().to_owned(), seat: None };
     let started = visit.call::<StartMeeting>(form.request_id("start"), &input).await?;
     Ok(room_path(&started.meeting_id))
 }
@@ -204,9 +219,11 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
     let action = form.get("do");
     let request = form.request_id(action);
     match action {
-        "join" => {
+        "join" | "seat" => {
             let approver = Some(Approver::Required);
-            let input = JoinMeetingInput { meeting_id, mode: Mode::Active, approver, since: None };
+            let seat = (action == "seat").then_some(Seat::User);
+            let input =
+                JoinMeetingInput { meeting_id, mode: Mode::Active, approver, since: None, seat };
             visit.call::<JoinMeeting>(request, &input).await.map(drop)
         }
         "ask" => {

@@ -115,6 +115,7 @@ fn symbol(page: &RoomPage) -> icondata_core::Icon {
 fn actions(visit: &Visit<'_>, page: &RoomPage, has_newer: bool) -> Markup {
     let (path, is_member) = (room_path(&page.id), is_member(visit, page));
     let has_unread = !has_newer && page.read_upto.is_none_or(|read| read < page.last_id);
+    let can_take_seat = as_meeting(page).is_some_and(|it| it.seat.as_deref() != Some(visit.person));
     let menu = html! {
         @if is_active(page) {
             button.phone-only type="button" popovertarget="new-vote" {
@@ -128,6 +129,11 @@ fn actions(visit: &Visit<'_>, page: &RoomPage, has_newer: bool) -> Markup {
         @if is_member && is_active(page) {
             form method="post" action=(path) {
                 button name="do" value="leave" { (ui::icon(lucide::LuLogOut)) (strings::leave()) }
+            }
+        }
+        @if is_active(page) && can_take_seat {
+            form method="post" action=(path) {
+                button name="do" value="seat" { (ui::icon(lucide::LuHand)) (strings::take_seat()) }
             }
         }
         @if is_active(page) && as_meeting(page).is_some() {
@@ -248,6 +254,7 @@ async fn ending(visit: &Visit<'_>, page: &RoomPage) -> Result<Markup, ApiError> 
     let room = Some(page.id.as_str()).filter(|id| *id != GLOBAL);
     let queued = people::unsent_in(&visit.node().context, visit.person, room);
     Ok(html! {
+        @if let Some(meeting) = meeting { (meetings::seat_notice(visit, meeting)) }
         @for vote in &page.other_votes { (votes::card(visit, vote, &vote.id.to_string())) }
         @if let Some(draft) = draft { (draft) }
         @if let Some(summary) = meeting.and_then(|meeting| meeting.summary.as_ref()) {

@@ -83,6 +83,8 @@ catalogue! {
     meeting_left(name) = "A member left “{name}”", "有成员离开“{name}”";
     meeting_deleted(name) = "The meeting “{name}” was deleted", "会议“{name}”已删除";
     meeting_reopened(name) = "“{name}” was reopened", "“{name}”已重新开启";
+    meeting_seat_taken(name) = "A member took the user’s seat in “{name}”",
+        "有成员在“{name}”中担任用户席位";
     meeting_started(name) = "“{name}” was opened in Chat", "“{name}”已在聊天中开启";
     principle_adopted = "A principle was adopted", "已采纳一条原则";
     principle_retired = "A principle was retired", "已停用一条原则";

@@ -115,6 +115,9 @@ catalogue! {
     end_hint = "All members are sent the outcome.", "结论将发送给所有成员。";
     end_for_all = "End for everyone", "为所有人结束";
     outcome = "Outcome", "结论";
+    seat = "User’s seat", "用户席位";
+    take_seat = "Take the user’s seat", "担任用户席位";
+    seat_hint = "Endorsing adopts a draft, and objecting drops it.", "赞成即通过草案，反对即作废草案。";
 
     draft = "Draft", "草案";
     as_draft = "Post as a draft for approval", "作为草案提交批准";

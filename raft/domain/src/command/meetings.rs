@@ -167,6 +167,29 @@ pub enum MeetingCommand {
         #[n(0)]
         told: Vec<DeliveredNews>,
     },
+    /// Starts a meeting, and takes the user's seat in it. State version 11, as is the next.
+    #[n(50)]
+    StartInSeat {
+        /// The topic: 1 to 200 characters on one line.
+        #[n(0)]
+        topic: String,
+    },
+    /// Joins a meeting as with [`Self::Join`], and takes the user's seat in it.
+    #[n(51)]
+    JoinInSeat {
+        /// The meeting's id.
+        #[n(0)]
+        meeting: String,
+        /// The mode of participation.
+        #[n(1)]
+        mode: Mode,
+        /// The member's role in approving drafts, if the seat moves to another member.
+        #[n(2)]
+        approver: Approver,
+        /// The message from which the member starts reading.
+        #[n(3)]
+        since: Since,
+    },
 }
 
 /// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.
@@ -208,6 +231,8 @@ impl MeetingCommand {
             | Self::Leave { .. }
             | Self::Post { .. }
             | Self::Draft { .. }
+            | Self::StartInSeat { .. }
+            | Self::JoinInSeat { .. }
             | Self::Stance { .. } => Origin::Caller,
             Self::MarkDelivered { .. } => Origin::Member,
         }
@@ -226,6 +251,8 @@ impl MeetingCommand {
             Self::Draft { .. } => "meeting_draft",
             Self::Stance { .. } => "meeting_stance",
             Self::MarkDelivered { .. } => "meeting_told",
+            Self::StartInSeat { .. } => "meeting_start_in_seat",
+            Self::JoinInSeat { .. } => "meeting_join_in_seat",
         }
     }
 }

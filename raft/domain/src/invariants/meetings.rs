@@ -136,6 +136,11 @@ fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Res
     if readers != Ok(places) || places > limits::MEETING_READERS_MAX {
         found.push(format!("meeting {id}: {readers:?} read it, counted {places}"));
     }
+    if let Some(holder) = &meeting.seat
+        && tables::MEETING_MEMBERS.get(state, (id, holder))?.is_none_or(|member| member.instance)
+    {
+        found.push(format!("meeting {id}: {holder} holds its seat and cannot"));
+    }
     if count > limits::MEETING_MEMBERS_MAX {
         found.push(format!("meeting {id}: has {count} members"));
     }

@@ -5,7 +5,9 @@ use alloc::format;
 
 use super::expiry::sweep;
 use super::inbox::save;
-use super::{Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, numbers};
+use super::{
+    Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, numbers,
+};
 use crate::chat;
 use crate::command::mail::MailCommand;
 use crate::command::{Client, Status};

@@ -28,6 +28,8 @@ pub struct Approvals {
     pub objections: Vec<StanceNote>,
     /// The reservations of the endorsers.
     pub reservations: Vec<StanceNote>,
+    /// The holder of the user's seat, who is in none of the lists.
+    pub seat: Option<SeatStance>,
 }
 
 impl Approvals {
@@ -39,6 +41,24 @@ impl Approvals {
             && self.endorsed.len() == self.required.len()
             && self.objections.is_empty()
     }
+
+    /// Returns whether the stance of a required approver or of the user's seat is missing.
+    #[must_use]
+    pub fn waits_for(&self, caller: &str) -> bool {
+        self.waiting.iter().any(|id| id == caller)
+            || self.seat.as_ref().is_some_and(|seat| seat.id == caller && seat.opinion.is_none())
+    }
+}
+
+/// The stance of the user's seat on a proposal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SeatStance {
+    /// The holder's id.
+    pub id: String,
+    /// The opinion; `None` if there is none, or it was withdrawn.
+    pub opinion: Option<Opinion>,
+    /// The reason, or the reservation.
+    pub note: Option<String>,
 }
 
 /// A caller's note on a proposal.
@@ -71,14 +91,15 @@ pub(crate) fn stances_on(
 /// Returns whether the current draft needs this member's endorsement.
 pub(super) fn is_required_approver(member: &Member, meeting: &Meeting) -> bool {
     let can = !member.instance && member.approver == Approver::Required;
-    can && meeting.draft.as_ref().is_some_and(|draft| member.joined < draft.published)
+    can && !meeting.is_in_seat(&member.id)
+        && meeting.draft.as_ref().is_some_and(|draft| member.joined < draft.published)
 }
 
 /// Returns the status of a meeting's current draft; `None` if it has none.
 pub(super) fn of_draft(state: &impl Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
     let Some(draft) = &meeting.draft else { return Ok(None) };
     let asked = |member: &Member| is_required_approver(member, meeting);
-    let mut found = tally(state, &meeting.id, draft.number, asked)?;
+    let mut found = tally(state, meeting, draft.number, asked)?;
     found.author.clone_from(&draft.author);
     found.approvers_version = draft.approvers_version;
     Ok(Some(found))
@@ -92,22 +113,31 @@ pub(super) fn of_proposal(
 ) -> Result<Approvals, Fault> {
     let asked = |member: &Member| {
         let can = !member.instance && member.approver == Approver::Required;
-        can && member.joined_at <= proposal.at
+        can && !meeting.is_in_seat(&member.id) && member.joined_at <= proposal.at
     };
-    let mut found = tally(state, &meeting.id, proposal.id, asked)?;
+    let mut found = tally(state, meeting, proposal.id, asked)?;
     found.author.clone_from(&proposal.from);
     Ok(found)
 }
 
 fn tally(
     state: &impl Read,
-    meeting: &str,
+    meeting: &Meeting,
     proposal: u64,
     asked: impl Fn(&Member) -> bool,
 ) -> Result<Approvals, Fault> {
     let mut found = Approvals { message_id: proposal, ..Approvals::default() };
-    let stances = stances_on(state, meeting, proposal)?;
-    for member in members_of(state, meeting)?.into_iter().filter(asked) {
+    let mut stances = stances_on(state, &meeting.id, proposal)?;
+    found.seat = meeting.seat.clone().map(|id| {
+        let own = stances.iter().find(|it| it.id == id && it.opinion != Opinion::Withdraw);
+        SeatStance {
+            id,
+            opinion: own.map(|it| it.opinion),
+            note: own.and_then(|it| it.note.clone()),
+        }
+    });
+    stances.retain(|stance| !meeting.is_in_seat(&stance.id));
+    for member in members_of(state, &meeting.id)?.into_iter().filter(asked) {
         // Both are sorted by id.
         let at = stances.binary_search_by(|stance| stance.id.cmp(&member.id)).ok();
         match at.and_then(|at| stances.get(at)).map(|stance| stance.opinion) {

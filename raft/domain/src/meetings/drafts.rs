@@ -29,7 +29,7 @@ use super::approvals::{self, Approvals};
 use super::{
     Draft, Ending, Meeting, Stance, active, announce, given_or_default, lifecycle, members,
 };
-use super::{active_with_capacity, existing};
+use super::{active_with_capacity, existing, seat};
 use crate::chat::{self, Message};
 use crate::command::meetings::Opinion;
 use crate::command::{Category, Client, DueKind, Room};
@@ -101,6 +101,7 @@ pub(super) fn publish(
         reminded_at: None,
         delivered_stances: 0,
         delivered_missing: false,
+        is_agreed: None,
     });
     if let Some(old) = before.draft.filter(|old| old.author != caller.id) {
         members::release_non_member(context.state, &id, &old.author)?;
@@ -220,6 +221,9 @@ fn after_stance(
     if stance.opinion == Opinion::Object {
         let by = &named(caller);
         let note = stance.note.as_deref().unwrap_or_default();
+        if meeting.is_in_seat(&caller.id) && meeting.draft_number() == proposal.id {
+            return seat::veto(context, &mut meeting, by, note).map(|()| 0);
+        }
         let text = context.render(&RoomText::Objection { by, proposal: proposal.id, note });
         announce(context, &meeting, &text, Category::Update, &caller.id)?;
     }
@@ -235,12 +239,16 @@ fn after_stance(
     Ok(0)
 }
 
-/// Closes the meeting if its draft is agreed; returns the decision's number.
+/// Closes the meeting if its draft is agreed; returns the decision's number. If the user's seat is
+/// taken, its holder decides instead, and the meeting continues.
 fn close_if_agreed(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
     by: &str,
 ) -> Result<Option<u64>, CommandError> {
+    if meeting.seat.is_some() {
+        return seat::settle(context, meeting, by);
+    }
     let agreed = approvals::of_draft(context.state, meeting)?.filter(Approvals::is_consensus);
     let Some(agreed) = agreed else { return Ok(None) };
     let draft = proposal(context.state, meeting, agreed.message_id)?;
@@ -283,7 +291,11 @@ pub(super) fn approvers_changed(
 }
 
 /// Returns a message of the meeting, or the refusal if it is not a proposal.
-fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message, CommandError> {
+pub(super) fn proposal(
+    state: &impl Read,
+    meeting: &Meeting,
+    number: u64,
+) -> Result<Message, CommandError> {
     let message = chat::message(state, &meeting.room(), number)?;
     let message = message.ok_or_else(|| Rejection::not_found(EntityKind::Proposal, number))?;
     if message.category == Category::Proposal {
@@ -293,7 +305,7 @@ fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message
     Err(Rejection::conflict(what).into())
 }
 
-fn named(caller: &CallerRow) -> Named {
+pub(super) fn named(caller: &CallerRow) -> Named {
     Named { id: caller.id.clone(), name: caller.name.clone() }
 }
 

@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use super::approvals::members_of;
 use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, members};
-use super::{existing, retention};
+use super::{existing, retention, seat};
 use crate::command::meetings::{Approver, Mode};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
@@ -16,10 +16,11 @@ use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{conversations, events, limits, tables, texts};
 
+/// Starts a meeting; returns its id.
 pub(super) fn start(
     context: &mut Context<'_, impl Store>,
     topic: &str,
-) -> Result<Reply, CommandError> {
+) -> Result<String, CommandError> {
     check_topic(topic)?;
     let id = ids::make(context.now.at, topic, context.index);
     if super::exists(context.state, &id)? {
@@ -32,7 +33,7 @@ pub(super) fn start(
     begin(context, &id, topic, oldest)?;
     let member = members::new(context, &caller, Mode::Active, Approver::Required, 0);
     members::add(context.state, &id, &member)?;
-    Ok(Reply::Meeting { id })
+    Ok(id)
 }
 
 /// Creates the meeting behind a named room, without members.
@@ -79,6 +80,7 @@ fn begin(
         wakes: 0,
         draft: None,
         kept_until: 0,
+        seat: None,
     };
     write(context.state, None, &meeting)?;
     record(context, "meeting.start", &meeting, Some(topic.to_owned()))
@@ -114,6 +116,7 @@ pub(crate) fn end(
     }
     let id = given_or_default(context, given)?;
     let mut meeting = active(context.state, &id)?;
+    seat::check_closer(&meeting, &context.caller()?.id)?;
     conversations::mark_active(context)?;
     meeting.summary = (!summary.is_empty()).then(|| summary.to_owned());
     close(context, &mut meeting, Ending::Manual)?;

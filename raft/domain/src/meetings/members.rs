@@ -11,7 +11,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::approvals::{is_required_approver, stances_on};
-use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle};
+use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle, seat};
 use crate::command::Client;
 use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::context::{CommandError, Context};
@@ -104,7 +104,8 @@ pub(super) fn leave(
         tables::NEWS_INDEX.delete(context.state, (key.1, id))?;
     }
     lifecycle::record(context, "meeting.leave", &meeting, None)?;
-    if meeting.phase == Phase::Active && is_required_approver(&member, &meeting) {
+    let was_in_seat = seat::release(context, &mut meeting, &caller)?;
+    if meeting.phase == Phase::Active && (was_in_seat || is_required_approver(&member, &meeting)) {
         drafts::approvers_changed(context, &mut meeting, &caller, ApproverChange::Left)?;
     }
     Ok(Reply::Meeting { id: id.to_string() })

@@ -53,6 +53,42 @@ pub(crate) enum RoomText<'a> {
         /// The number of further approvers.
         more: usize,
     },
+    Seat(SeatNews<'a>),
+}
+
+/// A post about the user's seat.
+#[derive(Clone, Copy)]
+pub(crate) enum SeatNews<'a> {
+    Taken { by: &'a Named },
+    Released { by: &'a Named },
+    Adopted { by: &'a Named, draft: u64, note: &'a str },
+    Rejected { by: &'a Named, draft: u64, note: &'a str },
+    Consensus { draft: u64, is_agreed: bool },
+}
+
+impl SeatNews<'_> {
+    fn text(self) -> String {
+        let verdict = |by: &Named, verb: &str, draft: u64, note: &str| {
+            let end = if note.is_empty() { "." } else { ": " };
+            format!("{} (user's seat) {verb} draft #{draft}{end}{note}", by.label())
+        };
+        match self {
+            Self::Taken { by } => {
+                format!("{} took the user's seat, and decides on drafts.", by.label())
+            }
+            Self::Released { by } => {
+                format!("{} left the user's seat. Drafts are decided by consensus.", by.label())
+            }
+            Self::Adopted { by, draft, note } => verdict(by, "adopted", draft, note),
+            Self::Rejected { by, draft, note } => verdict(by, "rejected", draft, note),
+            Self::Consensus { draft, is_agreed: true } => {
+                format!("All required approvers endorse draft #{draft}. The user's seat decides.")
+            }
+            Self::Consensus { draft, is_agreed: false } => {
+                format!("Draft #{draft} has lost its consensus.")
+            }
+        }
+    }
 }
 
 impl Text for RoomText<'_> {
@@ -67,6 +103,7 @@ impl Text for RoomText<'_> {
                 }
                 text
             }
+            Self::Seat(news) => news.text(),
             Self::Objection { by, proposal, note } => {
                 format!("{} objects to #{proposal}: {note}", by.label())
             }

@@ -23,7 +23,8 @@ use nexus_contract::conversations::{
 use nexus_contract::events::{Event, ListEvents, ListEventsOutput};
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::{
-    Broadcast, BroadcastOutput, DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send, Sender, SentOutput,
+    Broadcast, BroadcastOutput, DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send,
+    Sender, SentOutput,
 };
 use nexus_contract::maintenance::{HostMaintenance, HostMaintenanceOutput};
 use nexus_contract::receipts::Receipts;

@@ -4,7 +4,7 @@
 //! share an instance, which could endorse its own proposals.
 
 use nexus_domain::command::Client;
-use nexus_domain::command::meetings::Approver;
+use nexus_domain::command::meetings::{Approver, Opinion};
 use nexus_domain::meetings::Approvals;
 
 /// The maximum number of approvers or objectors that a reason names.
@@ -42,6 +42,9 @@ pub(crate) fn joined_late(draft: u64) -> String {
 /// Returns the reason, if any, why a draft cannot be decided regardless of stances. `name_of`
 /// returns the name for an id.
 pub(crate) fn undecidable(found: &Approvals, name_of: impl Fn(&str) -> String) -> Option<String> {
+    if found.seat.is_some() {
+        return None;
+    }
     let missing = match found.required.as_slice() {
         [] => "and it has none".to_owned(),
         [only] => format!("and it has one, {}", name_of(only)),
@@ -65,6 +68,17 @@ pub(crate) fn undecided(
         let text = "Only the meeting's current draft can be decided: post this proposal with draft \
                     true.";
         return Some(text.to_owned());
+    }
+    if let Some(seat) = &found.seat {
+        let holder = name_of(&seat.id);
+        return Some(if seat.opinion == Some(Opinion::Endorse) {
+            format!(
+                "Not decided: {holder} endorses it in the user's seat, but a person objects, or is \
+                 a required approver and has not answered."
+            )
+        } else {
+            format!("Not decided: it waits for {holder}, who holds the user's seat.")
+        });
     }
     if let Some(reason) = undecidable(found, &name_of) {
         return Some(reason);

@@ -56,7 +56,8 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     if !includes_write {
         apply_stance(&mut found, &caller.id, opinion, &note);
     }
-    let is_open = decision == 0;
+    let is_in_seat = found.seat.as_ref().is_some_and(|seat| seat.id == caller.id);
+    let is_open = decision == 0 && !(is_in_seat && opinion == command::Opinion::Object);
     let name_of = |id: &str| display_name(context, id);
     let undecided =
         is_open.then(|| reasons::undecided(&found, draft == message_id, name_of)).flatten();
@@ -69,7 +70,8 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         counted,
         uncounted: reasons::uncounted(caller.client),
         approvals: view::approvals(&found, undecided),
-        decided: decision != 0,
+        // After a decision by the user's seat, the meeting continues without a draft.
+        decided: decision != 0 && draft != 0,
         decision_id: (decision != 0).then_some(decision),
     })
 }
@@ -85,6 +87,11 @@ fn explain_stance_error(error: WriteError, meeting: &str, proposal: u64) -> ApiE
 
 /// Applies a stance to this node's stale copy of the approvals.
 fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note: &str) {
+    if let Some(seat) = known.seat.as_mut().filter(|seat| seat.id == id) {
+        seat.opinion = (opinion != command::Opinion::Withdraw).then_some(opinion);
+        seat.note = (!note.is_empty()).then(|| note.to_owned());
+        return;
+    }
     let Approvals { required, endorsed, waiting, objections, reservations, .. } = known;
     for list in [&mut *endorsed, &mut *waiting] {
         list.retain(|other| other != id);
@@ -142,6 +149,7 @@ mod tests {
             waiting: ids(&["b"]),
             objections: vec![remark("c", "no")],
             reservations: vec![remark("a", "if"), remark("d", "but")],
+            seat: None,
         }
     }
 

@@ -1,7 +1,8 @@
 //! Converts meetings from the state's types to the contract's.
 
 use nexus_contract::meetings::{
-    Approvals, Approver, EndReason, Meeting, MeetingMember, MeetingStatus, Mode, Proposal, Remark,
+    Approvals, Approver, EndReason, Meeting, MeetingMember, MeetingStatus, Mode, Opinion, Proposal,
+    Remark, SeatStance,
 };
 use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Ending, MemberView, Phase, StanceNote, View};
@@ -42,6 +43,7 @@ pub fn meeting(found: &View, machines: &Machines) -> Meeting {
             Ending::Manual => Some(EndReason::Manual),
             Ending::Consensus { .. } => Some(EndReason::Consensus),
         },
+        seat: meeting.seat.clone(),
         proposal: proposal.as_ref().map(|found| Proposal {
             message_id: found.message_id,
             author: found.author.clone(),
@@ -82,6 +84,15 @@ pub(super) fn approvals(found: &meetings::Approvals, undecided: Option<String>) 
         waiting: found.waiting.clone(),
         objections,
         reservations,
+        seat: found.seat.as_ref().map(|seat| SeatStance {
+            id: seat.id.clone(),
+            stance: seat.opinion.map(|opinion| match opinion {
+                command::Opinion::Endorse => Opinion::Endorse,
+                command::Opinion::Object => Opinion::Object,
+                command::Opinion::Withdraw => Opinion::Withdraw,
+            }),
+            note: seat.note.clone(),
+        }),
         undecided,
     }
 }
@@ -190,8 +201,10 @@ mod tests {
                 reminded_at: None,
                 delivered_stances: 0,
                 delivered_missing: false,
+                is_agreed: None,
             }),
             kept_until: 0,
+            seat: None,
         };
         let notes = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];
         let proposal = meetings::Approvals {
@@ -203,6 +216,7 @@ mod tests {
             waiting: vec!["codex:b".into()],
             objections: notes("no"),
             reservations: notes("but"),
+            seat: None,
         };
         View {
             meeting,

@@ -272,6 +272,7 @@ fn about_content(action: &str, name: &str) -> Option<String> {
         "meeting.leave" => strings::meeting_left(name),
         "meeting.remove" => strings::meeting_deleted(name),
         "meeting.reopen" => strings::meeting_reopened(name),
+        "meeting.seat" => strings::meeting_seat_taken(name),
         "meeting.start" => strings::meeting_started(name),
         "principle.adopt" => strings::principle_adopted().to_owned(),
         "principle.retire" => strings::principle_retired().to_owned(),

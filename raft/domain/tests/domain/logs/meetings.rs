@@ -23,6 +23,8 @@ pub(crate) fn number(command: &MeetingCommand) -> usize {
         MeetingCommand::Draft { .. } => 7,
         MeetingCommand::Stance { .. } => 8,
         MeetingCommand::MarkDelivered { .. } => 9,
+        MeetingCommand::StartInSeat { .. } => 1_500,
+        MeetingCommand::JoinInSeat { .. } => 1_501,
     };
     600 + number
 }

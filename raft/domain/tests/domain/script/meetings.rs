@@ -39,6 +39,15 @@ pub(super) fn command(
 ) -> Result<Option<MeetingCommand>> {
     Ok(Some(match name {
         "start" => MeetingCommand::Start { topic: text(args.next_pos().unwrap_or_default()) },
+        "start-in-seat" => {
+            MeetingCommand::StartInSeat { topic: text(args.next_pos().unwrap_or_default()) }
+        }
+        "take-seat" => MeetingCommand::JoinInSeat {
+            meeting: first(state, args)?,
+            mode: Mode::Active,
+            approver: Approver::Required,
+            since: Since::Unspecified,
+        },
         "end" => MeetingCommand::End {
             meeting: first(state, args)?,
             summary: text(args.take_key("summary").unwrap_or_default()),
@@ -237,6 +246,9 @@ fn show_approvals(out: &mut String, shown: &Approvals) -> Result<()> {
         notes(&shown.reservations),
         shown.is_consensus()
     )?;
+    if let Some(seat) = &shown.seat {
+        writeln!(out, "  {seat:?}")?;
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use nexus_contract::meetings::{
     Approvals, Approver, ArchiveMeeting, Delivery, EndMeeting, EndReason, JoinMeeting,
     JoinMeetingOutput, LeaveMeeting, LeaveMeetingOutput, ListMeetings, ListMeetingsOutput, Meeting,
     MeetingChangedOutput, MeetingMember, MeetingStatus, Mode, Opinion, Proposal, Remark,
-    ReopenMeeting, Stance, StanceOutput, StartMeeting, StartMeetingOutput,
+    ReopenMeeting, SeatStance, Stance, StanceOutput, StartMeeting, StartMeetingOutput,
 };
 
 use super::{Coverage, TIME};
@@ -18,6 +18,11 @@ fn approvals() -> Approvals {
         waiting: vec!["b".into()],
         objections: vec![Remark { id: "mcp-x".into(), note: "too soon".into() }],
         reservations: vec![Remark { id: "a".into(), note: "if it holds".into() }],
+        seat: Some(SeatStance {
+            id: "c".into(),
+            stance: Some(Opinion::Endorse),
+            note: Some("go".into()),
+        }),
         undecided: Some("it waits for b".into()),
     }
 }
@@ -59,6 +64,7 @@ pub(super) fn lists(coverage: &mut Coverage) {
         wakes: 0,
         summary: None,
         end_reason: None,
+        seat: None,
         proposal: None,
     };
     let ended = Meeting {
@@ -68,6 +74,7 @@ pub(super) fn lists(coverage: &mut Coverage) {
         members: vec![member, other],
         summary: Some("done".into()),
         end_reason: Some(EndReason::Consensus),
+        seat: Some("codex:1".into()),
         proposal: Some(Proposal {
             message_id: 4,
             author: "codex:1".into(),

@@ -1,0 +1,152 @@
+//! The user's seat: one member of a meeting decides its drafts.
+//!
+//! The holder's endorsement adopts the current draft, and its objection drops the draft. The meeting
+//! then continues with the next one. Consensus of the other members is announced, and decides
+//! nothing. Only the holder or a person can end the meeting. The seat is free again when its holder
+//! leaves.
+//!
+//! Any agent can claim to speak for its user, so the seat is a role and not a permission. An agent
+//! in the seat never overrules a person: it cannot take the seat from one, and its endorsement waits
+//! for the people who are required approvers, and for those who object.
+
+use alloc::format;
+
+use super::approvals::{self, Approvals};
+use super::{Meeting, Phase, active_with_capacity, announce, drafts, lifecycle, members};
+use crate::command::meetings::Opinion;
+use crate::command::{Category, Client};
+use crate::context::{CommandError, Context};
+use crate::conversations::CallerRow;
+use crate::event::Event;
+use crate::people::{self, is_person};
+use crate::rejection::Rejection;
+use crate::store::Store;
+use crate::wording::{Named, RoomText, SeatNews};
+use crate::{rooms, tables};
+
+/// Gives the seat to the caller, who is a member or joins in the same entry.
+pub(super) fn take(context: &mut Context<'_, impl Store>, id: &str) -> Result<(), CommandError> {
+    let mut meeting = active_with_capacity(context.state, id)?;
+    let caller = context.caller()?;
+    if rooms::is_named(id) {
+        let rule = "is not available in a room, which has no drafts; start a meeting";
+        return Err(Rejection::invalid("seat", rule).into());
+    }
+    if caller.client == Client::Instance {
+        let rule = "needs an agent with nexus hooks installed (nexus install), or a person";
+        return Err(Rejection::invalid("seat", rule).into());
+    }
+    if meeting.is_in_seat(&caller.id) {
+        return Ok(());
+    }
+    if meeting.seat.as_deref().is_some_and(is_person) && !is_person(&caller.id) {
+        let what = "seat: is held by a person, and an agent cannot take it; join without seat";
+        return Err(Rejection::forbidden(what).into());
+    }
+    meeting.seat = Some(caller.id.clone());
+    // A stance that the caller took as an ordinary member must not become a decision.
+    tables::STANCES.delete_if_present(context.state, (id, meeting.draft_number(), &caller.id))?;
+    post(context, &meeting, SeatNews::Taken { by: &drafts::named(caller) }, &caller.id)?;
+    settle(context, &mut meeting, &caller.id)?;
+    tables::MEETINGS.put(context.state, id, &meeting)?;
+    lifecycle::record(context, "meeting.seat", &meeting, None)
+}
+
+/// Frees the seat if a member that leaves holds it, and writes the meeting; returns whether it did.
+pub(super) fn release(
+    context: &mut Context<'_, impl Store>,
+    meeting: &mut Meeting,
+    caller: &CallerRow,
+) -> Result<bool, CommandError> {
+    if !meeting.is_in_seat(&caller.id) {
+        return Ok(false);
+    }
+    meeting.seat = None;
+    tables::MEETINGS.put(context.state, &meeting.id, meeting)?;
+    if meeting.phase == Phase::Active {
+        post(context, meeting, SeatNews::Released { by: &drafts::named(caller) }, &caller.id)?;
+    }
+    Ok(true)
+}
+
+/// Checks that a caller may end a meeting.
+pub(super) fn check_closer(meeting: &Meeting, caller: &str) -> Result<(), Rejection> {
+    if meeting.seat.is_none() || meeting.is_in_seat(caller) || is_person(caller) {
+        return Ok(());
+    }
+    Err(Rejection::forbidden(format!(
+        "meeting {}: only the user's seat or a person can end it; propose that with send_message",
+        meeting.id
+    )))
+}
+
+/// Follows up on a change of stances or approvers that `by` made. If that adopts the draft, it
+/// writes the meeting and returns the decision's number; otherwise the caller writes the meeting.
+pub(super) fn settle(
+    context: &mut Context<'_, impl Store>,
+    meeting: &mut Meeting,
+    by: &str,
+) -> Result<Option<u64>, CommandError> {
+    let Some(found) = approvals::of_draft(context.state, meeting)? else { return Ok(None) };
+    let draft = found.message_id;
+    let endorsed = found.seat.as_ref().filter(|seat| seat.opinion == Some(Opinion::Endorse));
+    if let Some(seat) = endorsed.filter(|seat| is_person(&seat.id) || !needs_person(&found)) {
+        let text = drafts::proposal(context.state, meeting, draft)?.text;
+        let holder = Named { id: seat.id.clone(), name: people::name_of(context.state, &seat.id)? };
+        let note = seat.note.as_deref().unwrap_or_default();
+        meeting.decisions = meeting.decisions.saturating_add(1);
+        drop_draft(context, meeting)?;
+        post(context, meeting, SeatNews::Adopted { by: &holder, draft, note }, by)?;
+        return announce(context, meeting, &text, Category::Decision, by).map(Some);
+    }
+    let is_agreed = found.is_consensus();
+    if let Some(current) = &mut meeting.draft
+        && current.is_agreed.unwrap_or_default() != is_agreed
+    {
+        current.is_agreed = is_agreed.then_some(true);
+        post(context, meeting, SeatNews::Consensus { draft, is_agreed }, by)?;
+    }
+    Ok(None)
+}
+
+/// Returns whether a person objects to a draft, or is required and has not taken a stance.
+fn needs_person(found: &Approvals) -> bool {
+    found.waiting.iter().any(|id| is_person(id))
+        || found.objections.iter().any(|objection| is_person(&objection.id))
+}
+
+/// Drops the current draft because the holder objects, and writes the meeting.
+pub(super) fn veto(
+    context: &mut Context<'_, impl Store>,
+    meeting: &mut Meeting,
+    by: &Named,
+    note: &str,
+) -> Result<(), CommandError> {
+    let draft = meeting.draft_number();
+    drop_draft(context, meeting)?;
+    post(context, meeting, SeatNews::Rejected { by, draft, note }, &by.id)
+}
+
+/// Leaves the meeting without a current draft, and writes it.
+fn drop_draft(
+    context: &mut Context<'_, impl Store>,
+    meeting: &mut Meeting,
+) -> Result<(), CommandError> {
+    drafts::cancel_reminder(context.state, meeting)?;
+    if let Some(draft) = meeting.draft.take() {
+        members::release_non_member(context.state, &meeting.id, &draft.author)?;
+    }
+    tables::MEETINGS.put(context.state, &meeting.id, meeting)?;
+    context.events.push(Event::Meeting { id: meeting.id.clone() });
+    Ok(())
+}
+
+fn post(
+    context: &mut Context<'_, impl Store>,
+    meeting: &Meeting,
+    news: SeatNews<'_>,
+    about: &str,
+) -> Result<(), CommandError> {
+    let text = context.render(&RoomText::Seat(news));
+    announce(context, meeting, &text, Category::Update, about).map(drop)
+}
