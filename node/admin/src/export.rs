@@ -7,10 +7,9 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
-use nexus_contract::chat::Category;
 use nexus_domain::command::Room;
 use nexus_domain::{
-    Fault, Read, bodies, chat, conversations, decisions, documents, events, limits, mail, meetings,
+    Fault, Read, bodies, conversations, decisions, documents, events, limits, mail, meetings,
     projects, tasks,
 };
 use nexus_node_core::machines::Machines;
@@ -18,6 +17,9 @@ use nexus_node_format::{time, to_u64};
 use nexus_node_tools::content::documents::entry as document_entry;
 use nexus_node_tools::content::projects::{asset_entry, manifest};
 use nexus_node_tools::messaging::conversations::profile;
+use nexus_node_tools::messaging::transcripts::{
+    ExportedMessage, json_name, meeting_transcript, room_messages, transcript,
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -139,63 +141,6 @@ fn count<T>(list: &[T]) -> u64 {
     to_u64(list.len())
 }
 
-/// A message of any kind.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ExportedMessage {
-    id: u64,
-    timestamp: String,
-    from: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    sender_name: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    to: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reply_to: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    category: Option<Category>,
-    text: String,
-}
-
-impl ExportedMessage {
-    /// Appends the message to a Markdown transcript. Its text is treated as Markdown.
-    fn append_to(&self, text: &mut String) {
-        let Self { id, timestamp, from, text: body, .. } = self;
-        let name = self.sender_name.as_deref().unwrap_or(from);
-        let to = self.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
-        let kind = self.category.map(|kind| format!(", {}", json_name(&kind))).unwrap_or_default();
-        // Writing into a `String` cannot fail.
-        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{body}\n\n---\n\n").ok();
-    }
-}
-
-fn transcript(title: &str, messages: &[ExportedMessage]) -> String {
-    let mut text = format!("# {title}\n\n");
-    messages.iter().for_each(|message| message.append_to(&mut text));
-    text
-}
-
-/// Returns all messages of a room.
-fn room_messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
-    let mut messages = Vec::new();
-    let mut last = 0;
-    loop {
-        let page = chat::after(state, room, last, usize::MAX)?;
-        let Some(message) = page.last() else { return Ok(messages) };
-        last = message.id;
-        messages.extend(page.into_iter().map(|message| ExportedMessage {
-            id: message.id,
-            timestamp: time::text(message.at),
-            from: message.from,
-            sender_name: message.sender_name,
-            to: None,
-            reply_to: None,
-            category: nexus_node_tools::messaging::chat::from_command(message.category),
-            text: message.text,
-        }));
-    }
-}
-
 fn write_meetings(
     state: &impl Read,
     root: &mut Folder,
@@ -207,18 +152,7 @@ fn write_meetings(
         let found = found?;
         let shown = nexus_node_tools::messaging::meetings::view::meeting(&found, &machines);
         let messages = room_messages(state, &found.meeting.room())?;
-        let mut text = transcript(&found.meeting.topic, &messages);
-        let ended = shown.end_time.as_ref().map(|at| format!(" to {at}")).unwrap_or_default();
-        write!(
-            text,
-            "From {}{ended}, with {}\n\n",
-            shown.start_time,
-            shown.participants.join(", ")
-        )
-        .ok();
-        if let Some(summary) = &found.meeting.summary {
-            write!(text, "## Outcome\n\n{summary}\n").ok();
-        }
+        let text = meeting_transcript(&shown, &messages);
         let name = folder.unique_name(&found.meeting.id);
         folder.text(&format!("{name}.md"), &text)?;
         folder.json(&format!("{name}.json"), &json!({"meeting": shown, "messages": messages}))?;
@@ -349,12 +283,6 @@ fn write_tasks(
     root.json("board.json", &histories)?;
     root.text("tasks.md", &text)?;
     root.json("tasks.json", &list)
-}
-
-/// Returns the JSON name of an enum value.
-fn json_name(value: &impl Serialize) -> String {
-    let json = serde_json::to_value(value).unwrap_or_default();
-    json.as_str().unwrap_or_default().to_owned()
 }
 
 /// Returns the same key for all names that some file system treats as one: those that differ in

@@ -11,4 +11,5 @@ pub mod meetings;
 pub mod posting;
 pub mod receipts;
 pub(crate) mod rooms;
+pub mod transcripts;
 mod unread;
