@@ -20,8 +20,8 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
     hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
-    principles, profile, quota, receipts, remind, repo, report, restart, room, runs, search, send,
-    service, sessions, setup, status, task, token, upgrade, usage, version,
+    principles, profile, quota, receipts, remind, repo, report, restart, retention, room, runs,
+    search, send, service, sessions, setup, status, task, token, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -139,6 +139,8 @@ enum Verb {
     Export(export::ExportArgs),
     /// Show or set the total size limit for project files
     Quota(quota::QuotaArgs),
+    /// Show or set how long finished tasks and meetings are kept
+    Retention(retention::RetentionArgs),
     /// Measure writes, start-up and memory on this machine
     #[command(hide = true)]
     Bench(bench::BenchArgs),
@@ -319,6 +321,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Recover(args) => Box::pin(recovery::recover(args, out)).await,
         Verb::Export(args) => export::run(args, out).await,
         Verb::Quota(args) => quota::run(args, out).await,
+        Verb::Retention(args) => retention::run(args, out).await,
         Verb::Bench(args) => bench::run(args, out).await,
         Verb::BenchNode(args) => bench::run_node(args).await,
         Verb::Version(args) => Ok(version::run(&args, out)),
@@ -407,6 +410,7 @@ impl Verb {
             Self::Recover(args) => args.json(),
             Self::Export(args) => args.json,
             Self::Quota(args) => args.json,
+            Self::Retention(args) => args.caller.json,
             Self::Bench(args) => args.json(),
             Self::Version(args) => args.json,
         }

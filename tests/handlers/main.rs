@@ -17,6 +17,7 @@ mod mail;
 mod maintenance;
 mod mcp_http;
 mod meetings;
+mod newer_n2n;
 mod node;
 mod notifications;
 mod profiles;

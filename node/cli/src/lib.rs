@@ -44,6 +44,7 @@ pub mod receipts;
 pub mod remind;
 pub mod repo;
 pub mod restart;
+pub mod retention;
 pub mod room;
 pub mod runs;
 pub mod search;

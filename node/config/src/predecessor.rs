@@ -1,6 +1,8 @@
-//! Warnings about data of n2n-nexus, which nexus does not import.
+//! Warnings about data and settings of n2n-nexus, which nexus does not import.
 
 use std::path::Path;
+
+use nexus_contract::limits;
 
 /// The database file of n2n-nexus.
 pub(super) const DATABASE: &str = "nexus.db";
@@ -21,6 +23,26 @@ pub(super) fn data_warning(folder: &Path) -> Option<String> {
          and project files must be uploaded again.",
         found.display()
     ))
+}
+
+/// Returns the end of a warning, with the command that replaces the retention settings; empty if
+/// there are none. One machine's file must not delete the data of all machines.
+pub(crate) fn retention_advice(days_of: impl Fn(&str) -> Option<u32>) -> String {
+    let settings = [
+        ("retentionDays", "--days", limits::RETENTION_DAYS_MAX),
+        ("meetingRetentionDays", "--meeting-days", limits::MEETING_RETENTION_DAYS_MAX),
+    ];
+    let flags: Vec<String> = settings
+        .into_iter()
+        .filter_map(|(key, flag, max)| {
+            let days = days_of(key).filter(|days| *days > 0)?;
+            Some(format!("{flag} {}", days.min(max)))
+        })
+        .collect();
+    if flags.is_empty() {
+        return String::new();
+    }
+    format!("; to delete old data on every machine, run `nexus retention {}`", flags.join(" "))
 }
 
 /// Describes the default folder of an old n2n-nexus, at a node's first start only.

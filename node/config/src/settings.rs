@@ -362,7 +362,11 @@ impl Keys<'_> {
         }
         (!ignored.is_empty()).then(|| {
             let (path, ignored) = (self.path.display(), ignored.join(", "));
-            format!("settings {path}: {ignored} of n2n-nexus has no effect here and can be removed")
+            let advice = predecessor::retention_advice(|key| self.get(key).and_then(whole_number));
+            format!(
+                "settings {path}: {ignored} of n2n-nexus has no effect here and can be \
+                 removed{advice}"
+            )
         })
     }
 

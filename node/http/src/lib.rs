@@ -27,6 +27,7 @@ mod ranges;
 mod receipts;
 mod repos;
 pub mod respond;
+mod retention;
 mod search;
 pub mod socket;
 mod spool;
@@ -61,6 +62,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
+use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
@@ -155,6 +157,9 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         // GET: Get the quota for project files (internal)
         // PUT: Set the quota (internal)
         .route(PATH_QUOTA, get(quota::view).put(quota::set))
+        // GET: Get the retention periods (internal)
+        // PUT: Set or preview them (internal)
+        .route(PATH_RETENTION, get(retention::view).put(retention::set))
         // GET: Download the whole diff of a task
         .route(&format!("{PATH_TASKS}/{{id}}/diff"), get(tasks::diff))
         // GET: List the workers

@@ -39,7 +39,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Manage data",
         everyday: &[],
-        rare: &["backup", "restore", "recover", "export", "quota"],
+        rare: &["backup", "restore", "recover", "export", "quota", "retention"],
     },
     Group {
         heading: "Scripts and integrations",

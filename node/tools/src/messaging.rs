@@ -6,7 +6,7 @@ pub mod conversations;
 pub mod delivery;
 pub mod gates;
 pub(crate) mod mail;
-pub(crate) mod maintenance;
+pub mod maintenance;
 pub mod meetings;
 pub mod posting;
 pub mod receipts;

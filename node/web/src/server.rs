@@ -25,6 +25,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
+use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::notifications::{PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
@@ -180,6 +181,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_DOCUMENTS,
         PATH_PROJECTS,
         PATH_QUOTA,
+        PATH_RETENTION,
         PATH_BACKUP,
         PATH_LAN,
         PATH_STOP,

@@ -35,7 +35,7 @@ use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
     agents, bus, chat, cluster, decisions, documents, mail, meetings, notifications, principles,
-    profiles, projects, reminders, repos, revisions, rooms, system, tasks, tokens,
+    profiles, projects, reminders, repos, retention, revisions, rooms, system, tasks, tokens,
 };
 
 /// Applies one entry to the state.
@@ -211,6 +211,7 @@ fn run_command(
         Command::Decision(command) => decisions::run(context, command),
         Command::Reminder(command) => reminders::run(context, command),
         Command::Principle(command) => principles::run(context, command),
+        Command::Retention(command) => retention::run(context, command),
         Command::Bus(command) => bus::run(context, command),
         Command::Repo(command) => repos::run(context, command),
         Command::Notification(command) => notifications::run(context, command),

@@ -21,6 +21,7 @@ pub mod profiles;
 pub mod projects;
 pub mod reminders;
 pub mod repos;
+pub mod retention;
 pub mod revisions;
 pub mod rooms;
 mod system;
@@ -47,6 +48,7 @@ pub use crate::command::profiles::ProfileCommand;
 pub use crate::command::projects::ProjectCommand;
 pub use crate::command::reminders::ReminderCommand;
 pub use crate::command::repos::RepoCommand;
+pub use crate::command::retention::RetentionCommand;
 pub use crate::command::revisions::Revise;
 pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
@@ -119,6 +121,9 @@ pub enum Command {
     /// Profiles of agents, their mentions and their reviews.
     #[n(20)]
     Profile(#[n(0)] ProfileCommand),
+    /// The periods after which finished work is deleted.
+    #[n(21)]
+    Retention(#[n(0)] RetentionCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -157,6 +162,7 @@ impl Command {
             | Self::Decision(_)
             | Self::Reminder(_)
             | Self::Principle(_)
+            | Self::Retention(_)
             | Self::Bus(_) => Origin::Caller,
         }
     }
@@ -194,6 +200,7 @@ impl Command {
             | Self::Reminder(_)
             | Self::Principle(_)
             | Self::Bus(_)
+            | Self::Retention(_)
             | Self::Repo(_)
             | Self::Token(_)
             | Self::Profile(_)
@@ -212,8 +219,10 @@ impl Command {
                 crate::VERSION_CONTAINERS
             }
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
-            Self::Token(_) => crate::VERSION_CONTAINERS,
-            Self::Mail(MailCommand::Broadcast { .. })
+            Self::Token(_)
+            | Self::Retention(_)
+            | Self::System(SystemCommand::Fire { kind: DueKind::Retention, .. })
+            | Self::Mail(MailCommand::Broadcast { .. })
             | Self::Meeting(
                 MeetingCommand::StartInSeat { .. } | MeetingCommand::JoinInSeat { .. },
             ) => crate::VERSION_CONTAINERS,
@@ -275,6 +284,7 @@ impl Command {
             Self::Decision(command) => command.kind(),
             Self::Reminder(command) => command.kind(),
             Self::Principle(command) => command.kind(),
+            Self::Retention(command) => command.kind(),
             Self::Bus(command) => command.kind(),
             Self::Repo(command) => command.kind(),
             Self::Notification(command) => command.kind(),

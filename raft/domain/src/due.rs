@@ -113,6 +113,7 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::Decision => 19,
         DueKind::Alarm => 20,
         DueKind::Failover => 21,
+        DueKind::Retention => 50,
         DueKind::Mention => 45,
     }
 }
@@ -142,6 +143,7 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         19 => Some(DueKind::Decision),
         20 => Some(DueKind::Alarm),
         21 => Some(DueKind::Failover),
+        50 => Some(DueKind::Retention),
         45 => Some(DueKind::Mention),
         _ => None,
     }

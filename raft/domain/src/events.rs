@@ -233,6 +233,34 @@ pub(crate) fn prune(
     Ok(Reply::fired(removed))
 }
 
+/// Returns the number of events up to a tick, at most `most`. The newest event is never counted, so
+/// that the timer of the list always has an event to delete.
+pub(crate) fn count_until(state: &impl Read, tick: u64, most: usize) -> Result<usize, Fault> {
+    let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
+    let mut count: usize = 0;
+    for row in tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward).take(most) {
+        let (number, event) = row?;
+        if number >= window.last || event.tick > tick {
+            break;
+        }
+        count = count.saturating_add(1);
+    }
+    Ok(count)
+}
+
+/// Deletes a batch of the events up to a tick; returns their number.
+pub(crate) fn remove_until(state: &mut impl Store, tick: u64) -> Result<usize, Fault> {
+    let count = count_until(state, tick, limits::EVENTS_SWEPT_MAX)?;
+    if count > 0 {
+        let mut window = tables::EVENT_WINDOW.require(state, ())?;
+        for _ in 0..count {
+            forget_oldest(state, &mut window)?;
+        }
+        tables::EVENT_WINDOW.put(state, (), &window)?;
+    }
+    Ok(count)
+}
+
 fn truncate(text: String) -> String {
     if text.len() <= limits::EVENT_TEXT_CHARS_MAX {
         return text;

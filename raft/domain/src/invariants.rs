@@ -45,6 +45,7 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     node_records(state, &mut found)?;
     client_records(state, &mut found)?;
     events(state, &mut found)?;
+    retention(state, &mut found)?;
     projects::check(state, &mut found)?;
     meetings::check(state, &mut found)?;
     tasks::check(state, &mut found)?;
@@ -346,6 +347,15 @@ fn client_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Faul
     }
     if grouped != all {
         found.push(format!("client ids: {all} records, {grouped} in groups"));
+    }
+    Ok(())
+}
+
+fn retention(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let wanted = tables::RETENTION.get(state, ())?.map(|schedule| schedule.timer());
+    let armed = timers(state, DueKind::Retention)?;
+    if armed != wanted.as_slice() {
+        found.push(format!("retention: wants the timer {wanted:?}, has {armed:?}"));
     }
     Ok(())
 }

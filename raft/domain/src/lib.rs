@@ -27,7 +27,7 @@
 //!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
 //!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
 //!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
-//!    the named settings of agents.
+//!    the named settings of agents. [`retention`] deletes finished work early, on request.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -107,6 +107,7 @@ pub mod reminders;
 pub mod reply;
 pub mod repos;
 pub mod requests;
+pub mod retention;
 mod revisions;
 pub mod rooms;
 pub mod store;

@@ -219,6 +219,15 @@ pub const EVENTS_PRUNED_MAX: usize = 2;
 /// Old events that one `Fire` deletes: two rows each.
 pub const EVENTS_SWEPT_MAX: usize = 120;
 
+/// The longest retention of tasks and events that can be set, in days: none is kept longer anyway.
+pub const RETENTION_DAYS_MAX: u32 = 90;
+
+/// The longest retention of ended meetings that can be set, in days: that of an archived one.
+pub const MEETING_RETENTION_DAYS_MAX: u32 = 365;
+
+/// Tasks or meetings that one step of a cleanup reads.
+pub const CLEANUP_SCAN_ROWS_MAX: usize = 1_024;
+
 /// Events in one list (n2n-nexus `list_events`).
 pub const EVENTS_LIST_MAX: usize = 500;
 

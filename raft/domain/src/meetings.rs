@@ -38,7 +38,7 @@ pub(crate) use crate::meetings::drafts::remind;
 pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
 pub use crate::meetings::news::{News, news};
-pub(crate) use crate::meetings::retention::{expire, sweep};
+pub(crate) use crate::meetings::retention::{expire, remove, sweep};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
 use crate::rejection::parts::MeetingConflict;
 use crate::rejection::{EntityKind, Rejection};
@@ -144,6 +144,9 @@ pub struct Meeting {
     /// The member that holds the user's seat, and so decides drafts.
     #[n(16)]
     pub seat: Option<String>,
+    /// The tick of its end; `None` while it is active, and if it ended before state version 11.
+    #[n(17)]
+    pub ended_tick: Option<u64>,
 }
 
 impl Meeting {

@@ -15,7 +15,7 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{
     FIRST_VERSION, SUPPORTED, agents, alarms, bodies, chat, cluster, conversations, decisions,
-    events, limits, mail, meetings, profiles, requests, tables, tasks,
+    events, limits, mail, meetings, profiles, requests, retention, tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
@@ -227,6 +227,7 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Comma
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::fire(context),
         DueKind::Failover => tasks::fail_over(context),
+        DueKind::Retention => retention::step(context),
         DueKind::Mention => profiles::expire(context, due),
     }
 }

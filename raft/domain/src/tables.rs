@@ -39,6 +39,7 @@ use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::reminders::Reminder;
 use crate::repos::Repository;
 use crate::requests::{Record, Watermark};
+use crate::retention::Schedule;
 use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
@@ -279,6 +280,9 @@ pub(crate) const PROFILES: Table<String, Profile> = Table::new(0x90);
 pub(crate) const MENTIONS: Table<u64, Mention> = Table::new(0x91);
 /// The unfinished tasks that name a profile: the profile, the task.
 pub(crate) const PROFILE_TASKS: Table<(String, u64), ()> = Table::new(0x92);
+
+/// The retention periods and the position of their cleanup; one row, missing if both are off.
+pub(crate) const RETENTION: Table<(), Schedule> = Table::new(0x98);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

@@ -84,7 +84,7 @@ pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, r
 pub use crate::tasks::edits::comments_for_owner;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
-pub(crate) use crate::tasks::expiry::{expire, save};
+pub(crate) use crate::tasks::expiry::{expire, remove, save};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::failover::stranded;
 pub(crate) use crate::tasks::failover::{fail_over, schedule_failover};

@@ -23,7 +23,7 @@ const STORED_NAMES: [(&str, &str); 2] = [("create_task", "agent"), ("create_task
 /// Ids of objects with states, some of which reject writes.
 const STATEFUL_IDS: [&str; 2] = ["meetingId", "taskId"];
 /// Tools that write, and are allowed in any state.
-const IN_ANY_STATE: [&str; 1] = ["read_messages"];
+const IN_ANY_STATE: [&str; 2] = ["read_messages", "host_maintenance"];
 
 /// Returns the kinds that a table leaves out, by tool and field.
 pub(crate) fn missing(table: &Table) -> Vec<String> {

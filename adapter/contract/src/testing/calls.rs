@@ -79,6 +79,8 @@ fn communication() -> Vec<(&'static str, Value)> {
         ),
         ("list_events", json!({"limit": 500, "action": "node.join"})),
         ("host_maintenance", json!({"action": "prune", "count": 1})),
+        ("host_maintenance", json!({"action": "cleanup", "dryRun": true})),
+        ("host_maintenance", json!({"action": "export", "meetingId": meeting, "offset": 4_000})),
     ]
 }
 

@@ -121,6 +121,7 @@ fn settings_that_n2n_nexus_accepts_never_stop_the_start() {
     for words in ["retentionDays", "fromTheFuture", "default for host", "default for rateBurst"] {
         assert!(warnings.contains(words), "{words}: {warnings}");
     }
+    assert!(warnings.contains("run `nexus retention --days 7 --meeting-days 30`"), "{warnings}");
     for own in [r#""confirmOrder": true"#, r#""localTrust": "maybe""#] {
         assert!(read(format!(r#"{{"retentionDays": 7, {own}}}"#)).is_err(), "{own}");
     }

@@ -77,6 +77,8 @@ catalogue! {
     document_saved(title) = "The document “{title}” was saved", "文档“{title}”已保存";
     chat_cleared = "The global chat was cleared", "全局聊天已清空";
     messages_deleted = "Old messages were deleted", "旧消息已删除";
+    cleanup_started = "A cleanup of expired data was started", "已开始清理过期数据";
+    retention_changed = "The retention periods were changed", "保留期限已更改";
     meeting_archived(name) = "“{name}” was archived", "“{name}”已归档";
     meeting_ended(name) = "“{name}” has ended", "“{name}”已结束";
     meeting_joined(name) = "A member joined “{name}”", "有成员加入“{name}”";

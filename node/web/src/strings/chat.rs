@@ -117,7 +117,8 @@ catalogue! {
     outcome = "Outcome", "结论";
     seat = "User’s seat", "用户席位";
     take_seat = "Take the user’s seat", "担任用户席位";
-    seat_hint = "Endorsing adopts a draft, and objecting drops it.", "赞成即通过草案，反对即作废草案。";
+    seat_hint = "Endorsing adopts a draft, and objecting drops it.",
+        "赞成即通过草案，反对即作废草案。";
 
     draft = "Draft", "草案";
     as_draft = "Post as a draft for approval", "作为草案提交批准";

@@ -127,6 +127,9 @@ pub enum DueKind {
     /// Takes the tasks and merges of repositories from machines that are away. State version 9.
     #[n(21)]
     Failover,
+    /// Continues the daily cleanup of finished work. State version 11.
+    #[n(50)]
+    Retention,
     /// A mention of a profile has had no answer in time. State version 11.
     #[n(45)]
     Mention,

@@ -14,7 +14,7 @@ use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::{conversations, events, limits, tables, texts};
+use crate::{VERSION_CONTAINERS, conversations, events, limits, tables, texts};
 
 /// Starts a meeting; returns its id.
 pub(super) fn start(
@@ -81,6 +81,7 @@ fn begin(
         draft: None,
         kept_until: 0,
         seat: None,
+        ended_tick: None,
     };
     write(context.state, None, &meeting)?;
     record(context, "meeting.start", &meeting, Some(topic.to_owned()))
@@ -138,6 +139,7 @@ pub(super) fn close(
     meeting.phase = Phase::Closed;
     meeting.ended = context.index;
     meeting.ended_at = Some(context.now.at);
+    meeting.ended_tick = (context.version >= VERSION_CONTAINERS).then_some(context.now.tick);
     meeting.ended_by = Some(caller.id.clone());
     meeting.ending = ending;
     write(context.state, Some(&before), meeting)?;
@@ -201,6 +203,7 @@ pub(crate) fn activate(
     meeting.activated = next_position(context.state, 0)?;
     meeting.ended = 0;
     meeting.ended_at = None;
+    meeting.ended_tick = None;
     meeting.ended_by = None;
     meeting.ending = Ending::Open;
     meeting.kept_until = 0;

@@ -50,8 +50,8 @@ pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Com
     Ok(super::meeting(state, &id)?)
 }
 
-/// Removes an archived meeting from all queries, and schedules the deletion of its rows.
-pub(super) fn remove(
+/// Removes an ended meeting from all queries, and schedules the deletion of its rows.
+pub(crate) fn remove(
     context: &mut Context<'_, impl Store>,
     meeting: Meeting,
 ) -> Result<(), CommandError> {

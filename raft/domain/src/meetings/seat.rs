@@ -1,13 +1,13 @@
 //! The user's seat: one member of a meeting decides its drafts.
 //!
-//! The holder's endorsement adopts the current draft, and its objection drops the draft. The meeting
-//! then continues with the next one. Consensus of the other members is announced, and decides
-//! nothing. Only the holder or a person can end the meeting. The seat is free again when its holder
-//! leaves.
+//! The holder's endorsement adopts the current draft, and its objection drops the draft. The
+//! meeting then continues with the next one. Consensus of the other members is announced, and
+//! decides nothing. Only the holder or a person can end the meeting. The seat is free again when
+//! its holder leaves.
 //!
 //! Any agent can claim to speak for its user, so the seat is a role and not a permission. An agent
-//! in the seat never overrules a person: it cannot take the seat from one, and its endorsement waits
-//! for the people who are required approvers, and for those who object.
+//! in the seat never overrules a person: it cannot take the seat from one, and its endorsement
+//! waits for the people who are required approvers, and for those who object.
 
 use alloc::format;
 

@@ -88,7 +88,15 @@ pub(crate) fn expire(
     Ok(Reply::fired(1))
 }
 
-/// Deletes a finished task, whose timer has fired.
+/// Deletes a finished task before its timer is due.
+pub(crate) fn remove(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
+    if let Some(timer) = timer(task) {
+        due::disarm(context.state, &timer)?;
+    }
+    forget(context, task)
+}
+
+/// Deletes a finished task, which has no timer.
 fn forget(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
     card::forget(context.state, task)?;
     tables::TASKS.delete(context.state, task.id)?;

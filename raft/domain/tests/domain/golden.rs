@@ -13,7 +13,7 @@ use nexus_domain::command::meetings::{Approver, Mode};
 use nexus_domain::command::tasks::{TaskCommand, TaskStatus};
 use nexus_domain::command::{
     ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
-    SystemCommand,
+    RetentionCommand, SystemCommand,
 };
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
@@ -75,6 +75,9 @@ fn number(command: &Command) -> usize {
         Command::Cluster(ClusterCommand::InviteReusable { .. }) => usize::MAX - 1,
         Command::Cluster(ClusterCommand::Expire { .. }) => usize::MAX,
         Command::Meeting(command) => logs::meetings::number(command),
+        Command::Mail(MailCommand::Broadcast { .. }) => 2_102,
+        Command::Retention(RetentionCommand::Set(_)) => 2_103,
+        Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
         Command::Agents(command) => COMMANDS - 5 - logs::v4::number(command),
         Command::Room(command) => COMMANDS + logs::v5::room(command),
@@ -153,6 +156,7 @@ fn every_command_keeps_its_bytes() {
         COMMANDS_BEFORE_10
             + logs::notifications::COMMANDS
             + logs::nodes::COMMANDS
+            + logs::compat::COMMANDS
             + logs::profiles::COMMANDS
             + logs::tokens::COMMANDS,
         "a command is missing in the logs: {covered:?}"
@@ -161,8 +165,10 @@ fn every_command_keeps_its_bytes() {
 
 /// A refused command would pin its bytes, but not the rows and texts that it stands for.
 #[test]
-fn every_command_of_the_repository_log_succeeds() {
-    for log in [logs::repos::log(), logs::repos::log_v10(), logs::profiles::log()] {
+fn every_command_of_these_logs_succeeds() {
+    for log in
+        [logs::compat::log(), logs::repos::log(), logs::repos::log_v10(), logs::profiles::log()]
+    {
         let mut store = MemoryStore::default();
         for entry in log {
             let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
@@ -190,6 +196,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
+        .chain([0x98])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }
@@ -308,6 +315,11 @@ fn every_answer_keeps_its_bytes() {
     answers_keep_their_bytes("v1/values.hex", &replies(), &refusals());
     answers_keep_their_bytes("v2/values.hex", &second_replies(), &second_refusals());
     answers_keep_their_bytes("v5/values.hex", &logs::v5::replies(), &logs::v5::refusals());
+    answers_keep_their_bytes(
+        "v11/compat-values.hex",
+        &[Reply::Broadcast { id: 300, recipients: 7 }],
+        &[],
+    );
     answers_keep_their_bytes("v9/values.hex", &logs::repos::replies(), &logs::repos::refusals());
 }
 

@@ -100,6 +100,7 @@ fn optional_fields_may_be_null() {
         ("read_messages", "afterId"),
         ("stance", "note"),
         ("host_maintenance", "count"),
+        ("host_maintenance", "meetingId"),
         ("board", "taskId"),
         ("room", "name"),
         ("decide", "question"),

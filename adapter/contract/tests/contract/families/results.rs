@@ -26,7 +26,9 @@ use nexus_contract::mail::{
     Broadcast, BroadcastOutput, DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send,
     Sender, SentOutput,
 };
-use nexus_contract::maintenance::{HostMaintenance, HostMaintenanceOutput};
+use nexus_contract::maintenance::{
+    CleanedMeeting, Cleanup, HostMaintenance, HostMaintenanceOutput,
+};
 use nexus_contract::receipts::Receipts;
 use nexus_contract::tool::Tool;
 use nexus_contract::{ReadMarks, catalog, validate};
@@ -150,11 +152,7 @@ fn results_match_the_full_and_the_listed_schema() {
     };
     let bare = Event { target: None, detail: None, ..event.clone() };
     coverage.fit::<ListEvents>(vec![ListEventsOutput { count: 2, events: vec![event, bare] }]);
-    coverage.fit::<HostMaintenance>(vec![HostMaintenanceOutput {
-        ok: true,
-        removed: 3,
-        remaining: 0,
-    }]);
+    maintenance(&mut coverage);
     for spec in catalog::all() {
         let some = coverage.fields.iter().any(|(path, _)| path == spec.name);
         assert!(some, "no result of {}", spec.name);
@@ -186,6 +184,19 @@ fn conversations(coverage: &mut Coverage) {
     ]);
     coverage.fit::<SetProfile>(vec![SetProfileOutput { profile: own }]);
     coverage.fit::<Listen>(vec![ListenOutput { listening: true }]);
+}
+
+fn maintenance(coverage: &mut Coverage) {
+    let meeting = CleanedMeeting { id: "m".into(), topic: "t".into(), action: "delete".into() };
+    let full = HostMaintenanceOutput {
+        ok: true,
+        removed: Some(3),
+        remaining: Some(0),
+        message: Some("done".into()),
+        cleanup: Some(Cleanup { meetings: vec![meeting], ..Cleanup::default() }),
+        markdown: Some("# t".into()),
+    };
+    coverage.fit::<HostMaintenance>(vec![full, HostMaintenanceOutput::default()]);
 }
 
 fn mail(coverage: &mut Coverage) {

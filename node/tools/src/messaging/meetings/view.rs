@@ -204,6 +204,7 @@ mod tests {
                 is_agreed: None,
             }),
             kept_until: 0,
+            ended_tick: None,
             seat: None,
         };
         let notes = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];

@@ -265,6 +265,8 @@ fn about_content(action: &str, name: &str) -> Option<String> {
         "doc.delete" => strings::document_deleted(name),
         "doc.sync" => strings::document_saved(name),
         "maintenance.clear" => strings::chat_cleared().to_owned(),
+        "maintenance.cleanup" => strings::cleanup_started().to_owned(),
+        "maintenance.retention" => strings::retention_changed().to_owned(),
         "maintenance.prune" => strings::messages_deleted().to_owned(),
         "meeting.archive" => strings::meeting_archived(name),
         "meeting.end" => strings::meeting_ended(name),

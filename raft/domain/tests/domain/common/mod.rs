@@ -10,6 +10,7 @@ pub(crate) mod team;
 mod tokens;
 mod work;
 
+use nexus_domain::command::retention::{Periods, RetentionCommand};
 use nexus_domain::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Reuse, Role, Room, Status, SystemCommand, Timing,
@@ -178,9 +179,16 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         work::mail().prop_map(Command::Mail),
         projects::revise().prop_map(Command::Revise),
         agents::agents().prop_map(Command::Agents),
+        retention().prop_map(Command::Retention),
         team::command(),
     ]
     .boxed()
+}
+
+fn retention() -> impl Strategy<Value = RetentionCommand> {
+    let periods =
+        (0..100_u32, any::<u32>()).prop_map(|(days, meeting_days)| Periods { days, meeting_days });
+    prop_oneof![periods.prop_map(RetentionCommand::Set), Just(RetentionCommand::CleanUp)]
 }
 
 /// Generates any proposal.

@@ -5,6 +5,7 @@
 
 mod base;
 pub(crate) mod bus;
+pub(crate) mod compat;
 mod containers;
 pub(crate) mod meetings;
 pub(crate) mod nodes;
@@ -63,6 +64,7 @@ pub(crate) fn all() -> [Log; 22] {
         Log { prefix: "v10/repos-", entries: repos::log_v10(), shared: 0 },
         Log { prefix: "v10/notifications-", entries: notifications::log(), shared: 0 },
         Log { prefix: "v11/", entries: v11::log(), shared: 0 },
+        Log { prefix: "v11/compat-", entries: compat::log(), shared: 0 },
         Log { prefix: "v11/containers-", entries: containers::log(), shared: 0 },
         Log { prefix: "v11/nodes-", entries: nodes::log(), shared: 0 },
         Log { prefix: "v11/profiles-", entries: profiles::log(), shared: 0 },

@@ -46,6 +46,9 @@ pub(super) fn command(
     if let Some(command) = tokens::command(name, args)? {
         return Ok(Some(Command::Token(command)));
     }
+    if let Some(command) = super::retention::command(name, args)? {
+        return Ok(Some(Command::Retention(command)));
+    }
     if let Some(command) = work::command(name, args)? {
         return Ok(Some(command));
     }

@@ -9,6 +9,7 @@ mod project_queries;
 mod projects;
 mod queries;
 mod repos;
+mod retention;
 mod team;
 mod team_queries;
 mod tokens;
@@ -20,7 +21,7 @@ use std::fmt::Write as _;
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
 use nexus_domain::{
-    Actor, Answered, Entry, Event, MemoryStore, Overlay, Proposal, RequestId, Stamp, apply,
+    Actor, Answered, Clock, Entry, Event, MemoryStore, Overlay, Proposal, RequestId, Stamp, apply,
     cluster, codec, digest, due, invariants, limits,
 };
 
@@ -122,6 +123,7 @@ impl goldenscript::Runner for Runner {
                 self.shows_hints = true;
                 String::new()
             }
+            "expired" => retention::preview(&self.store, Clock { tick: self.tick, at: self.at })?,
             "talk" => self.talk(&mut args)?,
             "finish" => self.finish(position(&mut args, "task")?)?,
             "times" => self.times(&mut args)?,
