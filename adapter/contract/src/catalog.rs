@@ -63,7 +63,8 @@ const CORE: [&str; 11] = [
 
 /// The tools that an agent token may use besides [`CORE`]. `node/tools/src/token_rules.rs` limits
 /// their actions.
-const MORE_FOR_TOKENS: [&str; 10] = [
+const MORE_FOR_TOKENS: [&str; 11] = [
+    "broadcast",
     "receipts",
     "room",
     "list_meetings",

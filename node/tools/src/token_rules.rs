@@ -9,6 +9,7 @@ use nexus_contract::board::{self, Board};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::conversations::SetProfile;
 use nexus_contract::decisions::{self, Decide};
+use nexus_contract::meetings::JoinMeeting;
 use nexus_contract::rooms::{self, Rooms};
 use nexus_contract::tasks::{CancelTask, CreateTask, TaskStatus, UpdateTask};
 use nexus_contract::tool::Tool as _;
@@ -49,6 +50,10 @@ pub(crate) async fn check(
             let action = validate::input::<Decide>(args)?.input.action;
             let is_allowed = matches!(action, decisions::Action::List | decisions::Action::Vote);
             allow(is_allowed, "open or settle a vote: it can list votes, and vote")
+        }
+        JoinMeeting::NAME => {
+            let seat = validate::input::<JoinMeeting>(args)?.input.seat;
+            allow(seat.is_none(), "take the user's seat: leave out seat")
         }
         CreateTask::NAME => {
             let approver = validate::input::<CreateTask>(args)?.input.approver;

@@ -26,8 +26,9 @@ const ALLOWED_ROUTES: [(&str, &str); 7] = [
 /// The paths of the main router that look at no bearer token.
 const PUBLIC_PATHS: [&str; 4] = ["/health", "/ready", "/api/proof", "/ws"];
 /// The tools that an agent token may use.
-const ALLOWED_TOOLS: [&str; 21] = [
+const ALLOWED_TOOLS: [&str; 22] = [
     "board",
+    "broadcast",
     "cancel_task",
     "create_task",
     "decide",
@@ -127,6 +128,7 @@ async fn agent_token_is_refused_every_tool_that_is_not_listed() {
         ("room", json!({"action": "join", "name": "new"})),
         ("room", json!({"action": "gates_off", "name": "dev"})),
         ("decide", vote),
+        ("join_meeting", json!({"meetingId": "any", "seat": "user"})),
     ] {
         assert_refused(ci.http().call_as(&codex("s"), tool, args, None).await, "conflict", CANNOT);
     }
