@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{display_name, existing, founder};
+use super::{display_name, existing, founder, temporary};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -69,7 +69,7 @@ pub(super) fn appoint(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
 ) -> Result<Reply, CommandError> {
-    existing(context.state, node)?;
+    temporary::check_may_sign(&existing(context.state, node)?)?;
     let mut signers = signers(context.state)?;
     if add(&mut signers.appointed, node)? {
         tables::SIGNERS.put(context.state, (), &signers)?;
@@ -84,7 +84,7 @@ pub(super) fn record_key(
     generation: u32,
 ) -> Result<Reply, CommandError> {
     let node = context.node;
-    existing(context.state, node)?;
+    temporary::check_may_sign(&existing(context.state, node)?)?;
     let mut signers = signers(context.state)?;
     check_generation(&signers, generation)?;
     let is_new = add(&mut signers.holders, node)?;

@@ -92,3 +92,13 @@ pub(super) fn check_may_invite(context: &Context<'_, impl Store>) -> Result<(), 
     }
     Ok(())
 }
+
+/// Refuses a temporary member as a signer. The others give the key to every recorded signer, also
+/// to one that has only claimed to have it.
+pub(super) fn check_may_sign(member: &Member) -> Result<(), Rejection> {
+    if member.temporary.is_none() {
+        return Ok(());
+    }
+    let node = member.id;
+    Err(Rejection::forbidden(format!("node {node}: is temporary, so it cannot be a signer")))
+}
