@@ -19,6 +19,7 @@ use std::time::Duration;
 use nexus_contract::agents::PermissionMode;
 use serde_json::Value;
 
+pub(crate) use confinement::resolve;
 pub use confinement::{Confinement, Sandbox};
 pub use events::{ApprovalRequest, Decision, Event};
 

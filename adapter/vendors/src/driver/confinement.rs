@@ -3,7 +3,7 @@
 //! A driver translates a [`Confinement`] into the settings of its agent. The agent's process itself
 //! is not confined, because its MCP server and hooks need the node's token.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use tempfile::TempDir;
 
@@ -47,4 +47,16 @@ pub struct Sandbox {
     pub probes: Vec<(PathBuf, &'static [&'static str])>,
     /// A shell that runs commands inside the sandbox.
     pub shell: Option<PathBuf>,
+}
+
+/// Resolves the symbolic links of a path that need not exist. Returns nothing for a path that an
+/// agent may resolve differently, and for a dangling link.
+pub(crate) fn resolve(cwd: &Path, named: &str) -> Option<PathBuf> {
+    let path = cwd.join(named);
+    let goes_up = path.components().any(|part| part == Component::ParentDir);
+    if goes_up || named.starts_with('~') || named.trim() != named || !path.is_absolute() {
+        return None;
+    }
+    let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok())?;
+    Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
 }

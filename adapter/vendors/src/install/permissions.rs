@@ -12,12 +12,10 @@ use nexus_contract::catalog::ToolSet;
 use serde_json::Value;
 
 use super::files::{self, Combined, EditError, Entries, Scope};
-use super::{InstallError, Step, json};
+use super::{InstallError, Step, json, servers};
 
 /// The list of added rules, relative to the folder of nexus.
 pub(crate) const RECORD: &str = "added-permissions.json";
-/// Tools that are hinted as destructive, but replace only the caller's own state.
-const SELF_ONLY: [&str; 2] = ["listen", "set_profile"];
 const PERMISSIONS: &str = "permissions";
 const ALLOW: &str = "allow";
 
@@ -133,10 +131,8 @@ impl Permissions {
         let mut all = Vec::new();
         for server in &self.servers {
             let prefix = format!("mcp__{}", server.replace(|letter| !plain(letter), "_"));
-            let rules: Vec<String> = ToolSet::All
-                .tools()
-                .filter(|tool| !tool.hints.destructive || SELF_ONLY.contains(&tool.name))
-                .map(|tool| format!("{prefix}__{}", tool.name))
+            let rules: Vec<String> = servers::everyday_tools()
+                .map(|tool| format!("{prefix}__{tool}"))
                 .filter(|rule| !has(rule))
                 .collect();
             if !has(&prefix) && !rules.is_empty() {

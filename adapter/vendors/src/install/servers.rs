@@ -26,6 +26,14 @@ pub(crate) const NAME: &str = "n2n-nexus";
 /// The object or table of all servers, in JSON and in TOML.
 const JSON_SERVERS: &str = "mcpServers";
 pub(crate) const TOML_SERVERS: &str = "mcp_servers";
+/// Tools that are hinted as destructive, but replace only the caller's own state.
+const SELF_ONLY: [&str; 2] = ["listen", "set_profile"];
+
+/// Returns the names of the tools that an agent may use without asking.
+pub(crate) fn everyday_tools() -> impl Iterator<Item = &'static str> {
+    let tools = ToolSet::All.tools();
+    tools.filter(|it| !it.hints.destructive || SELF_ONLY.contains(&it.name)).map(|it| it.name)
+}
 
 /// A server entry: a command, or a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,14 +6,14 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_contract::agents::PermissionMode;
 use serde_json::{Value, json};
 
-use crate::driver::Confinement;
 use crate::driver::events::text_at;
+use crate::driver::{Confinement, resolve};
 
 /// The id of the request that registers the callback.
 pub(super) const REGISTRATION: &str = "policy";
@@ -189,18 +189,6 @@ pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<
     std::fs::write(&script, text)?;
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o700))?;
     Ok(script)
-}
-
-/// Resolves the symbolic links of a path that need not exist. Returns nothing for a path that
-/// Claude Code may resolve differently, and for a dangling link.
-fn resolve(cwd: &Path, named: &str) -> Option<PathBuf> {
-    let path = cwd.join(named);
-    let goes_up = path.components().any(|part| part == Component::ParentDir);
-    if goes_up || named.starts_with('~') || named.trim() != named || !path.is_absolute() {
-        return None;
-    }
-    let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok())?;
-    Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
 }
 
 #[cfg(test)]
