@@ -189,7 +189,7 @@ impl Sessions {
     }
 
     fn agents(&self) -> impl Iterator<Item = AgentKind> {
-        self.homes.vendors().map(|vendor| vendor.kind())
+        self.homes.session_vendors().map(|vendor| vendor.kind())
     }
 
     fn open_of(&self, agent: AgentKind) -> Vec<OpenSession> {

@@ -1,5 +1,4 @@
-//! Coding agents: the sessions that Claude Code, Codex and Cursor keep on a machine, and the runs
-//! that a node starts there.
+//! Coding agents: the sessions that they keep on a machine, and the runs that a node starts there.
 //!
 //! These records are the same in every interface: `/api/coding`, the command line, the web UI, the
 //! tool, and between nodes. They have the field names of nanoMuse, so that programs written for it
@@ -21,8 +20,8 @@ mod registry;
 /// Defines [`AgentKind`] from the lines of the registry.
 macro_rules! define_agent_kind {
     ($($(#[$gate:meta])* $id:ident :: $agent:ident = $name:literal,)*) => {
-        /// The id of a coding agent, as JSON and tool schemas spell it. Each variant is a line of
-        /// `adapter/vendors/src/registry.rs`.
+        /// The id of a coding agent, as JSON and tool schemas spell it. Each variant but the
+        /// last is a line of `adapter/vendors/src/registry.rs`.
         ///
         /// Ask the agent's vendor (`nexus_vendors`) for a capability instead of matching on this.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,10 +29,12 @@ macro_rules! define_agent_kind {
         #[serde(rename_all = "lowercase")]
         pub enum AgentKind {
             $($(#[$gate])* #[doc = $name] $agent,)*
+            /// An agent that was added with its ACP command
+            Acp,
         }
 
         impl AgentKind {
-            /// All agents, in display order.
+            /// All registered agents, in display order. [`Self::Acp`] is not one of them.
             pub const ALL: [Self; [$($(#[$gate])* $name),*].len()] =
                 [$($(#[$gate])* Self::$agent),*];
 
@@ -42,6 +43,7 @@ macro_rules! define_agent_kind {
             pub fn id(self) -> &'static str {
                 match self {
                     $($(#[$gate])* Self::$agent => stringify!($id),)*
+                    Self::Acp => "acp",
                 }
             }
 
@@ -50,6 +52,7 @@ macro_rules! define_agent_kind {
             pub fn name(self) -> &'static str {
                 match self {
                     $($(#[$gate])* Self::$agent => $name,)*
+                    Self::Acp => "ACP agent",
                 }
             }
         }
@@ -69,7 +72,7 @@ impl FromStr for AgentKind {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let wanted = text.trim().to_lowercase();
-        let found = Self::ALL.into_iter().find(|kind| {
+        let found = Self::ALL.into_iter().chain([Self::Acp]).find(|kind| {
             wanted == kind.id()
                 || wanted.replace([' ', '-'], "") == kind.name().to_lowercase().replace(' ', "")
         });
@@ -109,7 +112,7 @@ pub struct Agent {
 pub struct Session {
     /// The agent that owns the session.
     pub agent: AgentKind,
-    /// The name of the added model endpoint, if the session does not use the agent's own model.
+    /// The name of the added model or ACP agent that the session uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The agent's id for the session.
@@ -266,7 +269,7 @@ pub struct Run {
     pub id: String,
     /// The agent.
     pub agent: AgentKind,
-    /// The name of the added model endpoint, if the run does not use the agent's own model.
+    /// The name of the added model or ACP agent that the run uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The run's session, as soon as the agent has reported it.
@@ -529,7 +532,7 @@ mod tests {
 
     #[test]
     fn agent_kind_parses_from_id_and_display_name() {
-        for kind in AgentKind::ALL {
+        for kind in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
             assert_eq!(serde_json::json!(kind), kind.id(), "name the vendor like its folder");
             for text in [kind.id(), kind.name(), &kind.name().to_uppercase(), &format!(" {kind} ")]
             {
@@ -537,6 +540,6 @@ mod tests {
             }
         }
         assert_eq!("claude-code".parse(), Ok(AgentKind::Claude));
-        assert!("aider".parse::<AgentKind>().unwrap_err().contains("claude, codex or cursor"));
+        assert!("aider".parse::<AgentKind>().unwrap_err().contains("use claude, codex, cursor"));
     }
 }

@@ -8,7 +8,6 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::agents::{Agent, AgentKind};
-use crate::rights::Terms;
 
 /// Returns whether the `agent` of a session, a run or a similar entry is unknown to this version.
 pub fn has_unknown_agent(entry: &Value) -> bool {
@@ -29,11 +28,11 @@ pub(crate) fn known_agents<'de, D: Deserializer<'de>>(
     retain(deserializer, |agent| !agent.get("id").is_some_and(is_unknown))
 }
 
-/// Deserializes permissions, without unknown agents. Terms for unknown agents alone are left out,
-/// because an empty list of agents would mean all.
-pub(crate) fn known_terms<'de, D: Deserializer<'de>>(
+/// Deserializes terms or grants, without unknown agents. Terms for unknown agents alone are left
+/// out, because an empty list of agents would mean all.
+pub(crate) fn known_terms<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     deserializer: D,
-) -> Result<Vec<Terms>, D::Error> {
+) -> Result<Vec<T>, D::Error> {
     retain(deserializer, |terms| match terms.get_mut("agents").and_then(Value::as_array_mut) {
         Some(agents) if !agents.is_empty() => {
             agents.retain(|id| !is_unknown(id));
@@ -53,7 +52,7 @@ fn retain<'de, D: Deserializer<'de>, T: DeserializeOwned>(
 }
 
 fn is_unknown(id: &Value) -> bool {
-    id.as_str().is_some_and(|id| AgentKind::ALL.iter().all(|agent| agent.id() != id))
+    id.is_string() && AgentKind::deserialize(id).is_err()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! timeouts. Unknown lines produce no event, because every release adds new kinds.
 
 mod confinement;
+mod context;
 pub(crate) mod events;
 
 #[cfg(test)]
@@ -21,6 +22,7 @@ use serde_json::Value;
 
 pub(crate) use confinement::resolve;
 pub use confinement::{Confinement, Sandbox};
+pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
 pub use events::{ApprovalRequest, Decision, Event};
 
 /// A prompt, and the settings to run it with.
@@ -44,9 +46,16 @@ pub struct Turn<'a> {
     pub confinement: Option<&'a Arc<Confinement>>,
     /// A shell command for which each tool call has to wait, if [`Driver::takes_gate`].
     pub gate: Option<&'a str>,
+    /// The services of the node, if [`Driver::needs_context`].
+    pub context: Option<&'a Arc<RunContext>>,
 }
 
 impl Turn<'_> {
+    /// Returns true if the owner's allow rules and the folder's settings must be overridden.
+    pub(crate) fn is_strict(&self) -> bool {
+        self.confinement.is_some_and(|confinement| confinement.is_strict)
+    }
+
     /// Returns the option that selects the model. As one word, it cannot be read as two options.
     pub(crate) fn model_option(&self) -> Option<String> {
         self.model.map(|model| format!("--model={model}"))
@@ -60,6 +69,30 @@ pub trait Driver: Debug + Sync {
 
     /// Returns the protocol state for a turn.
     fn protocol(&self, turn: &Turn<'_>) -> Box<dyn Protocol>;
+
+    /// Returns true if the driver uses [`Turn::context`].
+    fn needs_context(&self) -> bool {
+        false
+    }
+
+    /// Writes the files that a turn needs, and returns the additions to the agent's command.
+    /// `environment` is the one that the agent inherits.
+    ///
+    /// # Errors
+    /// If a file cannot be written, or the agent's settings prevent the turn's restrictions.
+    fn prepare(
+        &self,
+        _turn: &Turn<'_>,
+        _environment: &[(OsString, OsString)],
+    ) -> io::Result<Preparation> {
+        Ok(Preparation::default())
+    }
+
+    /// Returns true if every turn ends with [`Event::Finished`], so that an exit before it is a
+    /// failure.
+    fn always_reports_end(&self) -> bool {
+        false
+    }
 
     /// Returns true if the driver enforces a [`Confinement`].
     fn can_confine(&self) -> bool {
@@ -130,6 +163,22 @@ pub trait Protocol: Debug + Send {
 
     /// Handles a line of the agent's output.
     fn on_line(&mut self, line: &Value) -> Vec<Event>;
+
+    /// Counts a line of the agent's output before it is handled. Returns an error if the agent has
+    /// printed too much.
+    fn check_volume(&mut self, _line: &str, _is_json: bool) -> Option<String> {
+        None
+    }
+
+    /// Returns true until the agent has completed a handshake, which has its own timeout.
+    fn is_starting(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the turn has ended, and closing the agent's input would not make it exit.
+    fn needs_signal(&self) -> bool {
+        false
+    }
 
     /// Returns true if a line reports the end of a tool call that [`Self::on_line`] does not.
     fn ends_tool_call(&self, _line: &Value) -> bool {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::AgentKind;
 
 use crate::VendorRef;
+use crate::sessions::files::SessionFile;
 
 /// Overrides the user's home and all vendor variables, for tests.
 pub const ENV_HOME: &str = "NEXUS_AGENTS_HOME";
@@ -17,6 +18,8 @@ pub struct Homes {
     pub user: PathBuf,
     vendors: Vec<(VendorRef, PathBuf)>,
     others: Vec<Homes>,
+    /// The folder of the sessions that nexus records, with one subfolder for each agent.
+    transcripts: Option<PathBuf>,
 }
 
 impl Homes {
@@ -29,7 +32,14 @@ impl Homes {
             let chosen = vendor.info().home_variable.filter(|_| test.is_none()).and_then(set);
             (vendor, chosen.map_or_else(|| vendor.default_home(&user), PathBuf::from))
         };
-        Self { vendors: crate::all().map(with_folder).collect(), user, others: Vec::new() }
+        let vendors = crate::all_and_added().map(with_folder).collect();
+        Self { vendors, user, others: Vec::new(), transcripts: None }
+    }
+
+    /// Adds the folder of the sessions that nexus records.
+    #[must_use]
+    pub fn with_transcripts(self, folder: PathBuf) -> Self {
+        Self { transcripts: Some(folder), ..self }
     }
 
     /// Returns the default folders below a user's home, whatever the environment says.
@@ -51,9 +61,29 @@ impl Homes {
         &self.others
     }
 
-    /// Returns the vendors, in display order.
+    /// Returns the registered vendors, in display order.
     pub fn vendors(&self) -> impl Iterator<Item = VendorRef> + Clone {
+        self.session_vendors().filter(|vendor| vendor.kind() != AgentKind::Acp)
+    }
+
+    /// Returns the vendors that can have sessions: the registered ones, and that of added agents.
+    pub fn session_vendors(&self) -> impl Iterator<Item = VendorRef> + Clone {
         self.vendors.iter().map(|(vendor, _)| *vendor)
+    }
+
+    /// Returns the folder of an agent's sessions, if nexus records them.
+    pub fn transcripts(&self, agent: AgentKind) -> Option<PathBuf> {
+        let is_recorded = self.vendor(agent).sessions().is_recorded();
+        self.transcripts.as_ref().filter(|_| is_recorded).map(|folder| folder.join(agent.id()))
+    }
+
+    /// Returns all files of an agent's sessions.
+    pub fn session_files(&self, agent: AgentKind) -> Vec<SessionFile> {
+        let reader = self.vendor(agent).sessions();
+        if !reader.is_recorded() {
+            return reader.list(self.of(agent));
+        }
+        self.transcripts(agent).map(|folder| reader.list(&folder)).unwrap_or_default()
     }
 
     /// Returns the vendor of an agent.

@@ -83,9 +83,15 @@ macro_rules! define_vendors {
 
 with_registry!(define_vendors);
 
-/// Returns the vendor of an agent, if it is registered.
+/// Returns all vendors, and then that of the added ACP agents.
+fn all_and_added() -> impl Iterator<Item = VendorRef> {
+    let added: VendorRef = &acp::added::Added;
+    all().chain([added])
+}
+
+/// Returns the vendor of an agent.
 pub fn of(agent: AgentKind) -> Option<VendorRef> {
-    all().find(|vendor| vendor.kind() == agent)
+    all_and_added().find(|vendor| vendor.kind() == agent)
 }
 
 /// Returns the driver of an agent, if nexus can start it.

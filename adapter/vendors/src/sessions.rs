@@ -34,6 +34,11 @@ pub type UsageParser = fn(&mut Ledger, &SessionFile, &[u8]) -> serde_json::Resul
 
 /// Lists and parses the sessions of one agent. `home` is the agent's configuration folder.
 pub trait SessionReader: Sync {
+    /// Returns true if nexus writes the files itself. `home` is then their folder.
+    fn is_recorded(&self) -> bool {
+        false
+    }
+
     /// Returns all session files. A session can have several.
     fn list(&self, home: &Path) -> Vec<SessionFile>;
 

@@ -34,7 +34,7 @@ impl<'a> Describer<'a> {
         let others = homes.others().iter().map(|other| (other, Some(other.user.as_path())));
         let mut lookups = Vec::new();
         for (home, other_home) in std::iter::once((homes, None)).chain(others) {
-            let agents = home.vendors().map(|vendor| vendor.kind());
+            let agents = home.session_vendors().map(|vendor| vendor.kind());
             lookups.extend(agents.map(|agent| (agent, other_home, Lookup::new(home.of(agent)))));
         }
         Self { lookups, folders }

@@ -21,11 +21,10 @@ pub(super) fn current(homes: &Homes, agent: AgentKind) -> Vec<SessionFile> {
 /// Returns all files of an agent, by session, each session's current file first. A session comes
 /// from the first home that has its id, so another home cannot replace one of the user's own.
 pub(super) fn all(homes: &Homes, agent: AgentKind) -> Vec<SessionFile> {
-    let reader = homes.vendor(agent).sessions();
-    let mut files = sorted(reader.list(homes.of(agent)));
+    let mut files = sorted(homes.session_files(agent));
     for other in homes.others() {
         let known: BTreeSet<&String> = files.iter().map(|file| &file.id).collect();
-        let mut more = in_other_home(&other.user, reader.list(other.of(agent)));
+        let mut more = in_other_home(&other.user, other.session_files(agent));
         more.retain(|file| !known.contains(&file.id));
         files.extend(sorted(more));
     }

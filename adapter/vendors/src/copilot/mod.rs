@@ -1,5 +1,6 @@
 //! GitHub Copilot CLI.
 
+mod driver;
 mod hooks;
 mod install;
 mod sessions;
@@ -7,7 +8,6 @@ mod workspace;
 
 use nexus_contract::agents::AgentKind;
 
-use crate::acp::Acp;
 use crate::driver::Driver;
 use crate::hooks::Hooks;
 use crate::install::Installer;
@@ -36,8 +36,6 @@ static INFO: Info = Info {
     },
 };
 
-static DRIVER: Acp = Acp::new(&["--acp"]);
-
 /// The vendor.
 #[derive(Debug)]
 pub(crate) struct Copilot;
@@ -52,7 +50,7 @@ impl Vendor for Copilot {
     }
 
     fn driver(&self) -> Option<&'static dyn Driver> {
-        Some(&DRIVER)
+        Some(&driver::DRIVER)
     }
 
     fn installer(&self) -> &'static dyn Installer {

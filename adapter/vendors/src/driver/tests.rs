@@ -23,6 +23,7 @@ fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) ->
         is_fork: false,
         confinement: None,
         gate: None,
+        context: None,
     }
 }
 

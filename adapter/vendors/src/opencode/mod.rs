@@ -1,11 +1,11 @@
 //! OpenCode, versions 1 and 2.
 
+mod driver;
 mod install;
-mod sessions;
 
 use nexus_contract::agents::AgentKind;
 
-use crate::acp::Acp;
+use crate::acp::transcript::RecordedSessions;
 use crate::driver::Driver;
 use crate::hooks::{HookInfo, Hooks, IdentitySource};
 use crate::install::Installer;
@@ -17,7 +17,7 @@ static INFO: Info = Info {
     kind: AgentKind::Opencode,
     home: ".config/opencode",
     home_variable: Some("OPENCODE_CONFIG_DIR"),
-    // OpenCode has no such folder: see `sessions.rs`.
+    // OpenCode has no such folder: see `SESSIONS`.
     sessions_folder: "sessions",
     binary: "opencode",
     binary_folders: &[".opencode/bin"],
@@ -34,7 +34,9 @@ static INFO: Info = Info {
     },
 };
 
-static DRIVER: Acp = Acp::new(&["acp"]);
+/// Only the sessions of runs are listed. OpenCode's own are rows of a database, which nexus does
+/// not read, and its export starts a service and takes one process for each session.
+static SESSIONS: RecordedSessions = RecordedSessions(&Opencode);
 
 static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Opencode,
@@ -59,11 +61,11 @@ impl Vendor for Opencode {
     }
 
     fn sessions(&self) -> &'static dyn SessionReader {
-        &sessions::OpencodeSessions
+        &SESSIONS
     }
 
     fn driver(&self) -> Option<&'static dyn Driver> {
-        Some(&DRIVER)
+        Some(&driver::DRIVER)
     }
 
     fn installer(&self) -> &'static dyn Installer {

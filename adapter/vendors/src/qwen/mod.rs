@@ -1,5 +1,6 @@
 //! Qwen Code.
 
+mod driver;
 mod hooks;
 mod inbox;
 mod install;
@@ -7,7 +8,6 @@ mod sessions;
 
 use nexus_contract::agents::AgentKind;
 
-use crate::acp::Acp;
 use crate::driver::Driver;
 use crate::hooks::Hooks;
 use crate::install::Installer;
@@ -35,8 +35,6 @@ static INFO: Info = Info {
     },
 };
 
-static DRIVER: Acp = Acp::new(&["--acp"]);
-
 /// The vendor.
 #[derive(Debug)]
 pub(crate) struct Qwen;
@@ -51,7 +49,7 @@ impl Vendor for Qwen {
     }
 
     fn driver(&self) -> Option<&'static dyn Driver> {
-        Some(&DRIVER)
+        Some(&driver::DRIVER)
     }
 
     fn installer(&self) -> &'static dyn Installer {

@@ -19,6 +19,7 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         model: None,
         confinement: None,
         gate: None,
+        context: None,
     });
     let mut sent = vec![parsed(&protocol.start().unwrap())];
     for answer in [
@@ -90,6 +91,7 @@ fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
         model: None,
         confinement: None,
         gate: Some(r#"cat "$GATE""#),
+        context: None,
     };
     let hook = r#"{type="command",command="cat \"$GATE\"",timeout=604800}"#;
     let setting = format!("hooks.PreToolUse=[{{hooks=[{hook}]}}]");
@@ -137,6 +139,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
         model: None,
         confinement: None,
         gate: None,
+        context: None,
     };
     let mut protocol = CodexDriver.protocol(&turn);
     protocol.start();
@@ -250,6 +253,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         model: None,
         confinement: None,
         gate: None,
+        context: None,
     });
     early.start();
     assert_eq!(early.interrupt(), None);
@@ -359,6 +363,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
                 model: None,
                 confinement: None,
                 gate: None,
+                context: None,
             });
             protocol.start();
             protocol.on_line(&json!({"id": 1, "result": {}}));
