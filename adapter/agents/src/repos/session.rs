@@ -3,7 +3,8 @@
 //! A snapshot has `manifest.json`, and each of the session's files in chunks. Transcripts only
 //! grow, so a snapshot keeps the chunks of the previous one, which is its parent, and adds the new
 //! bytes. Nothing else is read, stored or sent. Sessions are found and placed by
-//! [`crate::transfer`], under the same rules as in a move.
+//! [`crate::transfer`], under the same rules as in a move. Of a session that cannot be moved, a
+//! snapshot has only a summary.
 
 mod chunks;
 mod summary;
@@ -11,6 +12,7 @@ mod summary;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
@@ -35,6 +37,9 @@ pub struct Manifest {
     pub session: String,
     /// The files, by their names in a session archive.
     files: BTreeMap<String, FileState>,
+    /// The end of the transcript, if the session cannot be moved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    summary: Option<String>,
 }
 
 /// The facts that tell whether a file has changed, without reading all of it.
@@ -81,19 +86,24 @@ impl FileState {
 /// `previous` is ignored if the replica lacks it, or if it has another session.
 ///
 /// # Errors
-/// If there is no such session, its agent's sessions cannot be moved, or git or a read fails.
+/// If there is no such session, it can be neither moved nor summarized, or git or a read fails.
 pub fn snapshot(
     replica: &Replica,
     sessions: &Sessions,
     (agent, id): (AgentKind, &str),
     previous: Option<&str>,
 ) -> Result<String, MoveError> {
-    let parts = transfer::session_parts(sessions, agent, id)?;
+    let (parts, summary) = match transfer::session_parts(sessions, agent, id) {
+        Err(error @ MoveError::Agent(_)) => {
+            (Vec::new(), Some(summarize(sessions, agent, id).ok_or(error)?))
+        }
+        parts => (parts?, None),
+    };
     let previous = previous
         .and_then(|commit| Some((commit, Manifest::read(replica, commit).ok()?)))
         .filter(|(_, old)| old.agent == agent && old.session == id);
     let scratch = scratch_folder()?;
-    let mut manifest = Manifest { agent, session: id.to_owned(), files: BTreeMap::new() };
+    let mut manifest = Manifest { agent, session: id.to_owned(), files: BTreeMap::new(), summary };
     let (mut kept, mut new) = (Vec::new(), vec![MANIFEST.to_owned()]);
     for part in &parts {
         let stored = match previous.as_ref().and_then(|(_, old)| old.files.get(&part.name)) {
@@ -123,8 +133,11 @@ pub fn snapshot(
     for name in kept {
         entries.extend(chunks::of_file(&old, name).map(|(path, it)| (path.clone(), it.clone())));
     }
-    let newest = manifest.files.values().map(|file| file.modified).max().unwrap_or_default();
-    Ok(write_commit(&git, &entries, parent, newest)?)
+    let newest = manifest.files.values().map(|file| file.modified).max();
+    let newest = newest.or_else(|| {
+        Some(sessions.changed(agent, id)?.1.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    });
+    Ok(write_commit(&git, &entries, parent, newest.unwrap_or_default())?)
 }
 
 /// Puts a snapshot's session where its agent finds it when it runs in `folder`.
@@ -158,6 +171,9 @@ pub fn restore(
 /// # Errors
 /// If the snapshot is missing or damaged.
 pub fn summarize_snapshot(replica: &Replica, commit: &str) -> Result<Option<String>, MoveError> {
+    if let Some(summary) = Manifest::read(replica, commit)?.summary {
+        return Ok(Some(summary));
+    }
     let home = scratch_folder()?;
     let sessions = Sessions::new(Homes::find(home.path(), |_| None));
     let placed = restore(replica, &sessions, commit, home.path(), &home.path().join("aside"))?;

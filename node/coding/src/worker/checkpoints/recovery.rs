@@ -170,7 +170,8 @@ impl Checkpoints {
             Some(Snapshot { repo: &code.repo, commit, copies: &checkpoint.files.copies })
         });
         if self.sessions.can_resume(agent, kind) {
-            resumed.has_session = match snapshot {
+            let is_movable = nexus_vendors::of(kind).is_some_and(|it| it.transfer().is_some());
+            resumed.has_session = match snapshot.filter(|_| is_movable) {
                 None => is_here,
                 Some(snapshot) => {
                     let restored = self.restore_session(session, snapshot, folder).await;

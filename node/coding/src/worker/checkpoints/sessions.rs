@@ -67,7 +67,7 @@ impl TaskSessions {
             });
             match saved {
                 Some(Ok(commit)) => return Some(commit),
-                // The agent has no file yet, or none that can be moved.
+                // The agent has no file yet, or nothing to summarize.
                 None | Some(Err(MoveError::Session { .. } | MoveError::Agent(_))) => {}
                 Some(Err(error)) => {
                     tracing::warn!("cannot save a task's session: {}", error_chain(&error));
