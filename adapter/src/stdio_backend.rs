@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_contract::http::ToolCall;
+use nexus_vendors::driver::ENV_CONVERSATION_FILE;
 use nexus_vendors::hooks::IdentitySource;
 use rmcp::RoleServer;
 use rmcp::service::RequestContext;
@@ -49,6 +50,12 @@ impl StdioBackend {
     /// Adds the identity of an agent whose calls carry none. The MCP client's name decides, because
     /// the environment may also have the variables of another agent that started this one.
     fn with_server_identity(&self, mut call: ToolCall) -> ToolCall {
+        // The agent of a run may name a session of its own, which nexus knows by another id.
+        if let Some(file) = (self.options.environment.variable)(ENV_CONVERSATION_FILE)
+            && let Ok(conversation) = std::fs::read_to_string(file)
+        {
+            return ToolCall { caller: None, conversation: Some(conversation), ..call };
+        }
         let is_unnamed = call.caller.is_none() && call.conversation.is_none();
         let client = call.client_name.as_deref().filter(|_| is_unnamed);
         let Some(hooks) = client.and_then(nexus_vendors::hooks_of_mcp_client) else { return call };

@@ -5,7 +5,7 @@
 //! next node can find and kill its processes if this one dies.
 //!
 //! 1. `table`: the active, queued and ended runs; `record`: the public view of one run.
-//! 2. `attempt`: starts the agent, and determines the outcome.
+//! 2. `attempt`: starts the agent, and determines the outcome; `preparation`: its command.
 //! 3. `exchange`: the vendor's protocol, further messages and approval requests.
 //! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
 //!    `background` types into a background session through `terminal`.
@@ -25,6 +25,7 @@ mod file;
 mod gate;
 mod lines;
 mod listening;
+mod preparation;
 mod process;
 mod process_tree;
 mod record;
@@ -42,8 +43,8 @@ use std::time::Duration;
 
 use nexus_contract::agents::{AgentKind, Run, RunEvent, RunStatus};
 use nexus_rt::{Clock, Jobs, lock};
-pub use nexus_vendors::driver::Decision;
 use nexus_vendors::driver::ServerRequest;
+pub use nexus_vendors::driver::{Decision, McpServer};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
@@ -68,6 +69,8 @@ const INPUTS_MAX: usize = 16;
 pub struct Limits {
     /// For the whole run, all its attempts included.
     pub total: Duration,
+    /// For the agent to open its session, if its protocol has a handshake.
+    pub handshake: Duration,
     /// Between two lines of a working agent.
     pub idle: Duration,
     /// For the agent to exit after its turn.
@@ -88,6 +91,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             total: Duration::from_secs(12 * 3_600),
+            handshake: Duration::from_secs(120),
             idle: Duration::from_secs(3_600),
             exit: Duration::from_secs(15),
             closed: Duration::from_secs(60),
@@ -113,6 +117,7 @@ struct Shared {
     clock: Arc<dyn Clock>,
     limits: Limits,
     approval_handler: OnceLock<Arc<dyn ApprovalHandler>>,
+    mcp_server: OnceLock<McpServer>,
     /// The agents whose shared server is being watched for approval requests.
     watched: Mutex<BTreeSet<AgentKind>>,
 }
@@ -155,6 +160,7 @@ impl Runs {
             clock,
             limits,
             approval_handler,
+            mcp_server: OnceLock::new(),
             watched,
         };
         let runs = Self(Arc::new(shared));
@@ -170,6 +176,11 @@ impl Runs {
         self.0.approval_handler.set(approval_handler).ok();
     }
 
+    /// Sets the MCP server for agents that get theirs with each run. The first one stays.
+    pub fn set_mcp_server(&self, server: McpServer) {
+        self.0.mcp_server.set(server).ok();
+    }
+
     /// Starts a run, and returns at once. If the session has an active run, the new one is queued.
     ///
     /// # Errors
@@ -182,7 +193,7 @@ impl Runs {
         let run = Run {
             id: id.clone(),
             agent: request.agent,
-            endpoint: request.endpoint.as_ref().map(|endpoint| endpoint.view.name.clone()),
+            endpoint: request.added_name().map(str::to_owned),
             session_id: session.clone(),
             asked_session_id: session,
             workspace: folder.to_string_lossy().into_owned(),

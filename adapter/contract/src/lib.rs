@@ -42,6 +42,7 @@
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 
+pub mod acp_agents;
 pub mod agents;
 pub mod approvals;
 pub mod audit;

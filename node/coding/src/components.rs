@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::Runs;
+use nexus_agents::runs::{McpServer, Runs};
 use nexus_agents::sessions::Sessions;
 use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
@@ -55,6 +55,7 @@ impl Components {
     pub(crate) fn new(context: &Context, rules: &AgentRules, paths: AgentPaths) -> Self {
         let folder = context.data.join("coding");
         let AgentPaths { homes, home, search_path } = paths;
+        let homes = homes.with_transcripts(folder.join("transcripts"));
         let sessions = Arc::new(Sessions::new(homes.clone()));
         let programs = Arc::new(Programs::new(homes, Some(search_path), &home));
         let runs = Runs::with_limits(
@@ -64,6 +65,11 @@ impl Components {
             Arc::clone(&context.clock),
             rules.limits(),
         );
+        // The path is read now: after an upgrade, the system reports that of the deleted binary.
+        if let Ok(program) = nexus_rt::platform::own_executable() {
+            let variables = vec![("NEXUS_ROOT".to_owned(), context.data.display().to_string())];
+            runs.set_mcp_server(McpServer { program, variables });
+        }
         let peers = Peers::new(context);
         let control = Arc::new(AccessControl::new(context, &peers, rules.rights.clone()));
         let audit = AuditLog::new(context);

@@ -28,7 +28,8 @@ const VARIABLES: [(&str, &str); 14] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 9] = [
+const INTERNAL_VARIABLES: [&str; 10] = [
+    "NEXUS_CONVERSATION_FILE",
     "NEXUS_GATE",
     "NEXUS_NOTIFY_FROM",
     "NEXUS_NOTIFY_KIND",

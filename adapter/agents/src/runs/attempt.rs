@@ -19,8 +19,8 @@ use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, TurnState};
 use super::process::{Ended, Launch, run_process};
 use super::record::Outcome;
-use super::shared;
 use super::table::Task;
+use super::{preparation, shared};
 use crate::confinement;
 use crate::endpoints::Endpoint;
 use crate::endpoints::relay::{ENV_TOKEN, Relay};
@@ -160,28 +160,36 @@ impl Runner<'_> {
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
         let (agent, vendor) = (task.request.agent, self.vendor());
-        let Some(program) = shared.programs.find(agent).await else {
-            return Attempt::refused(
-                driver,
-                format!("{agent} is not installed on the agent's machine"),
-            );
+        let program = match preparation::program(shared, task).await {
+            Ok(program) => program,
+            Err(reason) => return Attempt::refused(driver, reason),
         };
         // The run may have waited for hours, while an agent changed its folder.
         let folder = match task.request.confine(&task.folder) {
             Ok(folder) => folder,
             Err(error) => return Attempt::refused(driver, error.to_string()),
         };
-        let environment = shared.environment(agent, &program);
+        let mut environment = shared.environment(agent, &program);
         let confinement = match self.confinement(driver, &program, &folder).await {
             Ok(confinement) => confinement,
             Err(reason) => return Attempt::refused(driver, reason),
+        };
+        let cannot_start = |error: std::io::Error| format!("cannot start {agent}: {error}");
+        let context = match preparation::context(shared, task, driver) {
+            Ok(context) => context,
+            Err(error) => return Attempt::refused(driver, cannot_start(error)),
         };
         let turn = turn(task, &folder, session, text, false);
         // Only the run of a task in a workspace gets a deadline.
         let is_gated = driver.takes_gate() && crate::repos::borrowed_folder(&folder).is_some();
         let gate_command = is_gated.then_some(Gate::COMMAND);
         let turn = driver::Turn { confinement: confinement.as_ref(), gate: gate_command, ..turn };
-        let arguments = driver.arguments(&turn);
+        let turn = driver::Turn { context: context.as_ref(), ..turn };
+        let arguments =
+            match preparation::arguments(shared, task, (driver, &turn), &mut environment) {
+                Ok(arguments) => arguments,
+                Err(error) => return Attempt::refused(driver, cannot_start(error)),
+            };
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let (run, fence) = (task.run.as_str(), &*task.fence);
         let mut launch =
@@ -197,8 +205,7 @@ impl Runner<'_> {
             launch.environment.extend(relay.environment());
             relay.during(Box::pin(run_process(launch, controls, limits, &mut listener))).await
         };
-        let ended = process.await;
-        let ended = ended.map_err(|error| format!("cannot start {agent}: {error}"));
+        let ended = process.await.map_err(cannot_start);
         Attempt { driver, progress: listener.progress, ended }
     }
 
@@ -222,10 +229,11 @@ impl Runner<'_> {
         if is_strict && !driver.can_confine() {
             let can_confine =
                 |vendor: VendorRef| vendor.driver().is_some_and(|it| it.can_confine());
-            let able = nexus_vendors::names_with(can_confine, " or ");
+            let able = nexus_vendors::names_with(can_confine, ", ");
+            let name = request.acp_agent.as_ref().map_or(agent.name(), |added| added.name.as_str());
             return Err(format!(
-                "this version of {agent} cannot be restricted, which read-only runs and runs for \
-                 others require: use a current version of {able}"
+                "this version of {name} cannot be restricted, which read-only runs and runs for \
+                 others require: use a current version of one of {able}"
             ));
         }
         let (home, path) = (programs.homes().of(agent), programs.path_for(program));
@@ -261,6 +269,7 @@ fn turn<'a>(
         is_shared,
         confinement: None,
         gate: None,
+        context: None,
     }
 }
 
@@ -298,14 +307,19 @@ impl<'a> RunListener<'a> {
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let (agent, inputs) = (task.request.agent, task.inputs.0.clone());
         let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
-        (Self { shared, task, exchange, progress: Progress::default() }, input)
+        let progress = Progress { is_starting: exchange.is_starting(), ..Progress::default() };
+        (Self { shared, task, exchange, progress }, input)
     }
 }
 
 impl Listener for RunListener<'_> {
     fn line(&mut self, line: &str) -> TurnState {
         let mut waits = false;
-        match driver::parse_line(line) {
+        let object = driver::parse_line(line);
+        if let Some(error) = self.exchange.check_volume(line, object.is_some()) {
+            self.progress.note(&Event::Finished(Err(error)));
+        }
+        match object {
             Some(object) => {
                 self.progress.is_json = true;
                 if self.exchange.ends_tool_call(&object) {
@@ -319,9 +333,12 @@ impl Listener for RunListener<'_> {
             }
             None => self.progress.print(line),
         }
+        self.progress.is_starting = self.exchange.is_starting();
         match (self.progress.result.is_some(), waits) {
+            (true, _) if self.exchange.needs_signal() => TurnState::NeedsSignal,
             (true, _) => TurnState::Over,
             (false, true) => TurnState::Waiting,
+            (false, false) if self.progress.is_starting => TurnState::Starting,
             (false, false) => TurnState::Running,
         }
     }
@@ -335,6 +352,10 @@ impl Listener for RunListener<'_> {
 
     fn stop(&mut self) -> bool {
         self.exchange.interrupt()
+    }
+
+    fn initial_state(&self) -> TurnState {
+        if self.progress.is_starting { TurnState::Starting } else { TurnState::Running }
     }
 }
 
@@ -350,6 +371,8 @@ struct Attempt {
 #[derive(Debug, Default)]
 struct Progress {
     is_json: bool,
+    /// True until the agent has completed its handshake.
+    is_starting: bool,
     has_started: bool,
     has_output: bool,
     /// The result of the turn. A success is final, even if an error follows.
@@ -421,6 +444,7 @@ impl Attempt {
             Ok(ended) => (self.progress, ended),
             Err(error) => return Outcome::Failed(error),
         };
+        let must_report = self.driver.always_reports_end();
         match (ended.why, progress.result) {
             (EndReason::Stopped, _) => Outcome::Stopped,
             (_, Some(Ok(()))) => Outcome::Done,
@@ -433,8 +457,20 @@ impl Attempt {
                  the session in a terminal",
                 super::lines::LINE_BYTES_MAX >> 20
             )),
+            (EndReason::Silent, None) if progress.is_starting => {
+                let words =
+                    [progress.printed.as_str(), ended.errors.trim().lines().last().unwrap_or("")];
+                let words = words.into_iter().map(str::trim).find(|words| !words.is_empty());
+                Outcome::Failed(format!(
+                    "the agent did not complete its handshake in time: run it in a terminal to see \
+                     what it waits for{}",
+                    words.map(|words| format!(". It printed: {words}")).unwrap_or_default()
+                ))
+            }
             (EndReason::Silent, None) => Outcome::Failed("the agent stopped responding".to_owned()),
-            (EndReason::Exited, None) if ended.code == Some(0) && progress.has_output => {
+            (EndReason::Exited, None)
+                if ended.code == Some(0) && progress.has_output && !must_report =>
+            {
                 Outcome::Done
             }
             (EndReason::Exited, None) => {
@@ -448,7 +484,9 @@ impl Attempt {
                     [progress.warning, last_error, printed, code]
                 };
                 let reason = reasons.into_iter().find(|reason| !reason.trim().is_empty());
-                Outcome::Failed(reason.unwrap_or_default())
+                let context =
+                    if must_report { "the agent exited before the end of its turn: " } else { "" };
+                Outcome::Failed(format!("{context}{}", reason.unwrap_or_default()))
             }
         }
     }

@@ -120,6 +120,23 @@ impl Exchange {
         self.protocol.ends_tool_call(line)
     }
 
+    /// Counts a line. Ends the exchange and returns an error if the agent has printed too much.
+    pub(super) fn check_volume(&mut self, line: &str, is_json: bool) -> Option<String> {
+        let error = self.protocol.check_volume(line, is_json)?;
+        self.end();
+        Some(error)
+    }
+
+    /// Returns true until the agent has completed its handshake.
+    pub(super) fn is_starting(&self) -> bool {
+        self.protocol.is_starting()
+    }
+
+    /// Returns true if the turn has ended, and the agent will not exit by itself.
+    pub(super) fn needs_signal(&self) -> bool {
+        self.protocol.needs_signal()
+    }
+
     /// Passes an input to the agent. Returns the message that was added to the turn, if any.
     pub(super) fn on_input(&mut self, input: Input) -> Option<String> {
         match input {

@@ -64,6 +64,7 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
 
 /// Returns whether a line starts like a JSON-RPC message with an id, or like a control message.
 fn is_awaited(head: &str) -> bool {
+    let head = head.replacen(r#""jsonrpc":"2.0","#, "", 1);
     let envelope = head.split("\"params\":").next().unwrap_or_default();
     head.starts_with(r#"{"id":"#)
         || head.starts_with(r#"{"type":"control_"#)
@@ -85,6 +86,12 @@ mod tests {
             all.push(line.unwrap());
         }
         assert_eq!(all, ["one\r", "", "two", "three"]);
+    }
+
+    #[test]
+    fn json_rpc_2_messages_with_an_id_are_awaited() {
+        assert!(is_awaited(r#"{"jsonrpc":"2.0","id":3,"method":"session/request_permission","#));
+        assert!(!is_awaited(r#"{"jsonrpc":"2.0","method":"session/update","params":{"id":"#));
     }
 
     #[tokio::test]

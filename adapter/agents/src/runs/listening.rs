@@ -27,17 +27,25 @@ pub(super) trait Listener {
     fn input(&mut self, input: Input);
     /// Asks the agent to end its turn; returns false if that is not possible.
     fn stop(&mut self) -> bool;
+    /// Returns the state of the turn before the first line.
+    fn initial_state(&self) -> TurnState {
+        TurnState::Running
+    }
 }
 
 /// The state of a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TurnState {
+    /// In the handshake before the prompt.
+    Starting,
     /// In progress.
     Running,
     /// Waiting for an approval.
     Waiting,
     /// Ended.
     Over,
+    /// Ended, and the agent will not exit by itself.
+    NeedsSignal,
 }
 
 /// The reason why listening ended.
@@ -79,7 +87,8 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
     (limits, until): (&Limits, Instant),
     listener: &mut impl Listener,
 ) -> (EndReason, String) {
-    let mut state = ListenState::new(limits, until);
+    let mut state =
+        ListenState { turn: listener.initial_state(), ..ListenState::new(limits, until) };
     let mut lines = Lines::new(BufReader::with_capacity(OUTPUT_BUFFER_BYTES, from.output));
     let mut exited = pin!(from.exited);
     let (mut errors, mut chunk, mut has_errors) = (Vec::new(), [0; 4_096], true);
@@ -87,6 +96,9 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
         let has_exited = state.exited.is_some();
         if has_exited && (state.stopped.is_some() || !(state.has_output || has_errors)) {
             break if state.stopped.is_some() { EndReason::Stopped } else { EndReason::Exited };
+        }
+        if state.turn == TurnState::NeedsSignal {
+            break if state.stopped.is_some() { EndReason::Stopped } else { EndReason::Silent };
         }
         let (deadline, why) = state.next();
         tokio::select! {
@@ -104,17 +116,16 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
                 listener.input(input);
             }
             line = lines.next(), if state.has_output => {
-                // Output after the turn does not extend the deadline.
-                if state.turn != TurnState::Over {
-                    state.last_activity = Instant::now();
-                }
+                let was_over = state.turn == TurnState::Over;
                 match line {
-                    Some(Ok(line)) if state.turn != TurnState::Over => {
-                        state.turn = listener.line(&line);
-                    }
+                    Some(Ok(line)) if !was_over => state.turn = listener.line(&line),
                     Some(Ok(line)) => drop(listener.line(&line)),
                     Some(Err(Oversized)) => break EndReason::Oversized,
                     None => state.has_output = false,
+                }
+                // Output before the prompt and after the turn does not extend the deadline.
+                if !was_over && state.turn != TurnState::Starting {
+                    state.last_activity = Instant::now();
                 }
             }
             read = from.errors.read(&mut chunk), if has_errors => {
@@ -163,7 +174,8 @@ impl<'a> ListenState<'a> {
             return (quiet.min(exited + limits.drain_total), EndReason::Exited);
         }
         let quiet = match (self.turn, self.has_output) {
-            (TurnState::Over, _) => limits.exit,
+            (TurnState::Over | TurnState::NeedsSignal, _) => limits.exit,
+            (TurnState::Starting, _) => limits.handshake.min(limits.idle),
             (_, false) => limits.closed,
             (TurnState::Waiting, true) => limits.total,
             (TurnState::Running, true) => limits.idle,
@@ -191,6 +203,7 @@ mod tests {
         let later = |seconds| now + Duration::from_secs(seconds);
         for (state, seconds, why) in [
             (new(), 3_600.0, EndReason::Silent),
+            (ListenState { turn: TurnState::Starting, ..new() }, 120.0, EndReason::Silent),
             (ListenState { turn: TurnState::Waiting, ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
             (
                 ListenState { last_activity: later(12 * 3_600 - 1), ..new() },

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use nexus_contract::acp_agents::AcpAgent;
 use nexus_contract::agents::{AgentKind, PermissionMode, SessionMessage};
 
 use crate::confinement::Protected;
@@ -21,6 +22,8 @@ pub struct RunRequest {
     pub agent: AgentKind,
     /// The added model to use in place of the agent's own.
     pub endpoint: Option<Box<Endpoint>>,
+    /// The command to start, if the agent is [`AgentKind::Acp`].
+    pub acp_agent: Option<Box<AcpAgent>>,
     /// The model that the agent uses in place of its default.
     pub model: Option<String>,
     /// The message.
@@ -131,6 +134,12 @@ fn install_hint(agent: AgentKind) -> String {
 }
 
 impl RunRequest {
+    /// Returns the name of the added model or agent, if the run uses one.
+    pub(super) fn added_name(&self) -> Option<&str> {
+        let model = self.endpoint.as_ref().map(|endpoint| endpoint.view.name.as_str());
+        model.or(self.acp_agent.as_ref().map(|added| added.name.as_str()))
+    }
+
     /// Validates the request, and returns the working directory.
     pub(super) fn check(&self, programs: &Programs) -> Result<PathBuf, RunError> {
         if self.text.trim().is_empty() {
@@ -147,7 +156,7 @@ impl RunRequest {
         if !nexus_vendors::can_start(self.agent) {
             return Err(RunError::NoDriver(self.agent));
         }
-        if !programs.may_have(self.agent) {
+        if self.acp_agent.is_none() && !programs.may_have(self.agent) {
             return Err(RunError::NoProgram(self.agent));
         }
         let files = programs.homes().of(self.agent);

@@ -38,6 +38,7 @@ fn request(text: &str) -> RunRequest {
     RunRequest {
         agent: AGENT,
         endpoint: None,
+        acp_agent: None,
         model: None,
         text: text.to_owned(),
         session_id: None,

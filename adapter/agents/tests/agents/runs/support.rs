@@ -177,6 +177,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         by: "a test".to_owned(),
         prior: None,
         endpoint: None,
+        acp_agent: None,
         model: None,
     }
 }

@@ -1,0 +1,73 @@
+//! Builds an agent's command from the request and the driver, and gives the driver its context.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use nexus_vendors::driver::{Driver, RunContext, Turn};
+
+use super::Shared;
+use super::table::Task;
+
+/// Returns the binary of a task's agent, or the error of the run.
+pub(super) async fn program(shared: &Shared, task: &Task) -> Result<PathBuf, String> {
+    let agent = task.request.agent;
+    let Some(added) = &task.request.acp_agent else {
+        let found = shared.programs.find(agent).await;
+        return found.ok_or_else(|| format!("{agent} is not installed on the agent's machine"));
+    };
+    Some(PathBuf::from(&added.program)).filter(|program| program.is_file()).ok_or_else(|| {
+        let name = &added.name;
+        format!(
+            "the program of {name} is missing on the agent's machine: run `nexus agents add {name} \
+             --acp COMMAND` there again"
+        )
+    })
+}
+
+/// Returns the context of a run, if its driver needs one. All its paths are those of the host.
+pub(super) fn context(
+    shared: &Shared,
+    task: &Task,
+    driver: &dyn Driver,
+) -> io::Result<Option<Arc<RunContext>>> {
+    if !driver.needs_context() {
+        return Ok(None);
+    }
+    let (request, programs) = (&task.request, &shared.programs);
+    Ok(Some(Arc::new(RunContext {
+        agent: request.agent,
+        added_name: request.acp_agent.as_ref().map(|added| added.name.clone()),
+        user_home: programs.user_home().to_owned(),
+        scratch: crate::git::scratch_folder().map_err(io::Error::other)?,
+        transcripts: programs.homes().transcripts(request.agent),
+        mcp_server: shared.mcp_server.get().cloned(),
+        clock: Arc::clone(&shared.clock),
+    })))
+}
+
+/// Prepares a turn. Returns the agent's arguments, and adds its variables to `environment`.
+pub(super) fn arguments(
+    shared: &Shared,
+    task: &Task,
+    (driver, turn): (&dyn Driver, &Turn<'_>),
+    environment: &mut Vec<(OsString, OsString)>,
+) -> io::Result<Vec<OsString>> {
+    let mut arguments = driver.arguments(turn);
+    if let Some(added) = &task.request.acp_agent {
+        arguments.extend(added.arguments.iter().map(OsString::from));
+        let inherited = |name: &String| Some((OsString::from(name), std::env::var_os(name)?));
+        environment.extend(added.variables.iter().filter_map(inherited));
+    }
+    let prepared = driver.prepare(turn, environment)?;
+    arguments.extend(prepared.arguments);
+    for (name, value) in prepared.variables {
+        environment.retain(|(inherited, _)| inherited != name);
+        environment.push((name.into(), value));
+    }
+    if let Some(remark) = prepared.remark {
+        shared.change(&task.run, |record| record.note(remark.to_owned()));
+    }
+    Ok(arguments)
+}
