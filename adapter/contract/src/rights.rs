@@ -83,7 +83,7 @@ impl FromStr for Access {
 pub struct Terms {
     /// The permissions.
     pub rights: BTreeSet<Access>,
-    /// The agents; none means all. An added model counts as Codex.
+    /// The agents; none means all. An added model counts as Codex, and an added agent as `acp`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub agents: BTreeSet<AgentKind>,
     /// The folders, with symlinks resolved, including their subfolders; none means all.
@@ -237,6 +237,7 @@ impl Body for RightsRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantList {
     /// The current grants.
+    #[serde(deserialize_with = "crate::newer_agents::known_terms")]
     pub grants: Vec<Grant>,
     /// The pending access requests.
     pub requests: Vec<AccessRequestView>,

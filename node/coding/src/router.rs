@@ -1,6 +1,7 @@
 //! Routes each request about coding agents to the machine that answers it.
 
 pub(crate) mod dispatch;
+mod older_nodes;
 
 use std::sync::Arc;
 
