@@ -47,6 +47,9 @@ pub const CONTEXT_TOKENS_MIN: u32 = 16_000;
 /// A model with a smaller context gets only the core tools of nexus, saving about 4,000 tokens.
 const ALL_TOOLS_TOKENS_MIN: u32 = 32_000;
 const NAME_BYTES_MAX: usize = 32;
+/// The agents whose names a model cannot have. Models are also called `qwen` or `gemini`, and then
+/// hide that agent's id.
+const RESERVED_NAMES: [AgentKind; 3] = [AgentKind::Claude, AgentKind::Codex, AgentKind::Cursor];
 /// Maximum length of the URL and the model name, which are shown in lists.
 const WORD_BYTES_MAX: usize = 200;
 /// Servers reject longer headers.
@@ -81,6 +84,24 @@ pub enum EndpointError {
 /// The reason why the proxy or the certificates cannot be used.
 pub fn outbound_client(url: &str) -> Result<reqwest::Client, String> {
     client::build(url, &client::process_variable).map_err(|error| error.to_string())
+}
+
+/// Checks the name of an added model or agent.
+///
+/// # Errors
+/// If the name is invalid, or that of one of the `reserved` agents.
+pub fn check_name(name: &str, reserved: &[AgentKind]) -> Result<(), &'static str> {
+    let is_plain = name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+    if !is_plain || name.len() > NAME_BYTES_MAX {
+        return Err(
+            "invalid name: use up to 32 letters, digits, - and _, starting with a letter or digit",
+        );
+    }
+    if name.parse::<AgentKind>().is_ok_and(|agent| reserved.contains(&agent)) {
+        return Err("the name belongs to a built-in agent: choose another");
+    }
+    Ok(())
 }
 
 impl Endpoint {
@@ -154,17 +175,7 @@ impl Endpoint {
         let is_word = |text: &str, bytes_max| {
             (1..=bytes_max).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic())
         };
-        let is_plain = name.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
-        if !is_plain || name.len() > NAME_BYTES_MAX {
-            return Err(
-                "invalid name: use up to 32 letters, digits, - and _, starting with a letter or \
-                 digit",
-            );
-        }
-        if name.parse::<AgentKind>().is_ok() {
-            return Err("the name belongs to a built-in agent: choose another");
-        }
+        check_name(&name, &RESERVED_NAMES)?;
         let url = url.trim_end_matches('/');
         let url = url.trim_end_matches(Api::Chat.path()).trim_end_matches(Api::Responses.path());
         let is_web = url.starts_with("http://") || url.starts_with("https://");

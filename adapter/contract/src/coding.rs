@@ -51,6 +51,9 @@ pub struct AgentsView {
     /// The added model endpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
+    /// The names of the added ACP agents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acp_agents: Vec<String>,
     /// The latest runs, newest first. Long output is truncated to its end.
     #[serde(deserialize_with = "newer_agents::known_entries")]
     pub runs: Vec<Run>,
@@ -110,6 +113,9 @@ pub struct AgentMachine {
     /// The added model endpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
+    /// The names of the added ACP agents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acp_agents: Vec<String>,
     /// The newest runs there.
     pub runs: Vec<Run>,
     /// The caller's permissions on that machine.
@@ -133,15 +139,15 @@ impl AgentMachine {
     /// Creates a machine's entry from its answer.
     #[must_use]
     pub fn of(name: String, view: AgentsView) -> Self {
-        let AgentsView { agents, endpoints, runs, may, requests, device: _ } = view;
-        Self { name, agents, endpoints, runs, may, requests, ..Self::default() }
+        let AgentsView { agents, endpoints, acp_agents, runs, may, requests, device: _ } = view;
+        Self { name, agents, endpoints, acp_agents, runs, may, requests, ..Self::default() }
     }
 }
 
 /// A request to send a prompt to an agent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SendRequest {
-    /// The agent: `claude`, `codex`, `cursor`, an endpoint of the target machine, or
+    /// The agent: an id such as `claude`, a name that was added to the target machine, or
     /// `profile:NAME`.
     pub agent: String,
     /// The model of a task or a profile. Only the agent's own node sets it, so it is never sent.

@@ -1,5 +1,6 @@
 //! `nexus agents`: lists the coding agents of all machines, and manages access to them.
 
+mod acp;
 mod audit;
 mod endpoints;
 mod permissions;
@@ -34,7 +35,8 @@ Examples:
   nexus agents audit                    Show the audit log
   nexus agents answer 3f2a yes          Approve a request that `nexus agents` lists
   nexus agents search \"rounding mode\"   Search the sessions of all machines
-  nexus agents add qwen --url http://localhost:11434/v1 --model qwen3
+  nexus agents add local --url http://localhost:11434/v1 --model qwen3
+  nexus agents add goose --acp \"goose acp\"
 
 See also: nexus sessions, nexus runs, nexus attach";
 
@@ -69,9 +71,9 @@ enum AgentsVerb {
     Away(LocalArgs),
     /// Undo `nexus agents away`, so that Codex asks for approval in its terminal
     Back(LocalArgs),
-    /// Add a model with an OpenAI-compatible API as an agent (it runs in Codex)
+    /// Add an ACP agent, or a model with an OpenAI-compatible API (it runs in Codex)
     Add(endpoints::AddArgs),
-    /// Remove an added model and its API key
+    /// Remove an added agent, or an added model and its API key
     Remove(endpoints::RemoveArgs),
 }
 
@@ -153,10 +155,12 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
             let running = agent.running.to_string();
             vec![host.name.clone(), agent.name.clone(), version.to_owned(), running]
         }));
-        rows.extend(host.endpoints.iter().map(|endpoint| {
-            let own = host.runs.iter().filter(|run| run.endpoint.as_ref() == Some(&endpoint.name));
+        let models = host.endpoints.iter().map(|endpoint| (&endpoint.name, endpoint.to_string()));
+        let added = models.chain(host.acp_agents.iter().map(|name| (name, "ACP".to_owned())));
+        rows.extend(added.map(|(name, version)| {
+            let own = host.runs.iter().filter(|run| run.endpoint.as_ref() == Some(name));
             let running = own.filter(|run| run.status == RunStatus::Running).count().to_string();
-            vec![host.name.clone(), endpoint.name.clone(), endpoint.to_string(), running]
+            vec![host.name.clone(), name.clone(), version, running]
         }));
         if rows.len() == before {
             rows.push(vec![host.name.clone(), "-".to_owned(), String::new(), String::new()]);

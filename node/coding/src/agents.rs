@@ -86,7 +86,7 @@ pub struct Agents {
     pub peers: Arc<Peers>,
     /// The sessions that are open in terminals.
     pub terminals: Arc<Terminals>,
-    /// The added models.
+    /// The added models and ACP agents.
     pub models: Arc<Models>,
     /// The runs that were started from here on other machines.
     pub remote_runs: Arc<RemoteRuns>,

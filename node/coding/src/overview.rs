@@ -44,6 +44,7 @@ impl Overview {
         let runs = runs.take(LISTED_RUNS_MAX).map(with_short_output).collect();
         let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
         let requests = self.remote_approval.decidable_requests(requester);
-        AgentsView { agents, endpoints, runs, may: permissions.0, requests, device: None }
+        let (acp_agents, may) = (self.models.acp_names(), permissions.0);
+        AgentsView { agents, endpoints, acp_agents, runs, may, requests, device: None }
     }
 }

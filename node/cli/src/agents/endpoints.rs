@@ -1,4 +1,4 @@
-//! `nexus agents add` and `remove`: manage agents that use other models on this machine.
+//! `nexus agents add` and `remove`: manage this machine's added models and agents.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -16,14 +16,21 @@ const KEY_BYTES_MAX: u64 = 10_000;
 /// Arguments of `nexus agents add`. None is the key itself: other users can read arguments.
 #[derive(Debug, clap::Args)]
 pub(super) struct AddArgs {
-    /// A name for the agent; replaces an added model with the same name
+    /// A name for the agent; replaces an added one with the same name
     name: String,
+    /// The command of an agent that speaks the Agent Client Protocol, in quotes; no shell runs it
+    #[arg(long, value_name = "COMMAND")]
+    #[arg(conflicts_with_all = ["url", "model", "key", "api", "context", "idle_timeout"])]
+    acp: Option<String>,
+    /// Pass this variable of the node, such as an API key, to the ACP agent (repeatable)
+    #[arg(long, value_name = "NAME", conflicts_with = "url")]
+    pass_env: Vec<String>,
     /// Base URL of the API, such as `http://localhost:11434/v1`
-    #[arg(long)]
-    url: String,
+    #[arg(long, required_unless_present = "acp")]
+    url: Option<String>,
     /// The model's name in the API
-    #[arg(long)]
-    model: String,
+    #[arg(long, required_unless_present = "acp")]
+    model: Option<String>,
     /// Read the API key from this file, and store it
     #[arg(long, value_name = "FILE", group = "key")]
     key_file: Option<PathBuf>,
@@ -50,7 +57,7 @@ pub(super) struct AddArgs {
 /// Arguments of `nexus agents remove`.
 #[derive(Debug, clap::Args)]
 pub(super) struct RemoveArgs {
-    /// The name of the added model
+    /// The name of the added model or agent
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     name: String,
     #[command(flatten)]
@@ -58,12 +65,15 @@ pub(super) struct RemoveArgs {
 }
 
 pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if let Some(command) = &args.acp {
+        return super::acp::add((args.name, command, args.pass_env), &args.local, out).await;
+    }
     let unread = |error| Failure::Usage(format!("cannot read the API key: {error}"));
     let request = EndpointRequest {
         key: key(&args).transpose().map_err(unread)?.map(|key| Key(key.trim().to_owned())),
         name: args.name,
-        url: args.url,
-        model: args.model,
+        url: args.url.unwrap_or_default(),
+        model: args.model.unwrap_or_default(),
         api: args.api,
         context_tokens: args.context,
         patience_seconds: args.idle_timeout,

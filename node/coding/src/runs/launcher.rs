@@ -76,9 +76,9 @@ impl RunLauncher {
         permissions: &Permissions,
         request: SendRequest,
     ) -> Result<Run, ApiError> {
-        let (agent, endpoint) = self.models.resolve(&request.agent)?;
         refuse_image(request.image.as_deref())?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
+        let (agent, added) = self.resolve(&request.agent, session_id.as_deref()).await?;
         // A read-only agent must not gain write access through another agent.
         let freedom =
             if requester.is_person() { request.freedom } else { PermissionMode::ReadOnly };
@@ -109,6 +109,7 @@ impl RunLauncher {
         let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
         let fork_of = session_id.clone().filter(|_| request.is_fork);
         let session_id = session_id.filter(|_| !request.is_fork);
+        let added = self.models.added_for(agent, added, prior.as_ref().map(|it| &it.session))?;
         let run_request = RunRequest {
             protected: self.protected_data(
                 requester,
@@ -119,9 +120,8 @@ impl RunLauncher {
             )?,
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
-            endpoint: self
-                .models
-                .endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
+            endpoint: added.endpoint,
+            acp_agent: added.acp_agent,
             model: request.model,
             text: request.text,
             session_id: session_id.map(|id| self.store.successor(agent, &id).unwrap_or(id)),
@@ -139,6 +139,21 @@ impl RunLauncher {
         let run = self.runs.start(run_request).map_err(api_error)?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
+    }
+
+    /// Resolves an agent's name. An added model called `qwen` hides that agent, except in the
+    /// agent's own sessions.
+    async fn resolve(
+        &self,
+        name: &str,
+        session: Option<&str>,
+    ) -> Result<(AgentKind, Option<String>), ApiError> {
+        let resolved = self.models.resolve(name)?;
+        let hidden = name.parse::<AgentKind>().ok().filter(|agent| *agent != resolved.0);
+        match hidden.zip(session) {
+            Some((agent, id)) if self.store.origin_of(agent, id).await.is_ok() => Ok((agent, None)),
+            Some(_) | None => Ok(resolved),
+        }
     }
 
     fn prior_session(&self, origin: Origin) -> PriorSession {

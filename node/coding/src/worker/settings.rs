@@ -123,9 +123,12 @@ impl WorkerSettings {
 
     /// Returns the agents and added models that this machine can start for tasks, except one.
     pub(crate) fn other_agents(&self, agent: &str, skips_approvals: bool) -> Vec<String> {
-        let added = self.models.endpoint_views().into_iter().map(|endpoint| endpoint.name);
-        let all = AgentKind::ALL.into_iter().map(|kind| kind.id().to_owned()).chain(added);
-        all.filter(|name| !name.eq_ignore_ascii_case(agent))
+        let added = self.models.added_names();
+        let mut all = AgentKind::ALL.map(|kind| kind.id().to_owned()).to_vec();
+        all.retain(|id| !added.contains(id));
+        all.into_iter()
+            .chain(added)
+            .filter(|name| !name.eq_ignore_ascii_case(agent))
             .filter(|name| self.check_usable(name, skips_approvals).is_ok())
             .collect()
     }
@@ -214,11 +217,12 @@ impl WorkerSettings {
 
     /// Checks that this machine can start an agent for tasks.
     pub(crate) fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
-        let (kind, _) = self.models.resolve(agent)?;
+        let (kind, added) = self.models.resolve(agent)?;
         let is_unconfined = nexus_vendors::driver_of(kind).is_some_and(|it| !it.can_confine());
         if is_unconfined && !skips_approvals {
+            let name = added.as_deref().unwrap_or(kind.name());
             return Err(ApiError::invalid(format!(
-                "{kind} cannot be restricted to a task's worktree: choose another agent, or give \
+                "{name} cannot be restricted to a task's worktree: choose another agent, or give \
                  it full access (--full)"
             )));
         }

@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, delete, get, post};
 use axum::{Json, Router};
+use nexus_contract::acp_agents::{AcpAgent, PATH_ACP_AGENTS};
 use nexus_contract::agents::{AgentKind, Changes, Run, Transcript};
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
@@ -95,7 +96,9 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_AWAY, post(away))
         // POST: Add a model as an agent
         .route(PATH_ENDPOINTS, post(add_endpoint))
-        // DELETE: Remove an added model
+        // POST: Add an ACP agent (`name`, `program`, `arguments`, `variables`)
+        .route(PATH_ACP_AGENTS, post(add_acp_agent))
+        // DELETE: Remove an added model or agent
         .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
         .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
 }
@@ -521,12 +524,19 @@ async fn add_endpoint(
     Ok(Json(shared.node.agents.models.add_endpoint(parse_general(body)?).await?))
 }
 
+async fn add_acp_agent(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<AcpAgent>, RouteError> {
+    Ok(Json(shared.node.agents.models.add_acp_agent(parse_general(body)?)?))
+}
+
 async fn remove_endpoint(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, RouteError> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
-    shared.node.agents.models.remove_endpoint(&name)?;
+    shared.node.agents.models.remove(&name)?;
     shared.node.agents.worker.settings.withdraw_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }

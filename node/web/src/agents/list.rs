@@ -186,7 +186,7 @@ fn filters(visit: &Visit<'_>, found: &SessionList) -> Markup {
                 aria-label=(strings::filter()) placeholder=(strings::filter());
             select name="agent" aria-label=(strings::kind()) data-submit {
                 option value="" { (strings::all_kinds()) }
-                @for kind in AgentKind::ALL {
+                @for kind in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
                     option value=(kind.id()) selected[kind.id() == value("agent")] { (kind.name()) }
                 }
             }

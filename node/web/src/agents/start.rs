@@ -61,13 +61,15 @@ pub(super) fn permission_field() -> Markup {
     ui::select_field("freedom", strings::allowed(), "edit", &modes)
 }
 
-/// Returns the value and title of each agent, added model and profile that the person may start
-/// there.
+/// Returns the value and title of each built-in agent, added agent and profile that the person may
+/// start there.
 fn choices(machine: &AgentMachine, profiles: &[Profile]) -> Vec<(String, String)> {
-    let can_start = |kind: AgentKind| {
+    let may_start = |kind: AgentKind| {
         let is_permitted = machine.may.iter().any(|it| it.has(Access::Send) && it.is_for(kind));
-        let is_installed = machine.agents.iter().any(|it| it.id == kind && it.cli.is_some());
-        machine.trouble.is_none() && is_installed && (machine.is_this || is_permitted)
+        machine.trouble.is_none() && (machine.is_this || is_permitted)
+    };
+    let can_start = |kind: AgentKind| {
+        may_start(kind) && machine.agents.iter().any(|it| it.id == kind && it.cli.is_some())
     };
     let kinds = AgentKind::ALL
         .into_iter()
@@ -76,8 +78,11 @@ fn choices(machine: &AgentMachine, profiles: &[Profile]) -> Vec<(String, String)
         .clone()
         .any(|kind| nexus_vendors::of(kind).is_some_and(|vendor| vendor.endpoints().is_some()));
     let mut all: Vec<(&str, &str)> = kinds.map(|kind| (kind.id(), kind.name())).collect();
-    let models = machine.endpoints.iter().filter(|_| has_models);
-    all.extend(models.map(|model| (model.name.as_str(), model.name.as_str())));
+    // A model's name hides an agent with that id.
+    all.retain(|(id, _)| machine.endpoints.iter().all(|model| model.name != *id));
+    let models = machine.endpoints.iter().filter(|_| has_models).map(|model| &model.name);
+    let acp_agents = machine.acp_agents.iter().filter(|_| may_start(AgentKind::Acp));
+    all.extend(models.chain(acp_agents).map(|name| (name.as_str(), name.as_str())));
     let named = |it: &Profile| (profiles::id_of(&it.name), strings::profile(&it.name));
     let has_agent = |profile: &&Profile| all.iter().any(|(id, _)| *id == profile.settings.agent);
     let usable: Vec<_> = profiles.iter().filter(has_agent).map(named).collect();
@@ -104,7 +109,9 @@ mod tests {
             };
             let agents =
                 [agent("claude", Some("c")), agent("codex", Some("c")), agent("cursor", None)];
-            let machine = json!({"name": "desk", "agents": agents, "runs": [], "may": [may]});
+            let machine = json!({
+                "name": "desk", "agents": agents, "acp_agents": ["goose"], "runs": [], "may": [may],
+            });
             let mut critic = Profile { name: "critic".to_owned(), ..Profile::default() };
             critic.settings.agent.push_str("claude");
             let all = choices(&serde_json::from_value(machine).unwrap(), &[critic]);
@@ -112,7 +119,7 @@ mod tests {
         };
         assert_eq!(
             offered(json!({"rights": ["steer"]})),
-            ["claude@desk", "codex@desk", "profile:critic@desk"]
+            ["claude@desk", "codex@desk", "goose@desk", "profile:critic@desk"]
         );
         assert_eq!(offered(json!({"rights": ["send"], "agents": ["codex"]})), ["codex@desk"]);
         assert!(offered(json!({"rights": ["read"]})).is_empty());

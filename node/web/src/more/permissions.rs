@@ -192,7 +192,7 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
                     }
                     fieldset {
                         legend { (strings::only_agents()) }
-                        @for agent in AgentKind::ALL {
+                        @for agent in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
                             label.check { input type="checkbox" name=(agent.id()); (agent.name()) }
                         }
                     }
@@ -304,8 +304,11 @@ fn parse_grant(form: &Form) -> Result<RightsRequest, ApiError> {
         return Err(invalid("rights", strings::choose_one()));
     }
     // Restrictions that were filled in apply, whichever button is pressed.
-    request.agents =
-        AgentKind::ALL.into_iter().filter(|agent| form.is_checked(agent.id())).collect();
+    request.agents = AgentKind::ALL
+        .into_iter()
+        .chain([AgentKind::Acp])
+        .filter(|agent| form.is_checked(agent.id()))
+        .collect();
     request.folders = form.lines("folders");
     let seconds = form.optional("for").map(|time| value::seconds(&time.trim().to_lowercase()));
     let seconds = seconds.transpose().map_err(|expected| invalid("seconds", &expected))?;

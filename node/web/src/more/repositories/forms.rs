@@ -33,7 +33,8 @@ pub(super) async fn agents(visit: &Visit<'_>) -> Vec<(String, String)> {
         .agents
         .into_iter()
         .filter(|agent| agent.cli.is_some() && nexus_vendors::can_start(agent.id));
-    let added = here.endpoints.into_iter().map(|it| (it.name.clone(), it.name));
+    let added = here.endpoints.into_iter().map(|it| it.name).chain(here.acp_agents);
+    let added = added.map(|name| (name.clone(), name));
     installed.map(|agent| (agent.id.id().to_owned(), agent.name)).chain(added).collect()
 }
 
