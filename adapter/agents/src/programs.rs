@@ -156,7 +156,10 @@ impl Programs {
         let sessions = sessions.is_dir().then_some(sessions);
         let text = |path: PathBuf| path.to_string_lossy().into_owned();
         let version = match &cli {
-            Some(program) => version(program, &self.path_for(program)).await,
+            Some(program) => match self.homes.vendor(id).read_version(program) {
+                Some(version) => version.chars().take(VERSION_CHARACTERS_MAX).collect(),
+                None => version(program, &self.path_for(program)).await,
+            },
             None => String::new(),
         };
         Agent {

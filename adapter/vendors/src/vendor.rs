@@ -26,6 +26,12 @@ pub trait Vendor: Debug + Sync {
     /// Returns the installer that connects the agent to nexus.
     fn installer(&self) -> &'static dyn Installer;
 
+    /// Returns the version without running the binary, if `--version` is too slow for lists. It is
+    /// empty if it is unknown.
+    fn read_version(&self, _program: &Path) -> Option<String> {
+        None
+    }
+
     /// Returns the hooks, if the agent can report its turns and receive messages.
     fn hooks(&self) -> Option<&'static dyn Hooks> {
         None

@@ -5,12 +5,15 @@ mod hooks;
 mod install;
 mod sessions;
 
+use std::path::Path;
+
 use nexus_contract::agents::AgentKind;
 
 use crate::driver::Driver;
+use crate::driver::events::text_at;
 use crate::hooks::Hooks;
 use crate::install::Installer;
-use crate::sessions::SessionReader;
+use crate::sessions::{Lookup, SessionReader};
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
 
 static INFO: Info = Info {
@@ -50,6 +53,14 @@ impl Vendor for Gemini {
 
     fn driver(&self) -> Option<&'static dyn Driver> {
         Some(&driver::DRIVER)
+    }
+
+    /// Reads the version of the npm package: `--version` takes two seconds of processor time.
+    fn read_version(&self, program: &Path) -> Option<String> {
+        let real = program.canonicalize().unwrap_or_default();
+        let mut packages = real.ancestors().filter(|folder| folder.ends_with("@google/gemini-cli"));
+        let package = packages.find_map(|it| Lookup::read_json(it, &it.join("package.json")));
+        Some(package.map(|it| text_at(&it, "/version").to_owned()).unwrap_or_default())
     }
 
     fn installer(&self) -> &'static dyn Installer {

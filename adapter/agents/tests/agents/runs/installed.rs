@@ -104,3 +104,16 @@ async fn each_agent_has_its_id_its_name_and_its_folder_of_sessions() {
     let agents = agents.map(|agent| serde_json::json!(Agent { running: 0, ..agent }));
     assert_eq!(agents.collect::<Vec<_>>(), expected);
 }
+
+#[tokio::test]
+async fn version_of_gemini_cli_comes_from_its_package() {
+    let machine = Machine::new("echo 1.2");
+    let package = machine.path("lib/@google/gemini-cli");
+    std::fs::create_dir_all(package.join("bundle")).unwrap();
+    std::fs::write(package.join("package.json"), r#"{"version": "0.72.0"}"#).unwrap();
+    std::fs::copy(machine.path("bin/claude"), package.join("bundle/gemini.js")).unwrap();
+    std::os::unix::fs::symlink(package.join("bundle/gemini.js"), machine.path("bin/gemini"))
+        .unwrap();
+    let agents = machine.programs.agents(true).await;
+    assert_eq!((agents[3].id, agents[3].version.as_str()), (AgentKind::Gemini, "0.72.0"));
+}
