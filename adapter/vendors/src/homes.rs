@@ -117,7 +117,8 @@ mod tests {
 
     fn folders(environment: impl Fn(&str) -> Option<OsString>) -> [String; 3] {
         let homes = Homes::find(Path::new("/home/x"), environment);
-        AgentKind::ALL.map(|agent| homes.of(agent).display().to_string())
+        [AgentKind::Claude, AgentKind::Codex, AgentKind::Cursor]
+            .map(|agent| homes.of(agent).display().to_string())
     }
 
     #[test]

@@ -117,13 +117,20 @@ mod tests {
         })
     }
 
-    /// Counts the agents in rows of PID, parent and command line.
+    /// Counts Claude Code, Codex and Cursor, and checks that there is no other agent.
+    fn counted(processes: &[Process]) -> Vec<u32> {
+        let mut counts = count(&homes(), processes);
+        assert!(counts.split_off(3).iter().all(|count| *count == 0));
+        counts
+    }
+
+    /// Counts them in rows of PID, parent and command line.
     fn table(rows: &str) -> Vec<u32> {
         let row = |row: &str| {
             let fields: Vec<_> = row.split(' ').collect();
             process(fields[0].parse().unwrap(), fields[1].parse().unwrap(), "", &fields[2..])
         };
-        count(&homes(), &rows.lines().map(row).collect::<Vec<_>>())
+        counted(&rows.lines().map(row).collect::<Vec<_>>())
     }
 
     #[test]
@@ -157,7 +164,7 @@ mod tests {
             process(10, 1, "MainThread", &["/bin/node", "/my disk/cursor-agent/index.js"]),
             process(11, 1, "edit", &["/opt/codex notes/edit"]),
         ];
-        assert_eq!(count(&homes(), &all), [2, 1, 1]);
+        assert_eq!(counted(&all), [2, 1, 1]);
     }
 
     #[test]
@@ -173,7 +180,25 @@ mod tests {
             process(12, 1, "node", &["node", "/opt/cursor-agent-2/index.js"]),
             process(13, 1, "less", &["/usr/bin/less", "/opt/cursor-agent/index.js"]),
         ];
-        assert_eq!(count(&homes(), &all), [1, 1, 2]);
+        assert_eq!(counted(&all), [1, 1, 2]);
+    }
+
+    #[test]
+    fn further_agents_are_recognized_by_their_command_lines() {
+        use AgentKind::{Copilot, Gemini, Opencode, Pi, Qwen};
+        for (line, expected) in [
+            ("node /usr/bin/gemini --acp", Some(Gemini)),
+            ("node --max-old-space-size=9 /lib/@google/gemini-cli/bundle/gemini.js", Some(Gemini)),
+            ("/lib/@opencode/cli/bin/opencode.exe acp", Some(Opencode)),
+            ("/lib/@github/copilot-linux-x64/copilot --acp", Some(Copilot)),
+            ("node /lib/@qwen-code/qwen-code/cli.js --acp", Some(Qwen)),
+            ("node /usr/bin/pi", Some(Pi)),
+            ("ollama run qwen", None),
+            ("node /home/pi/copilot-language-server.js", None),
+        ] {
+            let process = process(7, 1, "", &line.split(' ').collect::<Vec<_>>());
+            assert_eq!(agent(&homes(), &process), expected, "{line}");
+        }
     }
 
     #[test]
@@ -204,6 +229,6 @@ mod tests {
         let mut processes = own().await;
         let ids: Vec<_> = children.iter().map(|child| child.id().unwrap().cast_signed()).collect();
         processes.retain(|process| ids.contains(&process.id));
-        assert_eq!(count(&homes(), &processes), [1, 2, 1]);
+        assert_eq!(counted(&processes), [1, 2, 1]);
     }
 }

@@ -103,7 +103,8 @@ mod tests {
                        GITHUB_REF NPM_X NEXUS_TOKEN NEXUS_INSTANCE_ID SSH_AUTH_SOCK GPG_AGENT_INFO \
                        A_SECRET A_PASSPHRASE CREDENTIALS AZURE_X GOOGLE_X GH_HOST";
         for agent in AgentKind::ALL {
-            assert_eq!(kept(agent, secrets), "");
+            let own = if agent == AgentKind::Gemini { "GOOGLE_X" } else { "" };
+            assert_eq!(kept(agent, secrets), own);
             let plain = "HOME PATH LANG DBUS_SESSION_BUS_ADDRESS XDG_SESSION_ID NEXUS_ROOT";
             assert_eq!(kept(agent, plain), plain);
         }
@@ -145,7 +146,9 @@ mod tests {
     fn cloud_switches_pass_credentials_only_to_claude_code() {
         for (switch, name) in [("BEDROCK", "AWS_SECRET_ACCESS_KEY"), ("VERTEX", "GOOGLE_TOKEN")] {
             for value in ["1", "true", "yes", "0", "no", ""] {
-                for agent in AgentKind::ALL {
+                // `GOOGLE_` is also the prefix of Gemini CLI's own variables.
+                let is_own = |agent| agent == AgentKind::Gemini && switch == "VERTEX";
+                for agent in AgentKind::ALL.into_iter().filter(|agent| !is_own(*agent)) {
                     let kept = kept(agent, &format!("CLAUDE_CODE_USE_{switch}={value} {name}"));
                     let is_yes = ["1", "true", "yes"].contains(&value);
                     assert_eq!(kept.contains(name), is_yes && agent == AgentKind::Claude, "{kept}");
@@ -157,6 +160,9 @@ mod tests {
     #[test]
     fn oauth_token_reaches_only_claude_code_and_nested_markers_no_agent() {
         let names = "CLAUDE_CODE_OAUTH_TOKEN CLAUDECODE CLAUDE_CODE_ENTRYPOINT gh_host My_Cookie";
-        assert_eq!(AgentKind::ALL.map(|it| kept(it, names)), ["CLAUDE_CODE_OAUTH_TOKEN", "", ""]);
+        for agent in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
+            let own = if agent == AgentKind::Claude { "CLAUDE_CODE_OAUTH_TOKEN" } else { "" };
+            assert_eq!(kept(agent, names), own);
+        }
     }
 }

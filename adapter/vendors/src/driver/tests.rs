@@ -243,7 +243,7 @@ fn session_file_lines_are_not_parsed_as_output() {
     let kept = r#"{"type":"response_item","payload":{"type":"message","role":"assistant",
         "content":[{"type":"output_text","text":"x"}]}}"#;
     let kept = kept.replace('\n', "");
-    for agent in AgentKind::ALL {
+    for agent in AgentKind::ALL.into_iter().filter(|agent| crate::can_start(*agent)) {
         assert_eq!(all(agent, &kept), []);
     }
 }

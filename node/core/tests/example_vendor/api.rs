@@ -51,10 +51,13 @@ fn a_new_vendor_is_in_the_schemas_and_errors() {
     let tools = json!(catalog::listed());
     let tool = tools.as_array().unwrap().iter().find(|tool| tool["name"] == "coding_agents");
     let ids = &tool.unwrap()["inputSchema"]["properties"]["agent"]["enum"];
-    assert_eq!(*ids, json!(["claude", "codex", "cursor", "example"]));
+    assert!(ids.as_array().unwrap().contains(&json!("example")), "{ids}");
     assert_eq!("Example CLI".parse(), Ok(AgentKind::Example));
     let unknown = "aider".parse::<AgentKind>().unwrap_err();
-    assert!(unknown.ends_with("claude, codex, cursor or example"), "{unknown}");
+    assert!(
+        unknown.contains("use claude, codex, ") && unknown.ends_with(" or example"),
+        "{unknown}"
+    );
 }
 
 #[test]

@@ -61,7 +61,7 @@ async fn coding_routes_need_the_token_and_limit_their_results() {
     }
     let view = get(node, "/api/coding").await;
     has_all(&view["agents"][0], "id name installed cli version sessions_root running");
-    assert_eq!((count(&view["agents"]), view.get("device")), (3, None));
+    assert_eq!((count(&view["agents"]), view.get("device")), (8, None));
     let cursor = desk.home.path().join("bin/cursor-agent");
     std::fs::copy(desk.home.path().join("bin/claude"), cursor).unwrap();
     assert_eq!(get(node, "/api/coding").await["agents"][2]["installed"], false);

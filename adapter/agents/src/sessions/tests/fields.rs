@@ -134,7 +134,8 @@ fn vendor_variables_relocate_the_session_folders() {
     let all = sessions.list(&ListFilter { agent: None, workspace: None, limit: 9 }, now());
     let titles: Vec<_> = all.iter().map(|session| session.title.as_str()).collect();
     assert_eq!(titles, ["moved", "moved", "at home"]);
-    assert_eq!(all.iter().map(|session| session.agent).collect::<Vec<_>>(), AgentKind::ALL);
+    let agents: Vec<_> = all.iter().map(|session| session.agent).collect();
+    assert_eq!(agents, [AgentKind::Claude, AgentKind::Codex, AgentKind::Cursor]);
 }
 
 #[test]

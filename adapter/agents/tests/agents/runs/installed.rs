@@ -9,7 +9,9 @@ async fn installed_agent_reports_version_and_session_folder() {
     let machine = Machine::new("echo \"fake 1.2 $1\"; echo more");
     std::fs::create_dir_all(machine.home(".codex/sessions")).unwrap();
     std::fs::remove_file(machine.path("bin/codex")).unwrap();
-    let [claude, codex, cursor] = machine.programs.agents(false).await.try_into().unwrap();
+    let mut agents = machine.programs.agents(false).await;
+    assert!(agents.split_off(3).iter().all(|agent| !agent.installed));
+    let [claude, codex, cursor] = agents.try_into().unwrap();
     let program = machine.path("bin/claude").to_str().map(str::to_owned);
     assert_eq!((claude.id, claude.name.as_str()), (AgentKind::Claude, "Claude Code"));
     assert_eq!((claude.installed, &claude.cli), (true, &program));
@@ -81,7 +83,7 @@ async fn hanging_or_flooding_binary_does_not_hide_the_others() {
     let agents = tokio::time::timeout(TIMEOUT, machine.programs.agents(true)).await.unwrap();
     assert!(begun.elapsed().as_secs() >= 8, "gave up after {:?}", begun.elapsed());
     // A program that ran into the timeout has no version, so only the first one was waited for.
-    let versions: Vec<_> = agents.into_iter().map(|agent| agent.version).collect();
+    let versions: Vec<_> = agents.into_iter().take(3).map(|agent| agent.version).collect();
     assert_eq!(versions, ["", &"y".repeat(60), "1.2"]);
     gone(&machine.written("pid").await).await;
 }
@@ -100,7 +102,7 @@ async fn each_agent_has_its_id_its_name_and_its_folder_of_sessions() {
             "version": "1.2", "sessions_root": machine.home(root), "running": 0})
     });
     // Other agents may run on this machine.
-    let agents = machine.programs.agents(false).await.into_iter();
+    let agents = machine.programs.agents(false).await.into_iter().filter(|agent| agent.installed);
     let agents = agents.map(|agent| serde_json::json!(Agent { running: 0, ..agent }));
     assert_eq!(agents.collect::<Vec<_>>(), expected);
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, Run};
 
-use crate::runs::support::{Machine, TIMEOUT, assert_done, assert_failed, gone, is_gone, request};
+use crate::runs::support::{
+    FAKED, Machine, TIMEOUT, assert_done, assert_failed, gone, is_gone, request,
+};
 
 const SHORT: Duration = Duration::from_secs(1);
 
@@ -118,7 +120,7 @@ async fn long_lines_and_floods_are_survived() {
 
 #[tokio::test]
 async fn early_exit_or_missing_login_fails_with_the_reason() {
-    for agent in AgentKind::ALL {
+    for agent in FAKED {
         assert_failed(&run_of(agent, "exit 0").await, "exit 0");
         assert_failed(&run_of(agent, "echo 'log in first' >&2; exit 1").await, "log in first");
         assert_failed(&run_of(agent, "echo 'log in first'; exit 1").await, "log in first");

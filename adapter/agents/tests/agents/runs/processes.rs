@@ -10,7 +10,7 @@ use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
 
-use crate::runs::support::{Machine, gone, request};
+use crate::runs::support::{FAKED, Machine, gone, request};
 
 const STAYS: &str = "sleep 300 & echo $! > child; echo $$ > pid; wait";
 
@@ -25,7 +25,7 @@ fn place(process: &str) -> Vec<String> {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn agent_is_a_session_leader_without_a_terminal() {
-    for agent in AgentKind::ALL {
+    for agent in FAKED {
         let machine = Machine::new(STAYS);
         machine.runs.start(request(agent, "x")).unwrap();
         let (process, child) = (machine.written("pid").await, machine.written("child").await);

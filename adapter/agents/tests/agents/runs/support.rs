@@ -19,6 +19,8 @@ use tokio_tungstenite::tungstenite::Message;
 /// Timeout for a condition that must become true.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
+/// The agents that `fake-agent` stands for.
+pub(crate) const FAKED: [AgentKind; 3] = [AgentKind::Claude, AgentKind::Codex, AgentKind::Cursor];
 
 /// A home, a folder with fake binaries, and the runs of a node.
 pub(crate) struct Machine {

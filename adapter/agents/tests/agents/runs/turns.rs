@@ -6,7 +6,7 @@ use nexus_agents::runs::{PriorSession, RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, PermissionMode, RunEventKind, RunStatus};
 
 use crate::runs::skip::skip;
-use crate::runs::support::{Machine, SESSION, TIMEOUT, assert_done, request, resume};
+use crate::runs::support::{FAKED, Machine, SESSION, TIMEOUT, assert_done, request, resume};
 
 /// Saves its prompt and arguments, and succeeds.
 const WRITE_TEXT: &str = r#"
@@ -18,7 +18,7 @@ printf '%s\n' "$@" > arguments
 #[tokio::test]
 async fn a_text_arrives_whole_whatever_it_begins_with() {
     let machine = Machine::new(WRITE_TEXT);
-    for agent in AgentKind::ALL {
+    for agent in FAKED {
         for text in ["-x", "--help", "review", "resume", "two\n  lines\n", "$HOME `ls` \"'%s ä"] {
             let run = machine.finish(request(agent, text)).await;
             assert_eq!(run.text, text);
