@@ -85,6 +85,6 @@ $nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
 
 echo "
 This machine has joined the cluster of $cluster. Next steps:
-  $nexus setup    connect Claude Code, Codex and Cursor, and open the web UI
+  $nexus setup    connect your coding agents, and open the web UI
 To start nexus at each login:
   $nexus down; $nexus service install" >&2

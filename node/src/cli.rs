@@ -120,9 +120,9 @@ enum Verb {
     Service(service::ServiceArgs),
     /// Show the node's log
     Logs(service::LogsArgs),
-    /// Connect Claude Code, Codex and Cursor to nexus
+    /// Connect Claude Code, Codex and other coding agents to nexus
     Install(install::InstallArgs),
-    /// Disconnect Claude Code, Codex and Cursor from nexus
+    /// Disconnect Claude Code, Codex and other coding agents from nexus
     Uninstall(install::UninstallArgs),
     /// Connect agents in containers, or on computers without nexus
     #[command(alias = "tokens")]

@@ -1,6 +1,6 @@
 //! Support for each coding agent, behind one trait: [`Vendor`].
 //!
-//! Only this crate knows the files, flags and protocols of Claude Code, Codex and Cursor. Other
+//! Only this crate knows the files, flags and protocols of Claude Code, Codex and the others. Other
 //! code asks a vendor for a capability, such as `vendor.transfer()`, and never compares names.
 //! Vendors change their formats without notice, so parsers skip anything they do not understand.
 //! Nothing here is async: `nexus-hook` links this crate and starts no runtime.
@@ -26,7 +26,8 @@
 //!
 //! That line defines the agent's `AgentKind`, and so adds it to the tool schemas, the CLI and the
 //! web UI. The goldens of the contract and the tests that list all agents then show the new id.
-//! Rewrite the help snapshot, and edit the texts that name all agents ("Codex and Cursor").
+//! Rewrite the help snapshot. An agent that speaks the Agent Client Protocol needs no driver of its
+//! own: see `acp/`, and `qwen/driver.rs` for an example.
 //!
 //! Hooks need no state version. An agent other than Claude Code and Codex has two limits: the state
 //! machine refuses its `listen` tool, and `peers` gives its `client` as `other`. Messages still

@@ -62,7 +62,7 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.hint(if is_installed() {
                 "start Claude Code or Codex and type a prompt, and the agent appears here"
             } else {
-                "connect Claude Code, Codex and Cursor with `nexus setup`"
+                "connect your coding agents with `nexus setup`"
             });
         } else {
             out.line("No agent is online.");

@@ -56,7 +56,7 @@ enum RunsVerb {
 
 #[derive(Debug, clap::Args)]
 struct StartArgs {
-    /// claude, codex, cursor, or a name from `nexus agents add`
+    /// claude, codex, cursor, gemini, opencode, copilot, qwen, or a name from `nexus agents add`
     #[arg(required_unless_present = "profile")]
     agent: Option<String>,
     /// The prompt [default: read from standard input]

@@ -31,7 +31,7 @@ pub struct SessionsArgs {
     /// Show the uncommitted changes in the session's folder
     #[arg(long, requires = "id")]
     diff: bool,
-    /// List only the sessions of claude, codex or cursor
+    /// List only the sessions of an agent such as claude, or of acp for all added agents
     #[arg(long, value_name = "AGENT")]
     agent: Option<AgentKind>,
     /// List only the sessions in this folder

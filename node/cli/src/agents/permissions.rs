@@ -41,7 +41,7 @@ pub(super) struct AllowArgs {
     /// The permissions to grant, separated by commas
     #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
     rights: Vec<Permissions>,
-    /// Limit the grant to claude, codex or cursor (repeatable)
+    /// Limit the grant to an agent such as claude, or to acp for all added agents (repeatable)
     #[arg(long = "agent", value_name = "AGENT", value_delimiter = ',')]
     agents: Vec<AgentKind>,
     /// Limit the grant to this folder and its subfolders (repeatable)

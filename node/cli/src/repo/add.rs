@@ -48,8 +48,8 @@ pub(super) struct AddArgs {
     /// Merge tasks into this branch [default: `branch` in .nexus.toml, or the default branch]
     #[arg(long)]
     branch: Option<String>,
-    /// Start this agent: claude, codex, or a name from `nexus agents add` [default: an installed
-    /// one]
+    /// Start this agent: an id such as claude, or a name from `nexus agents add` [default: an
+    /// installed one]
     #[arg(long)]
     agent: Option<String>,
     /// Run at most this many agents at a time, up to 4; 0 only keeps a copy [default: 1]

@@ -25,7 +25,7 @@ pub(super) struct OfferArgs {
     /// The git repository. Each task gets its own worktree and branch
     #[arg(default_value = ".")]
     folder: PathBuf,
-    /// Start this agent: claude, codex, or a name from `nexus agents add`
+    /// Start this agent: an id such as claude, or a name from `nexus agents add`
     #[arg(long, default_value = nexus_vendors::default_agent().id())]
     agent: String,
     /// Run at most this many agents at a time, up to 4; 0 stops starting agents here

@@ -46,9 +46,9 @@ catalogue! {
     may_read = "Read only", "仅读取";
     may_edit = "Edit files in the folder", "编辑文件夹中的文件";
     may_all = "Everything", "执行任何操作";
-    nothing_to_start = "No machine that you may use has Claude Code, Codex or Cursor. Install one \
-        of them, then connect it:",
-        "你可以使用的机器上都没有 Claude Code、Codex 或 Cursor。请先安装其中之一，然后连接：";
+    nothing_to_start = "No machine that you may use has a coding agent, such as Codex. Install \
+        one, then connect it:",
+        "你可以使用的机器上都没有 Codex 等编程智能体。请先安装一个，然后连接：";
     request_other_machine = "Request access to another machine", "申请使用其他机器";
 }
 
