@@ -4,6 +4,7 @@
 //! Their models answer only to what they are told, so a step that is taken shows what woke it.
 //! Skipped, with a line that says why, where the clients or tmux are not installed.
 
+mod acp;
 pub(crate) mod approvals;
 mod away;
 mod background;

@@ -1,5 +1,6 @@
 //! Tests of runs with scripted agents, which stream, hang, flood, or leave children behind.
 
+mod acp;
 mod allowed_folders;
 mod ambiguous_binary;
 mod approvals;

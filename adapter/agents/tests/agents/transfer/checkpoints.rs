@@ -163,3 +163,22 @@ fn summary_quotes_the_messages_and_tool_calls_of_a_snapshot() {
     let expected = "Prompt: mend the kettle\nAgent: The lid is loose.\nTool call: Bash: make";
     assert_eq!(summary().as_deref(), Some(expected));
 }
+
+#[test]
+fn snapshot_of_a_session_that_cannot_move_has_its_summary() {
+    let fixture = Fixture::new();
+    let folder = fixture.machines.here.user.join("transcripts");
+    let sessions = Sessions::new(fixture.machines.here.clone().with_transcripts(folder.clone()));
+    let save = |previous: Option<&str>| {
+        snapshot(&fixture.replica, &sessions, (AgentKind::Opencode, ID), previous)
+    };
+    let file = folder.join(format!("opencode/{ID}.jsonl"));
+    let first = json!({"type": "prompt", "cwd": "/task", "agent_session": ID, "text": "mend it"});
+    write(&file, format!("{first}\n"));
+    assert!(matches!(save(None), Err(MoveError::Agent(_))), "the agent has done nothing");
+    append(&file, &format!("{}\n", json!({"type": "message", "text": "The lid is loose."})));
+    let commit = save(None).unwrap();
+    assert_eq!(save(Some(&commit)).unwrap(), commit);
+    let summary = summarize_snapshot(&fixture.replica, &commit).unwrap();
+    assert_eq!(summary.as_deref(), Some("Prompt: mend it\nAgent: The lid is loose."));
+}
