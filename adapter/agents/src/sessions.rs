@@ -239,8 +239,7 @@ impl Sessions {
             let failed = batch.iter().zip(&scanned).filter(|(_, scanned)| scanned.is_none());
             unreadable
                 .extend(failed.filter_map(|(it, _)| self.unreadable(it, &describer, &is_visible)));
-            let scanned =
-                scanned.iter().flatten().filter(|scanned| !scanned.scan.metadata.is_hidden);
+            let scanned = scanned.iter().flatten().filter(|scanned| is_listed(scanned));
             let read = scanned.map(|scanned| describer.session(&scanned.file, &scanned.scan, now));
             // Its last lines may name another folder.
             sessions.extend(read.filter(|session| is_visible(session.agent, &session.workspace)));
@@ -399,6 +398,11 @@ fn busy_by_session(open: impl IntoIterator<Item = OpenSession>) -> BTreeMap<Stri
 
 fn length(message: &SessionMessage) -> usize {
     message.text.len() + message.steps.iter().map(String::len).sum::<usize>()
+}
+
+fn is_listed(Scanned { file, scan, .. }: &Scanned) -> bool {
+    let is_leftover = scan.outline.messages() == 0 && file.reader().leaves_empty_files();
+    !scan.metadata.is_hidden && !is_leftover
 }
 
 /// Returns the index of a page's first message, and its messages.

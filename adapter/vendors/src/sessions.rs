@@ -72,6 +72,11 @@ pub trait SessionReader: Sync {
         true
     }
 
+    /// Returns true if the agent leaves files without messages behind, which lists then skip.
+    fn leaves_empty_files(&self) -> bool {
+        false
+    }
+
     /// Returns true if the first line of a file is needed to parse the others.
     fn has_header(&self) -> bool {
         false

@@ -67,6 +67,11 @@ impl SessionReader for GeminiSessions {
         false
     }
 
+    /// A process that loads a session first starts one of its own.
+    fn leaves_empty_files(&self) -> bool {
+        true
+    }
+
     fn usage_parser(&self) -> Option<UsageParser> {
         Some(count)
     }

@@ -62,6 +62,8 @@ fn gemini_messages_count_once_although_they_are_written_again() {
     home.write(GEMINI_FILE, GEMINI, 0);
     home.write(".gemini/tmp/project/.project_root", "/home/ann/project", 0);
     home.write(".gemini/tmp/project/chats/session-damaged.jsonl", "{\"sessionId\": ", 0);
+    let unused = lines(&[json!({"sessionId": "unused", "kind": "main"})]);
+    home.write(".gemini/tmp/project/chats/session-unused.jsonl", unused, 0);
     assert_first_turn(&home, AgentKind::Gemini, GEMINI_ID);
     let messages = home.read(AgentKind::Gemini, GEMINI_ID).messages;
     // The prompt after "slow one" met an API error, and was rewound.
