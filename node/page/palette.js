@@ -4,6 +4,8 @@ import { fetchPart } from "./parts.js";
 
 /** The pause in typing after which a search begins. */
 const SEARCH_DELAY = 120;
+/** The pause before a search is repeated because an index was not up to date. */
+const RETRY_DELAY = 1000;
 
 const palette = /** @type {HTMLDialogElement} */ (required("palette"));
 const input = /** @type {HTMLInputElement} */ (palette.querySelector("input"));
@@ -38,12 +40,14 @@ function select(index) {
 
 /** @param {string} query */
 async function showResults(query) {
+  if (!palette.open) return;
   search = new AbortController();
   const found = await fetchPart(`/search?view=palette&${query}`, search.signal).catch(() => null);
   if (!found?.ok) return;
   const index = selectedIndex();
   results.replaceChildren(...all(".palette-item", found.body));
   select(index);
+  if (found.body.querySelector("[data-indexing]")) searchTimer = setTimeout(showResults, RETRY_DELAY, query);
 }
 
 function filter() {

@@ -63,7 +63,13 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let body = match address.get("view") {
         Some("palette") => {
             let results = Search { limit: PALETTE_HITS, ..search }.run(visit, true).await;
-            html! { @for hit in &results.hits { (palette_item(hit)) } }
+            let is_indexing = |gap: &Gap| matches!(gap.cause, Cause::Indexing { .. });
+            let is_incomplete = results.gaps.iter().any(is_indexing);
+            html! {
+                @for hit in &results.hits { (palette_item(hit)) }
+                // The palette repeats its search while this marker is there.
+                @if is_incomplete { div hidden data-indexing {} }
+            }
         }
         _ if search.words.is_empty() => ui::empty(
             lucide::LuSearch,
