@@ -19,8 +19,12 @@ use crate::{command, wait};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags that turn off everything except rendering pages.
-const ARGUMENTS: [&str; 11] = [
+const ARGUMENTS: [&str; 13] = [
     "--headless=new",
+    // Chromium otherwise drops keys and clicks between the load of a page and its first frame.
+    "--allow-pre-commit-input",
+    // With a lower priority, a hidden tab hardly runs on a busy machine.
+    "--disable-renderer-backgrounding",
     "--no-sandbox",
     "--disable-gpu",
     "--disable-quic",
