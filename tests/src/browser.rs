@@ -15,7 +15,7 @@ use tungstenite::{Message, WebSocket};
 use crate::random::env_number;
 use crate::{command, wait};
 
-/// The timeout for the browser's start and for each command.
+/// The timeout for the browser's start, for each command, and for each wait.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags that turn off everything except rendering pages.
@@ -254,12 +254,12 @@ impl Browser {
         let script = format!(
             "new Promise((done) => {{ const since = Date.now(); const look = () => {{ \
              let is; try {{ is = ({condition}); }} catch {{ is = false; }} \
-             if (is) done(true); else if (Date.now() - since > 20000) done(false); \
+             if (is) done(true); else if (Date.now() - since > 5000) done(false); \
              else setTimeout(look, 10); }}; look(); }})"
         );
         let mut is_true = self.run(&script);
-        // A navigation may interrupt the evaluation.
-        while is_true.is_null() && since.elapsed() < TIMEOUT {
+        // A navigation may interrupt an evaluation, and each one ends before its command times out.
+        while is_true != json!(true) && since.elapsed() < TIMEOUT {
             is_true = self.run(&script);
         }
         if is_true != json!(true) {

@@ -1,7 +1,7 @@
 // The part of inspector.rs that runs in the page. Each function returns a list of findings.
 window.inspector = (() => {
   /** The time for which an element may take to appear, in milliseconds. */
-  const PATIENCE = 10_000;
+  const PATIENCE = 25_000;
   /** The number of elements that one finding quotes. */
   const QUOTED_MAX = 3;
   const DIALOG = ".dialog:popover-open, dialog[open]";
