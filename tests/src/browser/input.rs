@@ -8,6 +8,12 @@ use super::{Browser, TIMEOUT};
 /// The protocol's bit for the Control key.
 const CONTROL: u8 = 2;
 
+/// Clears `clickTarget` once a click reaches that element, and cancels a click on any other.
+const CLICK_GUARD: &str = "addEventListener('click', window.clickGuard ??= (event) => { \
+    if (!window.clickTarget || !event.isTrusted) return; \
+    if (clickTarget.contains(event.target)) window.clickTarget = null; \
+    else { event.preventDefault(); event.stopImmediatePropagation(); } }, true)";
+
 impl Browser {
     /// Presses and releases a key, such as `j`, `?`, `Enter`, `Escape`, `ArrowDown` or `Ctrl-k`.
     pub fn press(&mut self, key: &str) {
@@ -42,6 +48,7 @@ impl Browser {
     }
 
     /// Scrolls to the first displayed element that matches a selector, and clicks its middle.
+    /// The click is repeated if a live update has moved the element away from it.
     ///
     /// # Panics
     /// When no such element appears, or another one covers it.
@@ -51,7 +58,7 @@ impl Browser {
             json!(selector)
         );
         let since = Instant::now();
-        let point = loop {
+        loop {
             self.wait_for(&format!("Boolean({element})"));
             let point = self.run(&format!(
                 "{{ const it = {element}; \
@@ -62,15 +69,27 @@ impl Browser {
             // A live update may move the element, and hovering may reveal it.
             if !point.is_null() {
                 self.send_mouse_event("mouseMoved", "none", &point);
-                let hit = format!("{element}?.contains(document.elementFromPoint(...{point}))");
-                if self.run(&hit) == true {
-                    break point;
+                if self.try_click(&element, &point) {
+                    return;
                 }
             }
             assert!(since.elapsed() < TIMEOUT, "{selector} is covered at {point}");
-        };
-        self.send_mouse_event("mousePressed", "left", &point);
-        self.send_mouse_event("mouseReleased", "left", &point);
+        }
+    }
+
+    /// Clicks a point if an element is there. Returns whether the click has reached the element.
+    fn try_click(&mut self, element: &str, point: &Value) -> bool {
+        let aim = format!(
+            "{CLICK_GUARD}; window.clickTarget = {element}; \
+             clickTarget?.contains(document.elementFromPoint(...{point}))"
+        );
+        if self.run(&aim) == true {
+            self.send_mouse_event("mousePressed", "left", point);
+            self.send_mouse_event("mouseReleased", "left", point);
+            // If the click has led to another page, that page has no target.
+            return self.run("Boolean(window.clickTarget)").as_bool() != Some(true);
+        }
+        false
     }
 
     fn send_mouse_event(&mut self, kind: &str, button: &str, point: &Value) {
