@@ -64,13 +64,13 @@ async fn each_new_item_is_sent_once_and_the_backlog_is_not() {
 #[tokio::test(flavor = "multi_thread")]
 async fn item_that_was_seen_on_another_machine_is_not_sent() {
     let [first, second, _third] = three_voters(["first", "second", "third"]).await;
-    // The receiver fails for a while, so that the item is seen in time on a slow machine too.
-    let webhook = Webhook::start(&[503, 503]).await;
+    // The first request hangs, so that the item is seen in time on a slow machine too.
+    let webhook = Webhook::start(&[HANG]).await;
     add(&first, &webhook, json!({})).await;
     tell_pat(&first, "seen").await;
     second.http().get(&format!("/api/inbox?by={PAT}")).await.unwrap();
     tell_pat(&first, "unseen").await;
-    assert_eq!(webhook.texts(3).await[2], "unseen");
+    assert_eq!(webhook.texts(2).await[1], "unseen");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,7 +100,8 @@ async fn own_action_is_not_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn failure_is_shown_and_retried_unless_the_item_is_settled() {
     let node = Node::bootstrap("sole").await;
-    let webhook = Webhook::start(&[503, 503, 503]).await;
+    // The second request hangs, so that the item is settled in time on a slow machine too.
+    let webhook = Webhook::start(&[503, HANG, 503]).await;
     add(&node, &webhook, json!({})).await;
     tell_pat(&node, "settled").await;
     assert!(last_error(&node).await.starts_with("status 503"));

@@ -6,7 +6,7 @@ use nexus_tests::browser::Browser;
 use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use nexus_tests::web::Session;
-use nexus_tests::webhook::Webhook;
+use nexus_tests::webhook::{HANG, Webhook};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -246,22 +246,22 @@ async fn mention_shown_in_a_focused_room_is_not_sent_to_a_webhook() {
     one.join(false).await;
     anna(&node, &["room", "join", "ops"]).await;
     two.call("room", json!({"action": "join", "name": "ops"})).await;
-    let webhook = Webhook::start(&[503, 503]).await;
+    let webhook = Webhook::start(&[HANG]).await;
     anna(&node, &["notify", "add", &webhook.url]).await;
     browser.record_streams();
     open_room(&mut browser, &node).await;
     browser.wait_for("streams.some((it) => it.readyState === 1 && it.url.includes('reading'))");
 
-    // Failures pause the webhook, so that the mention is shown in time on a slow machine too.
+    // The first request hangs, so that the mention is shown in time on a slow machine too.
     two.call("send", json!({"to": "anna", "text": "retried"})).await;
-    webhook.wait_for(2).await;
+    webhook.wait_for(1).await;
     one.say("In this room, @anna").await.unwrap();
     browser.wait_for_text("#chat-log", "In this room");
-    webhook.wait_for(3).await;
+    webhook.wait_for(2).await;
     two.call("send_message", json!({"meetingId": "ops", "message": "Elsewhere, @anna"})).await;
-    let texts = webhook.texts(4).await;
-    assert_eq!(texts[..3], ["retried"; 3]);
-    assert_has(&text(&texts[3]), "Elsewhere");
+    let texts = webhook.texts(3).await;
+    assert_eq!(texts[..2], ["retried"; 2]);
+    assert_has(&text(&texts[2]), "Elsewhere");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
 
