@@ -85,6 +85,14 @@ async fn eight_tabs_share_one_connection_through_a_closed_tab_and_a_restart() {
     assert_eq!(errors, Vec::<String>::new());
 }
 
+/// Opens anna's Inbox, and waits until the node knows that she is reading it.
+async fn read_inbox(browser: &mut Browser, node: &Node) {
+    browser.record_streams();
+    browser.open(&link(node, "anna").await);
+    browser.wait_until_live();
+    browser.wait_for("streams.some((it) => it.readyState === 1 && it.url.includes('reading'))");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_items_that_the_person_has_not_seen_are_notified() {
     let (mut browser, mut other) = match (Browser::start().await, Browser::start().await) {
@@ -99,8 +107,7 @@ async fn only_items_that_the_person_has_not_seen_are_notified() {
         call(&node, &codex(words), "send", json!({"to": "anna", "text": words})).await;
     };
     browser.allow_notifications();
-    browser.open(&link(&node, "anna").await);
-    browser.wait_until_live();
+    read_inbox(&mut browser, &node).await;
     send("seen-here").await;
     browser.wait_for_text("#inbox", "seen-here");
     let reading = browser.current_tab();
@@ -109,8 +116,7 @@ async fn only_items_that_the_person_has_not_seen_are_notified() {
     browser.close_tab(&reading);
 
     // This item is new to the first browser, and only the node knows that it was seen.
-    other.open(&link(&node, "anna").await);
-    other.wait_until_live();
+    read_inbox(&mut other, &node).await;
     send("seen-elsewhere").await;
     other.wait_for_text("#inbox", "seen-elsewhere");
     other.open(&format!("{}/tasks", node.http().url()));
