@@ -112,7 +112,8 @@ async fn run_token_acts_only_as_its_new_and_resumed_sessions() {
     let next = TokenClient::connect(node.data(), &secret).await;
     assert_eq!(call(&next, &codex("new"), "peers", json!({})).await["self"]["id"], "codex:new");
     let not_own = "acts only as its own agents";
-    for session in ["own", "boxed", "a~token.ci", ".."] {
+    // `host` is the id of a Codex session.
+    for session in ["own", "host", "boxed", "a~token.ci", ".."] {
         let event = json!({"hook_event_name": "SessionEnd", "session_id": session});
         assert_refused(next.http().hook("claude", &event).await, "conflict", not_own);
         let wait = json!({"client": "claude", "sessionId": session, "kind": "idle", "waiter": "w"});

@@ -168,7 +168,7 @@ impl Bearer {
         let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         let is_own = self.owns(context, &conversation)
             || (is_plain
-                && is_unused(context, agent, id)?
+                && is_unused(context, id)?
                 && context.tokens.claim(&self.hash, &conversation));
         if is_own { Ok(id.to_owned()) } else { Err(self.not_own(&conversation)) }
     }
@@ -198,15 +198,22 @@ impl Bearer {
     }
 }
 
-/// Returns whether neither the log nor this node knows a session.
-fn is_unused(context: &Context, agent: AgentKind, session: &str) -> Result<bool, ApiError> {
-    let (id, presence) = (format!("{}:{session}", agent.id()), &context.presence);
-    if presence.is_watched(&id) || presence.conversation_of_session(&id) != id {
-        return Ok(false);
+/// Returns whether neither the log nor this node knows a session id, for any agent. Approvals and
+/// interrupts are found by that id alone.
+fn is_unused(context: &Context, session: &str) -> Result<bool, ApiError> {
+    let presence = &context.presence;
+    for agent in AgentKind::ALL {
+        let id = format!("{}:{session}", agent.id());
+        let is_logged = |view: &View<'_>| {
+            Ok(caller_row(view, &id)?.is_some()
+                || agents::session_owner(view, agent.id(), session)?.is_some())
+        };
+        if presence.is_watched(&id)
+            || presence.conversation_of_session(&id) != id
+            || context.cluster.read_local(is_logged).map_err(errors::read_failed)?
+        {
+            return Ok(false);
+        }
     }
-    let query = |view: &View<'_>| {
-        Ok(caller_row(view, &id)?.is_none()
-            && agents::session_owner(view, agent.id(), session)?.is_none())
-    };
-    context.cluster.read_local(query).map_err(errors::read_failed)
+    Ok(true)
 }
