@@ -107,6 +107,10 @@ async fn run_token_acts_only_as_its_new_and_resumed_sessions() {
     hook(&run, "boxed", "SessionStart", json!({"source": "startup"})).await;
     assert_eq!(call(&run, &codex("new"), "peers", json!({})).await["self"]["id"], "codex:new");
     wait_for_field(&[&node], "boxed", "status", "idle").await;
+    // Its MCP server may name another session, such as the one that the run was forked from.
+    hook(&run, "boxed", "PreToolUse", json!({"tool_use_id": "toolu_2"})).await;
+    let forked = call_with(&run, &claims()[3], "peers").await.unwrap();
+    assert_eq!(forked["result"]["self"]["id"], "claude:boxed");
 
     let (_, secret) = node.issue_run_token(Some("codex:new")).await;
     let next = TokenClient::connect(node.data(), &secret).await;

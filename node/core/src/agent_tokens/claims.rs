@@ -44,8 +44,10 @@ impl Bearer {
         let mut client_session = None;
         let caller = match call.caller {
             Some(Caller::ToolUse { tool_use_id }) => {
-                let scope = |id: String| self.session(context, Caller::CLIENT_SESSION_AGENT, &id);
-                client_session = call.client_session.map(scope).transpose()?;
+                // This is only a fallback, so it must not fail a call that a hook has reported.
+                let agent = Caller::CLIENT_SESSION_AGENT;
+                client_session =
+                    call.client_session.and_then(|id| self.session(context, agent, &id).ok());
                 Some(Caller::ToolUse { tool_use_id: self.opaque(&tool_use_id) })
             }
             Some(Caller::Session { session_id }) => {
