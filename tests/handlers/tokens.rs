@@ -131,3 +131,28 @@ async fn node_without_a_quorum_refuses_tokens_that_the_others_can_revoke() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_known_by_its_process_fails_over_without_its_cleared_session() {
+    let [first, second, _third] = three_voters(["first", "second", "third"]).await;
+    let secret = tokens::create(&first, "ci").await;
+    let before = TokenClient::connect(first.data(), &secret).await;
+    let after = TokenClient::connect(second.data(), &secret).await;
+    let (process, old, new) = ("box/7/1", "qwen:old~token.ci", "qwen:new~token.ci");
+    for (name, id) in [("SessionStart", "old"), ("SessionEnd", "old"), ("SessionStart", "new")] {
+        let event = json!({"hook_event_name": name, "session_id": id, "process": process});
+        before.http().hook("qwen", &event).await.unwrap();
+    }
+    wait_for_status(&second, old, "offline").await;
+
+    let late = json!({
+        "client": "qwen", "sessionId": "old", "kind": "idle", "waiter": "w", "process": process,
+    });
+    let ended = async || after.http().post("/api/wait", &late).await;
+    assert!(wait::until("an answer", TIMEOUT, ended).await["ended"].is_string());
+    let body = json!({"tool": "peers", "clientProcess": process});
+    let listed = async || after.http().post("/api/tools/call", &body).await;
+    let listed = wait::until("the peers", TIMEOUT, listed).await;
+    assert_eq!(listed["result"]["self"]["id"], new);
+    assert!(!listed.to_string().contains(old), "{listed}");
+}

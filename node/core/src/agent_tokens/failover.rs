@@ -65,10 +65,16 @@ impl Bearer {
             caller::conversation_id("sessionId", agent, &call.session_id).map_err(|what| {
                 ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}"))
             })?;
-        // After `/clear`, a monitor serves another conversation than the one that it names.
-        let process = call.process.as_deref().filter(|_| call.kind == WaitKind::Monitor);
-        let id =
-            process.and_then(|it| context.presence.conversation_of_process(it)).unwrap_or(given);
+        let process = call.process.as_deref();
+        let id = match process.and_then(|it| context.presence.conversation_of_process(it)) {
+            // After `/clear`, a monitor serves another conversation than the one that it names.
+            Some(current) if call.kind == WaitKind::Monitor => current,
+            // This wait ends at once, and moving its conversation would bring that back online.
+            Some(current) if current != given && clients::has_one_session_per_process(agent) => {
+                return Ok((call, None));
+            }
+            Some(_) | None => given,
+        };
         let row = row(context, &id)?;
         let has_moved = move_here(context, &id, row, None).await?;
         Ok((call, has_moved.then_some(id)))
