@@ -150,7 +150,7 @@ impl Context {
             presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
             outbox: Outbox::open(data, jobs.clone(), config.outbox),
             recent: Arc::default(),
-            tokens: Arc::default(),
+            tokens: Arc::new(LocalTokens::open(data)),
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,
             cluster,

@@ -1,9 +1,14 @@
 //! The state of agent tokens that only this node has: its run tokens and its listeners.
+//!
+//! The sessions of run tokens are also saved. A message of such a session may reach the log after a
+//! restart, and must then still not count as that of an agent which a person has started.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::Path;
 use std::sync::Mutex;
 
 use nexus_contract::ApiError;
+use nexus_rt::JsonFile;
 use tokio::sync::watch;
 
 use super::Channel;
@@ -13,7 +18,9 @@ const RUN_TOKENS_MAX: usize = 1_024;
 /// The maximum number of sessions of a run token. A run normally has one.
 const SESSIONS_MAX: usize = 8;
 /// The number of sessions that are remembered after their run tokens have ended.
-const ENDED_SESSIONS_MAX: usize = 4_096;
+const SAVED_SESSIONS_MAX: usize = 4_096;
+/// The file of those sessions, in the data folder.
+const SESSIONS_FILE: &str = "local/run-token-sessions.json";
 
 /// The state of a listener for agent tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,12 +48,13 @@ pub struct RunGrant {
 }
 
 /// This node's run tokens and listeners.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct LocalTokens {
     /// The run tokens, by the hash of their secret.
     runs: Mutex<BTreeMap<String, RunGrant>>,
-    /// The sessions of the run tokens that have ended, oldest first. Lock it after `runs`.
-    ended_sessions: Mutex<VecDeque<String>>,
+    /// The sessions that run tokens have had, oldest first. Lock it after `runs`.
+    saved_sessions: Mutex<VecDeque<String>>,
+    file: JsonFile<VecDeque<String>>,
     /// Signals that a run token was added or removed.
     changes: watch::Sender<()>,
     socket: watch::Sender<ListenerState>,
@@ -54,6 +62,19 @@ pub struct LocalTokens {
 }
 
 impl LocalTokens {
+    /// Loads the sessions that were saved in the data folder.
+    pub(crate) fn open(data: &Path) -> Self {
+        let file: JsonFile<VecDeque<String>> = JsonFile::new(data.join(SESSIONS_FILE));
+        Self {
+            runs: Mutex::default(),
+            saved_sessions: Mutex::new(file.load().unwrap_or_default()),
+            file,
+            changes: watch::Sender::default(),
+            socket: watch::Sender::default(),
+            lan: watch::Sender::default(),
+        }
+    }
+
     /// Returns the state of a listener, which its job sets.
     pub fn listener(&self, channel: Channel) -> &watch::Sender<ListenerState> {
         match channel {
@@ -76,7 +97,7 @@ impl LocalTokens {
     pub fn is_run_session(&self, session: &str) -> bool {
         let runs = nexus_rt::lock(&self.runs);
         runs.values().any(|grant| grant.sessions.contains(session))
-            || nexus_rt::lock(&self.ended_sessions).iter().any(|ended| ended == session)
+            || nexus_rt::lock(&self.saved_sessions).iter().any(|saved| saved == session)
     }
 
     pub(super) fn run(&self, hash: &str) -> Option<RunGrant> {
@@ -84,8 +105,11 @@ impl LocalTokens {
     }
 
     pub(super) fn add(&self, hash: String, grant: RunGrant) -> Result<(), ApiError> {
-        self.remove_where(|other| other.expires_at <= grant.created_at);
+        for session in &grant.sessions {
+            self.save_session(session);
+        }
         let mut runs = nexus_rt::lock(&self.runs);
+        runs.retain(|_, other| other.expires_at > grant.created_at);
         if runs.len() >= RUN_TOKENS_MAX {
             return Err(ApiError::busy("too many runs in containers are open: stop some first"));
         }
@@ -97,23 +121,13 @@ impl LocalTokens {
 
     /// Removes the run token with a name. Returns whether there was one.
     pub(super) fn remove(&self, name: &str) -> bool {
-        let was_there = self.remove_where(|grant| grant.name == name);
+        let mut runs = nexus_rt::lock(&self.runs);
+        let before = runs.len();
+        runs.retain(|_, grant| grant.name != name);
+        let was_there = runs.len() < before;
+        drop(runs);
         self.changes.send_replace(());
         was_there
-    }
-
-    /// Removes run tokens, and remembers their sessions. Returns whether there were any.
-    fn remove_where(&self, has_ended: impl Fn(&RunGrant) -> bool) -> bool {
-        let mut runs = nexus_rt::lock(&self.runs);
-        let mut sessions = nexus_rt::lock(&self.ended_sessions);
-        let before = runs.len();
-        for grant in runs.values().filter(|grant| has_ended(grant)) {
-            sessions.extend(grant.sessions.iter().cloned());
-        }
-        let excess = sessions.len().saturating_sub(ENDED_SESSIONS_MAX);
-        sessions.drain(..excess);
-        runs.retain(|_, grant| !has_ended(grant));
-        runs.len() < before
     }
 
     /// Gives a session to a run token. Returns `false` if another one has it, or this one has too
@@ -124,10 +138,23 @@ impl LocalTokens {
             return false;
         }
         let Some(grant) = runs.get_mut(hash) else { return false };
-        if grant.sessions.len() < SESSIONS_MAX {
-            grant.sessions.insert(session.to_owned());
+        if grant.sessions.len() < SESSIONS_MAX && grant.sessions.insert(session.to_owned()) {
+            // The lock keeps other calls from acting as the session before it is saved.
+            self.save_session(session);
         }
         grant.sessions.contains(session)
+    }
+
+    /// Adds a session to the file. It is not synced, because a hook must not wait for the disk.
+    fn save_session(&self, session: &str) {
+        let mut sessions = nexus_rt::lock(&self.saved_sessions);
+        sessions.retain(|saved| saved != session);
+        sessions.push_back(session.to_owned());
+        let excess = sessions.len().saturating_sub(SAVED_SESSIONS_MAX);
+        sessions.drain(..excess);
+        if let Err(error) = self.file.save_unsynced(&sessions) {
+            tracing::warn!(path = %self.file.path().display(), %error, "file cannot be written");
+        }
     }
 }
 
@@ -142,7 +169,8 @@ mod tests {
 
     #[test]
     fn session_belongs_to_one_run_token_and_their_number_is_bounded() {
-        let tokens = LocalTokens::default();
+        let data = tempfile::tempdir().unwrap();
+        let tokens = LocalTokens::open(data.path());
         for name in ["a", "b"] {
             tokens.add(name.to_owned(), grant(name, 0)).unwrap();
         }
@@ -157,8 +185,21 @@ mod tests {
     }
 
     #[test]
+    fn sessions_of_run_tokens_are_known_after_a_crash() {
+        let data = tempfile::tempdir().unwrap();
+        let tokens = LocalTokens::open(data.path());
+        let sessions = BTreeSet::from(["resumed".to_owned()]);
+        tokens.add("a".to_owned(), RunGrant { sessions, ..grant("a", 0) }).unwrap();
+        assert!(tokens.claim("a", "claimed"));
+        let restarted = LocalTokens::open(data.path());
+        assert!(restarted.runs().is_empty() && !restarted.is_run_session("other"));
+        assert!(restarted.is_run_session("resumed") && restarted.is_run_session("claimed"));
+    }
+
+    #[test]
     fn expired_run_tokens_make_room() {
-        let tokens = LocalTokens::default();
+        let data = tempfile::tempdir().unwrap();
+        let tokens = LocalTokens::open(data.path());
         for number in 0..RUN_TOKENS_MAX {
             tokens.add(number.to_string(), grant("old", 0)).unwrap();
         }
