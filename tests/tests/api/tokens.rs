@@ -90,7 +90,7 @@ async fn nodes_listen_on_the_lan_only_while_a_token_for_it_is_valid() {
         })
         .await;
     }
-    lap.nexus(&["token", "revoke", "box"]).await.success();
+    let _revoked = lap.nexus(&["token", "revoke", "box"]).await.success();
     let again = lap.nexus(&["token", "revoke", "box"]).await;
     assert!(again.stderr.contains("token box does not exist"), "{again}");
     assert_eq!(desk.nexus(&["token"]).await.success().stdout.trim(), "No agent tokens.");

@@ -65,7 +65,7 @@ fn gemini_messages_count_once_although_they_are_written_again() {
     let unused = lines(&[json!({"sessionId": "unused", "kind": "main"})]);
     home.write(".gemini/tmp/project/chats/session-unused.jsonl", unused, 0);
     assert_first_turn(&home, AgentKind::Gemini, GEMINI_ID);
-    let messages = home.read(AgentKind::Gemini, GEMINI_ID).messages;
+    let messages = home.read(AgentKind::Gemini, GEMINI_ID).transcript;
     // The prompt after "slow one" met an API error, and was rewound.
     let expected = ["fix the lid", "Looking.", "First answer", NOTICE, "Second answer", "slow one"];
     assert_eq!(texts(&messages), expected);
@@ -89,7 +89,7 @@ fn qwen_shows_the_notice_that_woke_it_and_hides_rewound_turns() {
     home.write(&format!("{QWEN_PROJECT}/chats/a.runtime.json"), "{}", 0);
     assert_first_turn(&home, AgentKind::Qwen, "a");
     assert_eq!(home.only().title, "My lid");
-    let messages = home.read(AgentKind::Qwen, "a").messages;
+    let messages = home.read(AgentKind::Qwen, "a").transcript;
     let first_turn = ["fix the lid", "Looking.", "First answer", "Second answer"];
     assert_eq!(texts(&messages[..4]), first_turn);
     assert_eq!(texts(&messages[4..]), ["[nexus] 1 new message from <bob>", "Woken ok"]);
@@ -108,7 +108,7 @@ fn qwen_shows_the_notice_that_woke_it_and_hides_rewound_turns() {
         json!({"uuid": "q", "type": "assistant", "message": {"parts": [{"text": "So."}, call]}}),
     ]);
     home.write(&file, format!("{QWEN}{rewound}"), 0);
-    let messages = home.read(AgentKind::Qwen, "a").messages;
+    let messages = home.read(AgentKind::Qwen, "a").transcript;
     assert_eq!(texts(&messages[3..]), ["Second answer", "go", "So."]);
     assert_eq!(messages[5].steps, ["send: hi"]);
 }
@@ -121,7 +121,7 @@ fn copilot_subagents_count_in_usage_but_not_in_the_transcript() {
     home.write(".copilot/session-state/unused/workspace.yaml", "id: unused\n", 0);
     assert_first_turn(&home, AgentKind::Copilot, "a");
     assert_eq!(home.only().title, "My lid");
-    let messages = home.read(AgentKind::Copilot, "a").messages;
+    let messages = home.read(AgentKind::Copilot, "a").transcript;
     assert_eq!(texts(&messages[..4]), ["fix the lid", "Looking.", "First answer", NOTICE]);
     assert_eq!(texts(&messages[4..]), ["Second answer", "delegate", "Sub done"]);
     assert_eq!(messages[1].steps, ["peers", "bash: ls nothing", "view: none.txt", "edit: a.txt"]);

@@ -43,7 +43,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 22] {
+pub(crate) fn all() -> [Log; 23] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
