@@ -6,12 +6,16 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
-use nexus_tests::command::{Output, binary, clients, run, scratch};
+use nexus_tests::command::{Output, Running, binary, clients, run, scratch};
 use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 use tempfile::TempDir;
+
+/// The deadline for packing, which compresses the debug binaries four times.
+const PACK_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// A user's first commands, from starting the node to stopping it.
 const FIRST_STEPS: &str = r#"
@@ -61,7 +65,7 @@ async fn each_package_installs_runs_and_uninstalls() {
     let packages = tempfile::tempdir_in(scratch()).unwrap();
     let mut pack = Command::new(clients().join("../../ops/package"));
     pack.arg("--from").arg(binary().parent().unwrap()).arg("--to").arg(packages.path());
-    let packed = run(pack).await;
+    let packed = Running::start(pack).wait(PACK_TIMEOUT).await;
     assert_eq!(packed.code(), 0, "{packed}");
     let packages = packages.path();
     let archive = only(packages, ".tar.gz");
