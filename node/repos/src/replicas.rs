@@ -179,7 +179,7 @@ impl Replicas {
 
     /// Copies a commit of this machine's replica to a second machine, and returns the machines that
     /// have it on disk. The session goes along if that machine is a worker, so workers are asked
-    /// first.
+    /// first. If both machines are temporary members, a permanent one gets the commit too.
     ///
     /// If no other holder is up, there is one copy until the sync job of a holder makes the second.
     ///
@@ -206,17 +206,17 @@ impl Replicas {
         let receivers = peers.receivers();
         let mut failures = Vec::new();
         for peer in &receivers {
+            if !peers.needs_copy(peer, &stored.copies) {
+                continue;
+            }
             let commits = if peer.is_worker { both.clone() } else { files.clone() };
             let request = Request::Copy { repo: repo.to_owned(), commits };
             match self.call(peer, &replica, request, protocol::send_copy).await {
-                Ok(()) => {
-                    stored.copies.push(peer.node);
-                    return Ok(stored);
-                }
+                Ok(()) => stored.copies.push(peer.node),
                 Err(error) => failures.push((peer, error)),
             }
         }
-        if failures.is_empty() || !peers.needs_second_copy {
+        if stored.copies.len() > 1 || failures.is_empty() || !peers.needs_second_copy {
             return Ok(stored);
         }
         let action = format!("cannot copy commit {} to a second machine", short_commit(commit));

@@ -6,6 +6,7 @@ use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
 
 use crate::error::RepoError;
+use crate::log::temporary_members;
 
 /// The reason why a machine that is recorded as asleep or down did not help.
 pub(super) const OFFLINE: &str = "it is offline";
@@ -26,6 +27,8 @@ pub(super) struct Peer {
 #[derive(Debug)]
 pub(super) struct Peers {
     list: Vec<Peer>,
+    /// The temporary members, which may include this node.
+    temporary: BTreeSet<NodeId>,
     /// True if the log refuses a commit with one copy while another holder is up.
     pub(super) needs_second_copy: bool,
 }
@@ -55,7 +58,11 @@ impl Peers {
                 });
             }
         }
-        Ok(Self { list, needs_second_copy: row.target.is_some() })
+        Ok(Self {
+            list,
+            temporary: temporary_members(state)?,
+            needs_second_copy: row.target.is_some(),
+        })
     }
 
     /// Returns the machines to fetch from. Offline ones come last: the log may be behind.
@@ -75,6 +82,14 @@ impl Peers {
         let mut list = self.online();
         list.sort_by_key(|peer| (peer.is_unresponsive, !peer.is_worker));
         list
+    }
+
+    /// Returns whether a receiver should get a commit that already has these copies. Temporary
+    /// members often leave together, so a permanent machine gets a third copy after two of theirs.
+    pub(super) fn needs_copy(&self, peer: &Peer, copies: &[NodeId]) -> bool {
+        let is_at_risk = copies.iter().all(|node| self.temporary.contains(node));
+        let can_keep = !self.temporary.contains(&peer.node) && !peer.is_unresponsive;
+        copies.len() < 2 || (is_at_risk && can_keep)
     }
 }
 
@@ -110,10 +125,21 @@ mod tests {
             peer(3, true, false, false),
             peer(4, true, true, false),
         ];
-        let peers = Peers { list, needs_second_copy: true };
+        let peers = Peers { list, temporary: BTreeSet::new(), needs_second_copy: true };
         let nodes = |list: Vec<Peer>| list.iter().map(|peer| peer.node).collect::<Vec<_>>();
         assert_eq!(nodes(peers.receivers()), [4, 3, 2]);
         assert_eq!(nodes(peers.all()), [3, 4, 2, 1]);
+    }
+
+    #[test]
+    fn permanent_machine_gets_a_commit_that_only_temporary_members_have() {
+        let temporary = BTreeSet::from([7, 8, 9]);
+        let peers = Peers { list: Vec::new(), temporary, needs_second_copy: true };
+        let (permanent, worker) = (peer(1, true, false, false), peer(9, true, true, false));
+        assert!(peers.needs_copy(&worker, &[7]) && peers.needs_copy(&permanent, &[2]));
+        assert!(peers.needs_copy(&permanent, &[7, 8]) && !peers.needs_copy(&worker, &[7, 8]));
+        assert!(!peers.needs_copy(&permanent, &[7, 2]) && !peers.needs_copy(&permanent, &[2, 3]));
+        assert!(!peers.needs_copy(&peer(1, true, false, true), &[7, 8]));
     }
 
     #[test]
