@@ -1,5 +1,7 @@
 //! Describes repositories, with the problems that this machine can see.
 
+use std::collections::BTreeSet;
+
 use nexus_agents::repos::OwnerClone;
 use nexus_agents::repos::remote::Remote;
 use nexus_contract::ApiError;
@@ -15,7 +17,7 @@ use nexus_node_core::{Call, errors};
 use super::{COMMAND, Entry, Registry};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
-use crate::log::mergers;
+use crate::log::{mergers, temporary_members};
 
 impl Registry {
     /// Returns the cluster's repositories.
@@ -136,6 +138,21 @@ fn missing_for(land: LandMode, has_origin: bool, has_gh: bool) -> Option<Problem
     Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
 }
 
+/// Returns the problem of a repository that no permanent machine has.
+fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<Problem> {
+    let (text, fix) = if holders.is_empty() {
+        ("no machine has this repository", "run `nexus repo add` in a clone of it")
+    } else if holders.iter().all(|holder| temporary.contains(&holder.node)) {
+        (
+            "only temporary machines have this repository, so its commits leave with them",
+            "run `nexus repo clone` or `nexus repo add` on a permanent machine",
+        )
+    } else {
+        return None;
+    };
+    Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
+}
+
 /// Returns the errors after which tasks are being retried.
 fn blocked_tasks(state: &impl Read, repo: &str) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
@@ -165,10 +182,6 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         }
     };
     let Target { branch, head, settings, problem, queue, reviewer, .. } = entry.target.clone();
-    let abandoned = entry.holders.is_empty().then(|| Problem {
-        text: "no machine has this repository".to_owned(),
-        fix: Some("run `nexus repo add` in a clone of it".to_owned()),
-    });
     let is_worker = |holder: &&Holder| machine(holder).max_agents > 0;
     let broken = entry.holders.iter().filter(is_worker).filter_map(|holder| {
         let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
@@ -196,7 +209,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         problems: problem
             .map(|text| Problem { text, fix: None })
             .into_iter()
-            .chain(abandoned)
+            .chain(holders_problem(&entry.holders, &temporary_members(state)?))
             .chain(broken)
             .chain(blocked_tasks(state, &entry.id)?)
             .collect(),
@@ -206,6 +219,18 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repository_needs_a_permanent_machine() {
+        let problem = |nodes: &[NodeId]| {
+            let holders: Vec<_> =
+                nodes.iter().map(|node| Holder { node: *node, ..Holder::default() }).collect();
+            holders_problem(&holders, &BTreeSet::from([7, 8])).map(|problem| problem.text)
+        };
+        assert!(problem(&[]).unwrap().starts_with("no machine"));
+        assert!(problem(&[7, 8]).unwrap().starts_with("only temporary machines"));
+        assert_eq!(problem(&[1, 7]), None);
+    }
 
     #[test]
     fn pushes_need_an_origin_and_pull_requests_also_need_gh() {
