@@ -190,9 +190,13 @@ impl Mentions {
     /// Starts the profile's agent as a request of the mention's sender.
     async fn start(&self, mention: &Mention) -> Result<(Profile, Run), ApiError> {
         let own = self.context.cluster.node();
-        let node = mention.machines.iter().copied().find(|node| *node != own).unwrap_or(own);
-        let requester =
-            Requester { node, by: &mention.by, requests_access: people::is_person(&mention.by) };
+        let (by, requests_access) = (mention.by.as_str(), people::is_person(&mention.by));
+        let may_steer = |node| {
+            let permissions = self.control.permissions(Requester { node, by, requests_access });
+            permissions.is_ok_and(|permissions| permissions.has(Access::Steer))
+        };
+        let node = requesting_machine(&mention.machines, own, may_steer);
+        let requester = Requester { node, by, requests_access };
         let (since, mut may_resume) = (Instant::now(), true);
         loop {
             let (profile, request) = self.request(mention, requester, may_resume)?;
@@ -291,6 +295,13 @@ fn due_here(mut all: Vec<Mention>, node: u64) -> Vec<Mention> {
     all
 }
 
+/// Returns the machine whose permissions confine a mention's run. One without `steer` comes first:
+/// its profile's answer is in the prompt, which must not gain the permissions of an earlier sender.
+fn requesting_machine(machines: &[u64], own: u64, may_steer: impl Fn(u64) -> bool) -> u64 {
+    let others = machines.iter().copied().filter(|node| *node != own);
+    others.min_by_key(|node| may_steer(*node)).unwrap_or(own)
+}
+
 /// Returns a run's output for a room. A long one loses its start, because the answer is at the end.
 fn answer_of(run: &Run) -> String {
     let excess = run.output.chars().count().saturating_sub(limits::ANSWER_CHARS_MAX - 1);
@@ -318,6 +329,12 @@ mod tests {
             claimed_by: None,
             until_tick: 0,
         }
+    }
+
+    #[test]
+    fn chain_of_profiles_runs_with_the_permissions_of_a_machine_that_may_not_steer() {
+        let chosen = |machines: &[u64]| requesting_machine(machines, 1, |node| node <= 2);
+        assert_eq!([chosen(&[1]), chosen(&[1, 2]), chosen(&[2, 3]), chosen(&[3, 2])], [1, 2, 3, 3]);
     }
 
     #[test]
