@@ -30,6 +30,8 @@ impl TaskAuthors {
     pub(crate) fn register(&self, text: &str, author: &str) {
         let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
         let mut prompts = nexus_rt::lock(&self.0);
+        // The retries of one prompt on a busy machine must not displace the others.
+        prompts.retain(|known| known.run.is_some() || known.sha256 != sha256);
         prompts.push_front(Prompt { sha256, author: author.to_owned(), run: None });
         prompts.truncate(PROMPTS_MAX);
     }
@@ -51,5 +53,20 @@ impl TaskAuthors {
             entry.by.clone_from(&prompt.author);
         }
         entry
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_of_one_prompt_do_not_displace_another() {
+        let authors = TaskAuthors::default();
+        authors.register("review", "person:anna");
+        for _ in 0..PROMPTS_MAX {
+            authors.register("mention", "person:ben");
+        }
+        assert!(authors.is_pending("review") && authors.is_pending("mention"));
     }
 }
