@@ -97,6 +97,16 @@ async fn expired_foreign_and_missing_tokens_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn health_checks_do_not_count_towards_a_tokens_rate() {
+    let node = Node::with_settings("desk", &json!({"rateLimit": 1, "rateBurst": 1})).await;
+    let ci = client(&node, "ci").await;
+    for _ in 0..50 {
+        ci.http().get("/health").await.unwrap();
+    }
+    peers(&ci).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn node_without_a_quorum_refuses_tokens_that_the_others_can_revoke() {
     let [first, second, third] = three_voters(["first", "second", "third"]).await;
     let secret = tokens::create(&first, "ci").await;

@@ -114,7 +114,10 @@ impl AgentServer {
         let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
         let secret = given.and_then(guard::bearer_token).unwrap_or_default();
         let bearer = Bearer::authenticate(context, secret, channel).await?;
-        self.limiter.take(bearer.key(), Ipv4Addr::LOCALHOST.into())?;
+        // Each idle waiter checks the node's health, which must not use up the rate for calls.
+        if path != PATH_HEALTH {
+            self.limiter.take(bearer.key(), Ipv4Addr::LOCALHOST.into())?;
+        }
         match path {
             // These help a client to find a node that has a quorum.
             PATH_HEALTH | PATH_NODES => {}
