@@ -2,7 +2,7 @@
 
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::remote::Remote;
-use nexus_contract::http::{AgentNodes, Health, PATH_HEALTH, PATH_NODES};
+use nexus_contract::http::{Health, PATH_HEALTH};
 use nexus_contract::{ApiError, CONTRACT_VERSION};
 use serde_json::{Value, json};
 
@@ -14,9 +14,7 @@ pub const LABEL_WIDTH: usize = 9;
 /// Checks the token and every known route, and prints the findings. Returns whether agents can use
 /// the cluster.
 pub fn check_connection(remote: &Remote, out: &mut dyn Output) -> bool {
-    // The health route does not need a valid token.
-    let health =
-        remote.get::<AgentNodes>(PATH_NODES).and_then(|_| remote.get::<Health>(PATH_HEALTH));
+    let health = remote.get::<Health>(PATH_HEALTH);
     let found = match &health {
         Ok(health) => findings(remote, health),
         Err(error) => vec![failure(error)],
