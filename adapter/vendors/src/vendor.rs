@@ -32,6 +32,11 @@ pub trait Vendor: Debug + Sync {
         None
     }
 
+    /// Returns the files that hold the user's login, relative to the configuration folder.
+    fn login_files(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Returns the hooks, if the agent can report its turns and receive messages.
     fn hooks(&self) -> Option<&'static dyn Hooks> {
         None

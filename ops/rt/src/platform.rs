@@ -23,6 +23,8 @@ use rustix::time::ClockId;
 pub const HAS_LAUNCHD: bool = system::HAS_LAUNCHD;
 /// True if the system has a sandbox that needs no user namespaces, as macOS has Seatbelt.
 pub const HAS_BUILT_IN_SANDBOX: bool = system::HAS_BUILT_IN_SANDBOX;
+/// True if containers share this system's kernel, and so its binaries, sockets and processes.
+pub const HAS_NATIVE_CONTAINERS: bool = system::HAS_NATIVE_CONTAINERS;
 /// True if graphical programs need `DISPLAY` or `WAYLAND_DISPLAY`.
 pub const NEEDS_DISPLAY_VARIABLE: bool = system::NEEDS_DISPLAY_VARIABLE;
 /// True if desktop notifications go to the Notification Center, and not to a D-Bus service.

@@ -55,6 +55,7 @@ impl Fixture {
             temporary: tempfile::tempdir().unwrap(),
             shell: None,
             has_sandbox: false,
+            is_in_container: false,
             is_strict: true,
         };
         Self { folder: folder.to_owned(), confinement: Some(Arc::new(confinement)), ..self }

@@ -80,6 +80,10 @@ impl Vendor for Claude {
         &install::ClaudeInstaller
     }
 
+    fn login_files(&self) -> &'static [&'static str] {
+        &[".credentials.json"]
+    }
+
     fn hooks(&self) -> Option<&'static dyn Hooks> {
         Some(&hooks::ClaudeHooks)
     }

@@ -4,6 +4,7 @@
 //! turn, and can be interrupted without losing history.
 
 mod approvals;
+mod container;
 pub(crate) mod exec;
 mod gate;
 mod outage;
@@ -27,6 +28,8 @@ use server::initialize;
 
 /// Prefix of the error with which an old server rejects an unknown method.
 const UNSUPPORTED: &str = "Invalid request";
+/// Instructions for a thread in an untrusted folder.
+const INSTRUCTIONS: &str = "If the working directory has an AGENTS.md, read it first.";
 
 #[derive(Debug)]
 pub(crate) struct CodexDriver;
@@ -100,10 +103,12 @@ struct AppServerTurn {
     /// The highest permission mode that the thread may have. A shared thread keeps its own.
     freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
+    /// True in a container, where nobody else can trust the installed hooks.
+    is_in_container: bool,
     /// The command of the hook that each tool call waits for.
     gate: Option<String>,
-    /// The setting that trusts that hook.
-    gate_trust: Option<Value>,
+    /// The setting that trusts that hook, and those of a container.
+    hook_trust: Option<Value>,
     /// The result of the last turn, held back until the server has released the thread.
     result: Option<Result<String, String>>,
     is_interrupted: bool,
@@ -135,10 +140,15 @@ enum Request {
 
 impl AppServerTurn {
     fn new(turn: &Turn<'_>) -> Self {
+        let container = turn.confinement.filter(|confinement| confinement.is_in_container);
         let policy = if turn.freedom == PermissionMode::Full { "never" } else { "on-request" };
-        let permissions = json!({
-            "sandbox": sandbox(turn.freedom), "approvalPolicy": policy, "cwd": turn.folder,
-        });
+        let permissions = match container {
+            Some(confinement) => container::permissions(confinement, turn.freedom),
+            None => json!({
+                "sandbox": sandbox(turn.freedom), "approvalPolicy": policy, "cwd": turn.folder,
+            }),
+        };
+        let is_in_container = container.is_some();
         let mut thread = if turn.is_shared { json!({}) } else { permissions };
         if let (Some(fields), Some(id)) = (thread.as_object_mut(), turn.session) {
             fields.insert("threadId".to_owned(), json!(id));
@@ -160,13 +170,18 @@ impl AppServerTurn {
             thread: String::new(),
             turn: String::new(),
             text: turn.text.to_owned(),
-            freedom: if turn.is_shared { PermissionMode::Full } else { turn.freedom },
+            freedom: if turn.is_shared || is_in_container {
+                PermissionMode::Full
+            } else {
+                turn.freedom
+            },
             confinement: turn
                 .confinement
-                .filter(|confinement| confinement.is_strict || confinement.has_sandbox)
+                .filter(|it| !is_in_container && (it.is_strict || it.has_sandbox))
                 .cloned(),
+            is_in_container,
             gate: turn.gate.map(str::to_owned),
-            gate_trust: None,
+            hook_trust: None,
             result: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
@@ -201,11 +216,10 @@ impl AppServerTurn {
             // Codex does not load this file in an untrusted folder.
             let has_own = !text_at(config, "/config/developer_instructions").is_empty();
             if confinement.is_strict && !has_own {
-                let text = "If the working directory has an AGENTS.md, read it first.";
-                fields.insert("developerInstructions".into(), json!(text));
+                fields.insert("developerInstructions".into(), json!(INSTRUCTIONS));
             }
         }
-        if let (Some(trust), Some(fields)) = (self.gate_trust.take(), params.as_object_mut())
+        if let (Some(trust), Some(fields)) = (self.hook_trust.take(), params.as_object_mut())
             && let Value::Object(overrides) = fields.entry("config").or_insert_with(|| json!({}))
         {
             overrides.insert("hooks.state".into(), trust);
@@ -234,16 +248,18 @@ impl AppServerTurn {
         match (purpose, answer) {
             (Request::Initialize, Ok(_)) => {
                 let hello = json!({"method": "initialized"}).to_string();
-                let next = match self.gate {
-                    Some(_) => self.request(Request::Hooks, "hooks/list", &json!({})),
-                    None => self.prepare_thread(),
+                let next = if self.gate.is_some() || self.is_in_container {
+                    self.request(Request::Hooks, "hooks/list", &json!({}))
+                } else {
+                    self.prepare_thread()
                 };
                 vec![Event::Send(hello), Event::Send(next)]
             }
             // A Codex without hooks still works, and is only suspended.
             (Request::Hooks, listed) => {
-                let found = listed.ok().zip(self.gate.as_deref());
-                self.gate_trust = found.and_then(|(listed, command)| gate::trust(listed, command));
+                let trust =
+                    |listed| gate::trust(listed, self.gate.as_deref(), self.is_in_container);
+                self.hook_trust = listed.ok().and_then(trust);
                 vec![Event::Send(self.prepare_thread())]
             }
             (Request::Config, Ok(config)) => vec![Event::Send(self.open_thread(config))],

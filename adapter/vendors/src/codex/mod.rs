@@ -58,6 +58,10 @@ impl Vendor for Codex {
         &install::CodexInstaller
     }
 
+    fn login_files(&self) -> &'static [&'static str] {
+        &["auth.json"]
+    }
+
     fn hooks(&self) -> Option<&'static dyn Hooks> {
         Some(&hooks::CodexHooks)
     }

@@ -29,6 +29,9 @@ pub struct Confinement {
     pub has_sandbox: bool,
     /// True if the owner's allow rules and the folder's settings are overridden.
     pub is_strict: bool,
+    /// True if the agent runs in a container. Its own sandbox cannot start there, and it must get
+    /// nothing from the host's files.
+    pub is_in_container: bool,
 }
 
 impl Confinement {

@@ -8,6 +8,7 @@ use rustix::time::ClockId;
 
 pub(super) const HAS_LAUNCHD: bool = false;
 pub(super) const HAS_BUILT_IN_SANDBOX: bool = false;
+pub(super) const HAS_NATIVE_CONTAINERS: bool = true;
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = true;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = false;
 pub(super) const PROCESS_FOLDER: Option<&str> = Some("/proc");

@@ -16,6 +16,7 @@ use crate::process_table::inspect;
 
 pub(super) const HAS_LAUNCHD: bool = true;
 pub(super) const HAS_BUILT_IN_SANDBOX: bool = true;
+pub(super) const HAS_NATIVE_CONTAINERS: bool = false;
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = false;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = true;
 pub(super) const PROCESS_FOLDER: Option<&str> = None;

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::driver::events::text_at;
 use crate::driver::{Confinement, resolve};
+use crate::sessions::files::within;
 
 /// The id of the request that registers the callback.
 pub(super) const REGISTRATION: &str = "policy";
@@ -90,6 +91,11 @@ impl Policy {
     fn folder_rules(&self, kind: &str) -> Vec<String> {
         let rules = |name: &str| {
             let file = self.confinement.folder.join(".claude").join(name);
+            let file = if self.confinement.is_in_container {
+                within(&self.confinement.folder, &file)?
+            } else {
+                file
+            };
             let text = std::fs::read(Some(file).filter(|file| file.is_file())?).ok()?;
             let settings: Value = serde_json::from_slice(&text).ok()?;
             serde_json::from_value::<Vec<String>>(settings.get("permissions")?.get(kind)?.clone())
@@ -208,6 +214,7 @@ mod tests {
             shell: None,
             has_sandbox: true,
             is_strict: true,
+            is_in_container: false,
         };
         Policy { confinement: Arc::new(confinement), freedom: PermissionMode::Edit }
     }

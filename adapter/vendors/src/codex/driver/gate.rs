@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::driver::events::text_at;
 
@@ -20,12 +20,19 @@ pub(super) fn arguments(command: &str) -> [OsString; 2] {
     ["-c".into(), format!("hooks.PreToolUse=[{{hooks=[{hook}]}}]").into()]
 }
 
-/// Returns the value of `hooks.state` that trusts the hook; `listed` is the result of `hooks/list`.
-/// Codex does not list the hook if hooks are turned off.
-pub(super) fn trust(listed: &Value, command: &str) -> Option<Value> {
-    let hook = listed.pointer("/data/0/hooks")?.as_array()?.iter().find(|hook| {
-        text_at(hook, "/source") == "sessionFlags" && text_at(hook, "/command") == command
-    })?;
-    let (key, hash) = (text_at(hook, "/key"), text_at(hook, "/currentHash"));
-    Some(json!({key: {"trusted_hash": hash, "enabled": true}}))
+/// Returns the value of `hooks.state` that trusts the hook with `command`, and if asked the user's
+/// hooks. `listed` is the result of `hooks/list`, which is empty if hooks are turned off.
+pub(super) fn trust(listed: &Value, command: Option<&str>, trusts_user: bool) -> Option<Value> {
+    let is_trusted = |hook: &&Value| match text_at(hook, "/source") {
+        "sessionFlags" => Some(text_at(hook, "/command")) == command,
+        "user" => trusts_user,
+        _ => false,
+    };
+    let entry = |hook: &Value| {
+        let state = json!({"trusted_hash": text_at(hook, "/currentHash"), "enabled": true});
+        (text_at(hook, "/key").to_owned(), state)
+    };
+    let hooks = listed.pointer("/data/0/hooks")?.as_array()?;
+    let states: Map<String, Value> = hooks.iter().filter(is_trusted).map(entry).collect();
+    (!states.is_empty()).then_some(Value::Object(states))
 }

@@ -117,6 +117,7 @@ mod tests {
             shell: None,
             has_sandbox: true,
             is_strict: true,
+            is_in_container: false,
         };
         let mut all = overrides(&confinement, PermissionMode::Edit, &Value::Null);
         all["permissions"][PROFILE]["filesystem"].take()
