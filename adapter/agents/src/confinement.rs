@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nexus_rt::Jobs;
+use nexus_vendors::VendorRef;
 use nexus_vendors::driver::{Confinement, Driver};
 use tokio::process::Command;
 
@@ -54,16 +55,12 @@ impl Protected {
     }
 }
 
-/// Prepares the restrictions; `path` is the agent's `PATH`.
-///
-/// # Errors
-/// If the folder is part of the node's data, or a temporary file cannot be written.
-pub(crate) async fn prepare(
-    (driver, agent_home): (&dyn Driver, &Path),
+/// Returns the restrictions without a sandbox.
+async fn describe(
+    agent_home: &Path,
     folder: &Path,
     protected: Option<&Protected>,
     is_strict: bool,
-    path: &std::ffi::OsStr,
     jobs: &Jobs,
 ) -> io::Result<Confinement> {
     let folder = folder.canonicalize()?;
@@ -80,7 +77,7 @@ pub(crate) async fn prepare(
         }
         Some(_) | None => Vec::new(),
     };
-    let confinement = Confinement {
+    Ok(Confinement {
         borrowed: protected.and_then(|protected| protected.borrowed_by(&folder)),
         read_only,
         folder,
@@ -90,7 +87,36 @@ pub(crate) async fn prepare(
         shell: None,
         has_sandbox: false,
         is_strict,
-    };
+        is_in_container: false,
+    })
+}
+
+/// Prepares the restrictions of an agent whose container hides the host.
+pub(crate) async fn in_container(
+    vendor: VendorRef,
+    folder: &Path,
+    protected: Option<&Protected>,
+    is_strict: bool,
+    jobs: &Jobs,
+) -> io::Result<Confinement> {
+    let home = vendor.default_home(Path::new(crate::containers::HOME));
+    let on_host = describe(&home, folder, protected, is_strict, jobs).await?;
+    Ok(Confinement { hidden: None, borrowed: None, is_in_container: true, ..on_host })
+}
+
+/// Prepares the restrictions; `path` is the agent's `PATH`.
+///
+/// # Errors
+/// If the folder is part of the node's data, or a temporary file cannot be written.
+pub(crate) async fn prepare(
+    (driver, agent_home): (&dyn Driver, &Path),
+    folder: &Path,
+    protected: Option<&Protected>,
+    is_strict: bool,
+    path: &std::ffi::OsStr,
+    jobs: &Jobs,
+) -> io::Result<Confinement> {
+    let confinement = describe(agent_home, folder, protected, is_strict, jobs).await?;
     let Some(protected) = protected else { return Ok(confinement) };
     let sandbox = driver.sandbox(&confinement, &protected.data)?;
     let mut has_sandbox = sandbox.is_built_in;

@@ -12,9 +12,11 @@
 //! 6. [`terminals`]: stops agents that run in a user's terminal.
 //! 7. [`endpoints`]: added models, behind a local relay.
 //! 8. [`repos`]: the replicas of repositories, and the workspaces of their tasks.
+//! 9. [`containers`]: podman and docker, in which runs and a repository's commands can be started.
 
 pub mod changes;
 pub mod confinement;
+pub mod containers;
 pub mod endpoints;
 mod git;
 mod preserve;

@@ -11,13 +11,15 @@
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
 //! 6. `fence`, `gate` and `watchdog`: hold a run back once its deadline has passed.
+//! 7. `container`: starts the agent in a container, with its login and its session.
 //!
 //! `command` runs a repository's setup and check with the same environment and cleanup.
 
 mod attempt;
 mod background;
 pub(crate) mod command;
-mod environment;
+mod container;
+pub(crate) mod environment;
 mod exchange;
 mod fallback;
 mod fence;
@@ -50,6 +52,7 @@ use tokio::time::timeout;
 
 use crate::programs::Programs;
 use background::BackgroundSession;
+pub use container::RunContainer;
 use exchange::Input;
 pub use exchange::{ApprovalHandler, ApprovalPrompt};
 pub use fence::Fence;

@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, linkat, openat};
+use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, linkat, openat, unlinkat};
 
 /// An open folder.
 #[derive(Debug)]
@@ -45,6 +45,15 @@ impl Folder {
     pub fn file(&self, path: &Path) -> io::Result<File> {
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
         regular_file(&self.folder(parent)?.0, Path::new(name))
+    }
+
+    /// Deletes a file or a link below this folder.
+    ///
+    /// # Errors
+    /// If a parent is a link or cannot be opened, or the file cannot be deleted.
+    pub fn remove(&self, path: &Path) -> io::Result<()> {
+        let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
+        Ok(unlinkat(&self.folder(parent)?.0, name, AtFlags::empty())?)
     }
 
     /// Returns the names of its entries.

@@ -8,16 +8,17 @@ use std::sync::Arc;
 use nexus_contract::agents::PermissionMode;
 use nexus_vendors::VendorRef;
 use nexus_vendors::driver::{self, Confinement, Driver, Event, ModelRelay, Protocol};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::Shared;
 use super::background::BackgroundSession;
+use super::container::{self, Place};
 use super::exchange::{Exchange, Input};
 use super::fallback::with_prior;
 use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, TurnState};
-use super::process::{Ended, Launch, run_process};
+use super::process::{Ended, Launch};
 use super::record::Outcome;
 use super::table::Task;
 use super::{preparation, shared};
@@ -160,16 +161,10 @@ impl Runner<'_> {
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
         let (agent, vendor) = (task.request.agent, self.vendor());
-        let program = match preparation::program(shared, task).await {
-            Ok(program) => program,
+        let (program, folder, mut environment) = match preparation::locate(shared, task).await {
+            Ok(found) => found,
             Err(reason) => return Attempt::refused(driver, reason),
         };
-        // The run may have waited for hours, while an agent changed its folder.
-        let folder = match task.request.confine(&task.folder) {
-            Ok(folder) => folder,
-            Err(error) => return Attempt::refused(driver, error.to_string()),
-        };
-        let mut environment = shared.environment(agent, &program);
         let confinement = match self.confinement(driver, &program, &folder).await {
             Ok(confinement) => confinement,
             Err(reason) => return Attempt::refused(driver, reason),
@@ -192,21 +187,35 @@ impl Runner<'_> {
             };
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let (run, fence) = (task.run.as_str(), &*task.fence);
-        let mut launch =
-            Launch { run, fence, is_gated, arguments, folder, program, environment, input };
+        let mut launch = Launch {
+            run,
+            fence,
+            is_gated,
+            arguments,
+            folder,
+            program,
+            environment,
+            container: None,
+            input,
+        };
+        let place = Place { shared, task, session, reported: listener.reported.subscribe() };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {
             let Some(endpoint) = &task.request.endpoint else {
-                return run_process(launch, controls, limits, &mut listener).await;
+                return Box::pin(place.run(launch, controls, limits, &mut listener)).await;
             };
             let relay = Relay::open(endpoint).await?;
             launch.arguments.splice(..0, relay_arguments(vendor, endpoint, relay.port)?);
             launch.environment.extend(relay.environment());
-            relay.during(Box::pin(run_process(launch, controls, limits, &mut listener))).await
+            relay.during(Box::pin(place.run(launch, controls, limits, &mut listener))).await
         };
         let ended = process.await.map_err(cannot_start);
-        Attempt { driver, progress: listener.progress, ended }
+        let attempt = Attempt { driver, progress: listener.progress, ended };
+        match &task.request.container {
+            Some(container) => attempt.in_container(container.login_hint(agent)),
+            None => attempt,
+        }
     }
 
     /// Prepares the restrictions that the run needs, or explains why it is refused.
@@ -223,7 +232,7 @@ impl Runner<'_> {
             PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
             PermissionMode::Full => false,
         };
-        if !is_strict && protected.is_none() {
+        if !is_strict && protected.is_none() && request.container.is_none() {
             return Ok(None);
         }
         if is_strict && !driver.can_confine() {
@@ -236,8 +245,13 @@ impl Runner<'_> {
                  others require: use a current version of one of {able}"
             ));
         }
-        let (home, path) = (programs.homes().of(agent), programs.path_for(program));
         let jobs = &self.shared.jobs;
+        if request.container.is_some() {
+            let prepared =
+                confinement::in_container(self.vendor(), folder, protected, is_strict, jobs).await;
+            return prepared.map(|it| Some(Arc::new(it))).map_err(|error| error.to_string());
+        }
+        let (home, path) = (programs.homes().of(agent), programs.path_for(program));
         let prepared =
             confinement::prepare((driver, home), folder, protected, is_strict, &path, jobs);
         let confinement =
@@ -296,6 +310,8 @@ struct RunListener<'a> {
     task: &'a Task,
     exchange: Exchange,
     progress: Progress,
+    /// The session that an agent in a container has named, which its [`Place`] checks.
+    reported: watch::Sender<Option<Event>>,
 }
 
 impl<'a> RunListener<'a> {
@@ -308,7 +324,7 @@ impl<'a> RunListener<'a> {
         let (agent, inputs) = (task.request.agent, task.inputs.0.clone());
         let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
         let progress = Progress { is_starting: exchange.is_starting(), ..Progress::default() };
-        (Self { shared, task, exchange, progress }, input)
+        (Self { shared, task, exchange, progress, reported: watch::Sender::new(None) }, input)
     }
 }
 
@@ -328,7 +344,12 @@ impl Listener for RunListener<'_> {
                 for event in self.exchange.on_line(&object, self.shared, &self.task.stop) {
                     self.progress.note(&event);
                     waits |= matches!(event, Event::ApprovalRequested(_));
-                    self.shared.change(&self.task.run, |record| record.apply(event));
+                    let is_session = matches!(event, Event::Session { .. });
+                    if is_session && self.task.request.container.is_some() {
+                        self.reported.send_replace(Some(event));
+                    } else {
+                        self.shared.change(&self.task.run, |record| record.apply(event));
+                    }
                 }
             }
             None => self.progress.print(line),
@@ -409,6 +430,19 @@ impl Attempt {
     /// Returns an attempt in which no agent was started.
     fn refused(driver: &'static dyn Driver, reason: String) -> Self {
         Self { driver, progress: Progress::default(), ended: Err(reason) }
+    }
+
+    /// Adds what the container knows about a failure: its own, or a hint about the login.
+    fn in_container(mut self, login_hint: Option<String>) -> Self {
+        let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Stopped);
+        match (&mut self.progress.result, login_hint) {
+            (None, _) if !was_stopped => self.ended = self.ended.and_then(container::check_end),
+            (Some(Err(error)), Some(hint)) if !self.driver.is_unsupported(error) => {
+                *error = format!("{hint}: {error}");
+            }
+            _ => {}
+        }
+        self
     }
 
     /// Returns true if the agent did nothing because it lacks the session. Only then is a retry in

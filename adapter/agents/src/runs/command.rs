@@ -12,13 +12,14 @@ use std::time::Duration;
 use process_wrap::tokio::{CommandWrap, ProcessSession};
 use rustix::process::Pid;
 use tokio::io::AsyncReadExt as _;
-use tokio::process::{ChildStdout, Command};
+use tokio::process::{ChildStderr, ChildStdout, Command};
 use tokio::time::{Instant, sleep};
 
 use super::environment::{self, ENV_RUN};
 use super::fence::Fence;
 use super::process::guard;
 use super::process_tree::ProcessTree;
+use crate::containers::{Container, Instance, engine_error, explain_exit};
 
 /// Time between `SIGTERM` and `SIGKILL`.
 const KILL_GRACE: Duration = Duration::from_secs(2);
@@ -26,6 +27,8 @@ const KILL_GRACE: Duration = Duration::from_secs(2);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The room for the line that says how much output was cut.
 const CUT_NOTE_BYTES_MAX: usize = 40;
+/// The number of bytes that are read of a container engine's standard error.
+const ENGINE_ERRORS_BYTES_MAX: u64 = 4_096;
 /// The size of one read.
 const READ_BYTES: usize = 64 * 1024;
 
@@ -42,16 +45,18 @@ pub struct CommandOutput {
     pub duration: Duration,
 }
 
-/// Runs a shell command in a folder, and keeps the start and the end of its output.
+/// Runs a shell command in a folder, and keeps the start and the end of its output. With a
+/// container that shares the folder, the command runs there.
 ///
 /// All of its processes are killed when it exits or times out, and when the future is dropped.
 /// While its fence is closed, it does not start or is suspended, and its timeout stands still.
 ///
 /// # Errors
-/// If the shell cannot be started.
+/// If the shell or the container cannot be started.
 pub async fn run_command(
     command: &str,
     folder: &Path,
+    container: Option<&Container>,
     timeout: Duration,
     output_chars_max: usize,
     fence: Option<&Fence>,
@@ -60,11 +65,11 @@ pub async fn run_command(
         fence.opened().await;
     }
     let mark = format!("command_{:x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
-    let mut shell = Command::new("/bin/sh");
+    let instance = container.cloned().map(Instance::create).transpose()?;
+    let mut shell = shell(folder, instance.as_ref(), &mark)?;
     // With two shells, syntax errors are redirected too.
-    shell.args(["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command]).current_dir(folder);
-    shell.env_clear().envs(environment::of_command(std::env::vars_os())).env(ENV_RUN, &mark);
-    shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
+    shell.args(["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command]);
+    shell.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
     let started = Instant::now();
     // In a session of its own, the command cannot prompt on the node's terminal.
     let mut child = CommandWrap::from(shell).wrap(ProcessSession).spawn()?.into_inner();
@@ -89,12 +94,46 @@ pub async fn run_command(
     cleanup.tree.end(KILL_GRACE).await;
     cleanup.is_needed = false;
     tokio::time::timeout(DRAIN_TIMEOUT, excerpt.read(&mut pipe)).await.ok();
+    let exit_code = status.and_then(|status| status.code());
+    if let Some(instance) = instance {
+        let errors = engine_errors(child.stderr().take()).await;
+        instance.remove().await;
+        if let Some(error) = engine_error(exit_code, &errors) {
+            return Err(io::Error::other(error));
+        }
+        if let Some(reason) = explain_exit(exit_code, &errors) {
+            excerpt.push(format!("\nnexus: {reason}\n").as_bytes());
+        }
+    }
     Ok(CommandOutput {
-        exit_code: status.and_then(|status| status.code()),
+        exit_code,
         timed_out: status.is_none(),
         output: excerpt.into_text(),
         duration,
     })
+}
+
+/// Returns the command that starts a shell whose processes have this mark.
+fn shell(folder: &Path, container: Option<&Instance>, mark: &str) -> io::Result<Command> {
+    let Some(instance) = container else {
+        let mut shell = Command::new("/bin/sh");
+        shell.env_clear().envs(environment::of_command(std::env::vars_os())).env(ENV_RUN, mark);
+        shell.current_dir(folder).stderr(Stdio::null());
+        return Ok(shell);
+    };
+    let mut engine = Command::from(instance.command(mark, &folder.canonicalize()?));
+    engine.arg("/bin/sh").stderr(Stdio::piped());
+    Ok(engine)
+}
+
+/// Reads the standard error of an engine that has exited.
+async fn engine_errors(pipe: Option<ChildStderr>) -> String {
+    let mut errors = Vec::new();
+    if let Some(pipe) = pipe {
+        let mut start = pipe.take(ENGINE_ERRORS_BYTES_MAX);
+        tokio::time::timeout(DRAIN_TIMEOUT, start.read_to_end(&mut errors)).await.ok();
+    }
+    String::from_utf8_lossy(&errors).into_owned()
 }
 
 /// Enforces the fence of a command, and returns at its timeout.

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
-pub(super) use nexus_vendors::hooks::ENV_RUN;
+pub(crate) use nexus_vendors::hooks::ENV_RUN;
 
 /// A name with one of these parts may hold a secret.
 const SECRET_PARTS: [&str; 10] = [
@@ -31,7 +31,37 @@ pub(super) fn of_agent(
     agent: AgentKind,
     ours: impl Iterator<Item = (OsString, OsString)>,
 ) -> Vec<(OsString, OsString)> {
-    let ours: Vec<_> = ours.collect();
+    let mut kept: Vec<_> = ours.collect();
+    let own = own_prefixes(homes, agent, &kept);
+    // Any agent may have started the node.
+    let nested: Vec<&str> =
+        homes.vendors().flat_map(|vendor| vendor.info().environment.nested).copied().collect();
+    kept.retain(|(name, _)| is_kept(name, &own, &nested));
+    kept.extend([("NO_COLOR".into(), "1".into()), ("CI".into(), "1".into())]);
+    kept
+}
+
+/// Returns the agent's own variables among ours, for a container. Paths would mean nothing there.
+pub(super) fn of_login(
+    homes: &Homes,
+    agent: AgentKind,
+    ours: impl Iterator<Item = (OsString, OsString)>,
+) -> Vec<(OsString, OsString)> {
+    let mut kept = of_agent(homes, agent, ours);
+    let own = own_prefixes(homes, agent, &kept);
+    kept.retain(|(name, value)| {
+        own.iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
+            && !value.to_string_lossy().starts_with(['/', '~'])
+    });
+    kept
+}
+
+/// Returns the prefixes of the variables that belong to an agent.
+fn own_prefixes(
+    homes: &Homes,
+    agent: AgentKind,
+    ours: &[(OsString, OsString)],
+) -> Vec<&'static str> {
     let is_set = |name: &str| {
         let value = ours.iter().find(|(own, _)| own == name).map(|(_, value)| value);
         value
@@ -40,19 +70,11 @@ pub(super) fn of_agent(
     };
     let rules = &homes.vendor(agent).info().environment;
     let switched = rules.switches.iter().filter(|(switch, _)| is_set(switch));
-    let own: Vec<&str> =
-        switched.flat_map(|(_, prefixes)| *prefixes).chain(rules.prefixes).copied().collect();
-    // Any agent may have started the node.
-    let nested: Vec<&str> =
-        homes.vendors().flat_map(|vendor| vendor.info().environment.nested).copied().collect();
-    let mut kept = ours;
-    kept.retain(|(name, _)| is_kept(name, &own, &nested));
-    kept.extend([("NO_COLOR".into(), "1".into()), ("CI".into(), "1".into())]);
-    kept
+    switched.flat_map(|(_, prefixes)| *prefixes).chain(rules.prefixes).copied().collect()
 }
 
 /// Returns the environment of a repository's setup or check, given ours.
-pub(super) fn of_command(
+pub(crate) fn of_command(
     ours: impl Iterator<Item = (OsString, OsString)>,
 ) -> Vec<(OsString, OsString)> {
     // git fails if it has this count without its `GIT_CONFIG_KEY_` variables.

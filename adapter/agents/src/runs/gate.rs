@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use rustix::fs::{Mode, OFlags};
@@ -18,12 +18,15 @@ use super::fence::{CHECK_INTERVAL, Fence};
 
 /// The variable that has the path of the pipe.
 const ENV_GATE: &str = "NEXUS_GATE";
+/// The pipe's file name.
+const PIPE: &str = "gate";
 
 /// The pipe of one run, which is deleted when this is dropped.
 #[derive(Debug)]
 pub(super) struct Gate {
     pipe: PathBuf,
-    _folder: TempDir,
+    /// The pipe's folder, unless it is that of a container.
+    _folder: Option<TempDir>,
 }
 
 impl Gate {
@@ -33,19 +36,30 @@ impl Gate {
     /// Creates the pipe in a folder that the agent's sandbox cannot write.
     pub(super) async fn create() -> io::Result<Self> {
         let folder = crate::git::scratch_folder().map_err(io::Error::other)?;
-        let pipe = std::path::absolute(folder.path().join("gate"))?;
+        let gate = Self::create_in(folder.path()).await?;
+        Ok(Self { _folder: Some(folder), ..gate })
+    }
+
+    /// Creates the pipe in a folder that the caller deletes.
+    pub(super) async fn create_in(folder: &Path) -> io::Result<Self> {
+        let pipe = std::path::absolute(folder.join(PIPE))?;
         // rustix cannot create a pipe on macOS.
         let mut command = Command::new("mkfifo");
         command.arg(&pipe).stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         if !command.status().await.is_ok_and(|status| status.success()) {
             return Err(io::Error::other(format!("`mkfifo {}` failed", pipe.display())));
         }
-        Ok(Self { pipe, _folder: folder })
+        Ok(Self { pipe, _folder: None })
     }
 
     /// Returns the variable that [`Self::COMMAND`] needs.
     pub(super) fn variable(&self) -> (OsString, OsString) {
         (ENV_GATE.into(), self.pipe.clone().into())
+    }
+
+    /// Returns that variable for an agent that sees the pipe's folder at this path.
+    pub(super) fn variable_in(folder: &str) -> (OsString, OsString) {
+        (ENV_GATE.into(), Path::new(folder).join(PIPE).into())
     }
 
     /// Lets the waiting commands pass whenever the fence is open.

@@ -9,9 +9,30 @@ use nexus_vendors::driver::{Driver, RunContext, Turn};
 
 use super::Shared;
 use super::table::Task;
+use crate::containers::vendor_info;
 
-/// Returns the binary of a task's agent, or the error of the run.
-pub(super) async fn program(shared: &Shared, task: &Task) -> Result<PathBuf, String> {
+type Environment = Vec<(OsString, OsString)>;
+
+/// Returns the agent's program, its working directory and its environment, or the error of the run.
+pub(super) async fn locate(
+    shared: &Shared,
+    task: &Task,
+) -> Result<(PathBuf, PathBuf, Environment), String> {
+    let agent = task.request.agent;
+    // The run may have waited for hours, while an agent changed its folder.
+    let confine = || task.request.confine(&task.folder).map_err(|error| error.to_string());
+    if let Some(container) = &task.request.container {
+        confine()?;
+        let environment = container.environment(shared.programs.homes(), agent);
+        return Ok((vendor_info(agent)?.binary.into(), container.folder.clone(), environment));
+    }
+    let program = program(shared, task).await?;
+    let environment = shared.environment(agent, &program);
+    Ok((program, confine()?, environment))
+}
+
+/// Returns the binary of a task's agent on the host.
+async fn program(shared: &Shared, task: &Task) -> Result<PathBuf, String> {
     let agent = task.request.agent;
     let Some(added) = &task.request.acp_agent else {
         let found = shared.programs.find(agent).await;
@@ -52,7 +73,7 @@ pub(super) fn arguments(
     shared: &Shared,
     task: &Task,
     (driver, turn): (&dyn Driver, &Turn<'_>),
-    environment: &mut Vec<(OsString, OsString)>,
+    environment: &mut Environment,
 ) -> io::Result<Vec<OsString>> {
     let mut arguments = driver.arguments(turn);
     if let Some(added) = &task.request.acp_agent {

@@ -18,6 +18,7 @@ use super::fence::Fence;
 use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, Sources, listen};
 use super::process_tree::ProcessTree;
+use crate::containers::Instance;
 
 /// The command to start.
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub(super) struct Launch<'a> {
     pub(super) arguments: Vec<OsString>,
     pub(super) folder: PathBuf,
     pub(super) environment: Vec<(OsString, OsString)>,
+    /// The container in which the program runs. It has an environment of its own.
+    pub(super) container: Option<&'a Instance>,
     /// The lines for standard input; `None` if the agent reads none.
     pub(super) input: Option<mpsc::UnboundedReceiver<String>>,
 }
@@ -62,7 +65,11 @@ pub(super) async fn run_process(
         return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
     let (run, fence, input) = (launch.run, launch.fence, launch.input.take());
-    let gate = if launch.is_gated { Some(Gate::create().await?) } else { None };
+    let gate = match launch.container {
+        _ if !launch.is_gated => None,
+        Some(instance) => Some(Gate::create_in(&instance.run_folder()).await?),
+        None => Some(Gate::create().await?),
+    };
     launch.environment.extend(gate.as_ref().map(Gate::variable));
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
@@ -135,9 +142,16 @@ async fn feed(
 /// Starts an agent as a session leader, so that neither it nor its tools can prompt for a password
 /// on the node's terminal, or be suspended for trying.
 fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Box<dyn ChildWrapper>> {
-    let mut command = Command::new(launch.program);
-    command.args(launch.arguments).current_dir(launch.folder);
-    command.env_clear().envs(launch.environment).env(ENV_RUN, launch.run);
+    let mut command;
+    if let Some(instance) = launch.container {
+        command = Command::from(instance.command(launch.run, &launch.folder));
+        command.arg(launch.program);
+    } else {
+        command = Command::new(launch.program);
+        command.current_dir(launch.folder);
+        command.env_clear().envs(launch.environment).env(ENV_RUN, launch.run);
+    }
+    command.args(launch.arguments);
     // An agent that takes its prompt as an argument may still wait for the end of its input.
     command
         .stdin(if reads { Stdio::piped() } else { Stdio::null() })

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::acp_agents::AcpAgent;
 use nexus_contract::agents::{AgentKind, PermissionMode, SessionMessage};
 
+use super::RunContainer;
 use crate::confinement::Protected;
 use crate::endpoints::Endpoint;
 use crate::programs::Programs;
@@ -42,6 +43,8 @@ pub struct RunRequest {
     pub is_restricted: bool,
     /// The node's data, if the run is started for someone else and must not access it.
     pub protected: Option<Protected>,
+    /// The container in which the agent runs; `None` for the host.
+    pub container: Option<Box<RunContainer>>,
     /// A remark that is shown as the first step of the run.
     pub remark: Option<&'static str>,
     /// The sender.
@@ -156,7 +159,7 @@ impl RunRequest {
         if !nexus_vendors::can_start(self.agent) {
             return Err(RunError::NoDriver(self.agent));
         }
-        if self.acp_agent.is_none() && !programs.may_have(self.agent) {
+        if self.acp_agent.is_none() && self.container.is_none() && !programs.may_have(self.agent) {
             return Err(RunError::NoProgram(self.agent));
         }
         let files = programs.homes().of(self.agent);
@@ -173,6 +176,7 @@ impl RunRequest {
     /// gave it.
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
+            _ if self.container.is_some() => "a container",
             PermissionMode::ReadOnly => "read-only access",
             PermissionMode::Edit | PermissionMode::Full if self.is_restricted => "your permissions",
             PermissionMode::Edit | PermissionMode::Full => return None,

@@ -48,6 +48,7 @@ fn request(text: &str) -> RunRequest {
         freedom: PermissionMode::Edit,
         is_restricted: false,
         protected: None,
+        container: None,
         remark: None,
         by: "a test".to_owned(),
         from_node: None,

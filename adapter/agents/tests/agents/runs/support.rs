@@ -173,6 +173,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         within: Vec::new(),
         is_restricted: false,
         protected: None,
+        container: None,
         remark: None,
         from_node: None,
         freedom: PermissionMode::Edit,

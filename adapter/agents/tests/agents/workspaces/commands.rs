@@ -34,7 +34,7 @@ async fn wait_for_exit(id: u32) {
 async fn output_keeps_its_order_and_children_are_killed_at_the_exit() {
     let folder = tempfile::tempdir().unwrap();
     let command = "sleep 1000 & echo $! >child; echo a; echo b >&2; cat; echo c; exit 3";
-    let ran = run_command(command, folder.path(), TIMEOUT, 100, None).await.unwrap();
+    let ran = run_command(command, folder.path(), None, TIMEOUT, 100, None).await.unwrap();
     assert_eq!((ran.exit_code, ran.timed_out, ran.output.as_str()), (Some(3), false, "a\nb\nc\n"));
     wait_for_exit(child(folder.path()).await).await;
 }
@@ -43,7 +43,8 @@ async fn output_keeps_its_order_and_children_are_killed_at_the_exit() {
 async fn long_output_keeps_its_start_and_end() {
     let folder = tempfile::tempdir().unwrap();
     let command = "echo first; yes ü | head -n 100000; echo last";
-    let output = run_command(command, folder.path(), TIMEOUT, 200, None).await.unwrap().output;
+    let output =
+        run_command(command, folder.path(), None, TIMEOUT, 200, None).await.unwrap().output;
     assert!(output.starts_with("first\n") && output.ends_with("\nlast\n"), "{output}");
     assert!(output.contains("[299851 bytes omitted]") && output.chars().count() <= 200, "{output}");
 }
@@ -51,8 +52,14 @@ async fn long_output_keeps_its_start_and_end() {
 #[tokio::test]
 async fn a_command_that_floods_and_ignores_sigterm_times_out() {
     let folder = tempfile::tempdir().unwrap();
-    let ran =
-        run_command("trap '' TERM; yes", folder.path(), Duration::from_millis(200), 200, None);
+    let ran = run_command(
+        "trap '' TERM; yes",
+        folder.path(),
+        None,
+        Duration::from_millis(200),
+        200,
+        None,
+    );
     let ran = timeout(TIMEOUT, ran).await.unwrap().unwrap();
     assert!(ran.timed_out && ran.exit_code.is_none() && ran.output.len() <= 200, "{ran:?}");
 }
@@ -62,7 +69,7 @@ async fn dropping_a_command_kills_its_children() {
     let folder = tempfile::tempdir().unwrap();
     let command = "sleep 1000 & echo $! >child; wait";
     let id = tokio::select! {
-        ran = run_command(command, folder.path(), TIMEOUT, 100, None) => {
+        ran = run_command(command, folder.path(), None, TIMEOUT, 100, None) => {
             panic!("{ran:?}")
         }
         id = child(folder.path()) => id,

@@ -1,0 +1,242 @@
+//! Containers for agents and commands, started with podman or docker.
+//!
+//! Each agent's turn and each command gets a new container, which has no capabilities and runs as
+//! the node's user. So its files belong to that user, and the node finds, suspends and kills its
+//! processes like those of any run, without calling the engine.
+//!
+//! 1. `engine`: finds the engine, and looks up and builds images; `contents`: inspects an image.
+//! 2. `instance`: one container, from its start to its removal; `arguments`: its command line.
+//! 3. `sessions`: copies an agent's session into and out of a container.
+//!
+//! A container can put links anywhere in its folder and its home. The node never writes into that
+//! home, and reads it without following links.
+
+mod arguments;
+mod contents;
+mod engine;
+mod instance;
+pub(crate) mod sessions;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use contents::Contents;
+pub use engine::{Build, Engine};
+pub(crate) use instance::{Instance, engine_error, explain_exit};
+pub use instance::{leftovers, remove_leftover};
+use nexus_contract::agents::AgentKind;
+use nexus_vendors::Info;
+use nexus_vendors::install::CLIENT_BINARY;
+
+/// The home folder inside a container.
+pub(crate) const HOME: &str = "/nexus/home";
+/// The read-only folder with the node's files for one container.
+pub(crate) const RUN_FOLDER: &str = "/nexus/run";
+/// The folder with `nexus-client`.
+const BINARY_FOLDER: &str = "/nexus/bin";
+
+/// The choices of a machine's owner. No setting of a repository can exceed them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rules {
+    /// The engine's binary; `None` for the first one that is installed.
+    pub engine: Option<PathBuf>,
+    /// The engine's network; `None` for its default.
+    pub network: Option<String>,
+    /// The highest limits.
+    pub limits: ResourceLimits,
+    /// True if a repository's Dockerfile may be built.
+    pub allows_builds: bool,
+    /// The agents whose login is passed to their containers.
+    pub logins: Vec<AgentKind>,
+    /// The variables that are passed. Setup, hooks and checks get none that looks like a secret.
+    pub variables: Vec<String>,
+    /// The files that are copied into the homes of agents, relative to the user's home.
+    pub files: Vec<PathBuf>,
+}
+
+impl Rules {
+    /// Returns the variables for a container that runs a repository's commands.
+    pub fn command_variables(&self) -> Variables {
+        Variables::from_iter(crate::runs::environment::of_command(self.passed_variables()))
+    }
+
+    /// Returns those of the node's variables that the owner has named.
+    pub(crate) fn passed_variables(&self) -> impl Iterator<Item = (OsString, OsString)> {
+        std::env::vars_os().filter(|(name, _)| self.variables.iter().any(|it| name == it.as_str()))
+    }
+}
+
+/// The limits of one container; `None` for no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ResourceLimits {
+    /// Processor time, in thousandths of a core.
+    pub millicores: Option<u32>,
+    /// Memory, including swap.
+    pub memory_mib: Option<u32>,
+    /// Processes and threads.
+    pub processes: Option<u32>,
+}
+
+impl ResourceLimits {
+    /// Returns the lower of each limit.
+    #[must_use]
+    pub fn within(self, other: Self) -> Self {
+        let lower = |one: Option<u32>, other: Option<u32>| one.into_iter().chain(other).min();
+        Self {
+            millicores: lower(self.millicores, other.millicores),
+            memory_mib: lower(self.memory_mib, other.memory_mib),
+            processes: lower(self.processes, other.processes),
+        }
+    }
+}
+
+/// Environment variables. Their values may be secret, so `Debug` shows only their names.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Variables(pub BTreeMap<String, String>);
+
+impl fmt::Debug for Variables {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_list().entries(self.0.keys()).finish()
+    }
+}
+
+impl FromIterator<(OsString, OsString)> for Variables {
+    fn from_iter<I: IntoIterator<Item = (OsString, OsString)>>(all: I) -> Self {
+        let texts = all.into_iter().map(|(name, value)| (name.into_string(), value.into_string()));
+        Self(texts.filter_map(|(name, value)| name.ok().zip(value.ok())).collect())
+    }
+}
+
+/// A file or folder of the host that a container sees.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Mount {
+    pub(crate) source: PathBuf,
+    pub(crate) target: PathBuf,
+    pub(crate) is_writable: bool,
+}
+
+/// The description of a container.
+#[derive(Debug, Clone)]
+pub struct Container {
+    /// The limits.
+    pub limits: ResourceLimits,
+    /// The engine's network; `None` for its default.
+    pub network: Option<String>,
+    /// The variables, in addition to those of the image.
+    pub variables: Variables,
+    engine: Engine,
+    /// The image's id.
+    image: String,
+    /// The parent of the folder that each container has while it exists.
+    instances: PathBuf,
+    pub(crate) mounts: Vec<Mount>,
+    /// The home, if it outlives the container.
+    pub(crate) home: Option<PathBuf>,
+    /// The file that has a shared lock until the container is gone.
+    pub(crate) lock: Option<PathBuf>,
+}
+
+impl Container {
+    /// Describes a container that has no network, and sees nothing of the host. `image` is an id,
+    /// and `instances` an absolute path.
+    pub fn new(engine: Engine, image: String, instances: PathBuf) -> Self {
+        Self {
+            limits: ResourceLimits::default(),
+            network: Some("none".to_owned()),
+            variables: Variables::default(),
+            engine,
+            image,
+            instances,
+            mounts: Vec::new(),
+            home: None,
+            lock: None,
+        }
+    }
+
+    /// Returns the image's id.
+    pub fn image(&self) -> &str {
+        &self.image
+    }
+
+    /// Shows a file or folder of the host, read-only.
+    pub fn show(&mut self, source: impl Into<PathBuf>, target: impl Into<PathBuf>) {
+        self.mounts.push(Mount {
+            source: source.into(),
+            target: target.into(),
+            is_writable: false,
+        });
+    }
+
+    /// Shows a folder at the path that it has on the host, and lets the container change it.
+    pub(crate) fn share(&mut self, folder: &Path) {
+        self.mounts.push(Mount { source: folder.into(), target: folder.into(), is_writable: true });
+    }
+
+    /// Shares a user's folder, given by its canonical path. Its `.git` stays read-only, because git
+    /// on the host would run commands from that config.
+    pub fn share_folder(&mut self, folder: &Path) {
+        self.share(folder);
+        let git = folder.join(".git");
+        if git.symlink_metadata().is_ok_and(|it| !it.is_symlink()) {
+            self.show(&git, &git);
+        }
+    }
+
+    /// Returns whether a path lies in a folder that the container can change.
+    pub fn shares(&self, path: &Path) -> bool {
+        self.mounts.iter().any(|mount| mount.is_writable && path.starts_with(&mount.source))
+    }
+
+    /// Shows `nexus-client`, which is installed beside the running binary.
+    ///
+    /// # Errors
+    /// If the client is missing.
+    pub fn show_client(&mut self) -> io::Result<()> {
+        let client = nexus_rt::platform::own_executable()?.with_file_name(CLIENT_BINARY);
+        if !client.is_file() {
+            return Err(io::Error::other(format!(
+                "agents in containers need {}: install it from the same release as nexus",
+                client.display()
+            )));
+        }
+        self.show(client, client_path());
+        Ok(())
+    }
+}
+
+/// Returns the path of `nexus-client` inside a container.
+pub(crate) fn client_path() -> PathBuf {
+    Path::new(BINARY_FOLDER).join(CLIENT_BINARY)
+}
+
+/// Returns the facts of an agent, or the reason why it cannot run in a container.
+pub(crate) fn vendor_info(agent: AgentKind) -> Result<&'static Info, &'static str> {
+    // The command and the variables of an added agent are those of the host.
+    let registered = nexus_vendors::all().find(|vendor| vendor.kind() == agent);
+    registered.map(|vendor| vendor.info()).ok_or(
+        "an agent that was added with `--acp` cannot run in a container: choose a built-in agent",
+    )
+}
+
+/// Returns whether a shell accepts a text as the name of a variable.
+pub fn is_variable_name(name: &str) -> bool {
+    name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repository_cannot_exceed_the_limits_of_a_machine() {
+        let machine =
+            ResourceLimits { millicores: None, memory_mib: Some(512), processes: Some(99) };
+        let asked =
+            ResourceLimits { millicores: Some(500), memory_mib: Some(900), processes: None };
+        assert_eq!(asked.within(machine), ResourceLimits { millicores: Some(500), ..machine });
+    }
+}

@@ -1,0 +1,238 @@
+//! Starts an agent in a container, with its login and its session, and removes it afterwards.
+//!
+//! The driver speaks over the engine's pipes, so the rest of a run is the same as on the host.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_contract::agents::{AgentKind, PermissionMode};
+use nexus_rt::lock;
+use nexus_rt::no_follow::Folder;
+use nexus_vendors::Homes;
+use nexus_vendors::driver::Event;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use super::gate::Gate;
+use super::listening::{Controls, Listener};
+use super::process::{Ended, Launch, run_process};
+use super::table::Task;
+use super::{Limits, Shared, environment};
+use crate::containers::sessions::SessionCopy;
+use crate::containers::{
+    Container, Instance, RUN_FOLDER, Rules, Variables, client_path, engine_error, explain_exit,
+};
+
+/// The interval for copying the session. A checkpoint waits longer than this after a tool call.
+const COPY_INTERVAL: Duration = Duration::from_millis(100);
+/// Variables of every agent. Claude Code needs the last one to skip approvals as root.
+const VARIABLES: [(&str, &str); 3] = [("NO_COLOR", "1"), ("CI", "1"), ("IS_SANDBOX", "1")];
+
+/// Connects the agent `$2` to the node with the client `$1`, and runs the further arguments.
+const CONNECT: &str = r#"
+PATH=$PATH:${1%/*}
+if ! said=$("$1" install "$2" 2>&1 </dev/null); then
+    echo "nexus: cannot connect the agent in the container: $(echo "$said" | tr '\n' ' ')" >&2
+    exit 1
+fi
+shift 2
+exec "$@"
+"#;
+
+/// The container of a run.
+#[derive(Debug, Clone)]
+pub struct RunContainer {
+    /// The container, which shows the client and has the means to reach the node.
+    pub container: Container,
+    /// The working directory, with symbolic links resolved.
+    pub folder: PathBuf,
+    /// The owner's choice of logins, variables and files.
+    pub rules: Rules,
+}
+
+impl RunContainer {
+    /// Returns the advice for an agent that gets no credentials at all.
+    pub(super) fn login_hint(&self, agent: AgentKind) -> Option<String> {
+        let Rules { logins, variables, files, .. } = &self.rules;
+        (!logins.contains(&agent) && variables.is_empty() && files.is_empty()).then(|| {
+            format!("the container has no login; see `nexus repo add --pass-login {}`", agent.id())
+        })
+    }
+
+    /// Returns those of the node's variables that the agent gets.
+    pub(super) fn environment(&self, homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
+        let mut all = Vec::new();
+        if self.rules.logins.contains(&agent) {
+            all = environment::of_login(homes, agent, std::env::vars_os());
+        }
+        all.extend(self.rules.passed_variables());
+        all
+    }
+
+    /// Returns the files that the agent gets, each with its path relative to the container's home.
+    fn passed_files(&self, homes: &Homes, agent: AgentKind) -> Vec<(PathBuf, PathBuf)> {
+        let vendor = homes.vendor(agent);
+        let logins = vendor.login_files().iter().filter(|_| self.rules.logins.contains(&agent));
+        let own = Path::new(vendor.info().home);
+        let logins = logins.map(|name| (homes.of(agent).join(name), own.join(name)));
+        let others = self.rules.files.iter().map(|name| (homes.user.join(name), name.clone()));
+        logins.chain(others).collect()
+    }
+}
+
+/// The place in which an agent is started: the run's container if it has one, or else the host.
+pub(super) struct Place<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) task: &'a Task,
+    /// The session to resume or fork.
+    pub(super) session: Option<&'a str>,
+    /// The latest [`Event::Session`] from a container. The run gets it only after a check.
+    pub(super) reported: watch::Receiver<Option<Event>>,
+}
+
+/// The state of copying a session out of a container.
+struct Copier {
+    copy: Arc<Mutex<SessionCopy>>,
+    home: PathBuf,
+    /// The event that the run has got.
+    applied: Option<Event>,
+}
+
+impl Place<'_> {
+    /// Like [`run_process`]. In a container, the launch's program is a name in the image.
+    pub(super) async fn run(
+        mut self,
+        mut launch: Launch<'_>,
+        controls: Controls<'_>,
+        limits: (&Limits, Instant),
+        listener: &mut impl Listener,
+    ) -> io::Result<Ended> {
+        let (shared, task) = (self.shared, self.task);
+        let Some(wanted) = task.request.container.as_deref() else {
+            return run_process(launch, controls, limits, listener).await;
+        };
+        let agent = task.request.agent;
+        let passed = wanted.passed_files(shared.programs.homes(), agent);
+        let container = self.describe(wanted, std::mem::take(&mut launch.environment));
+        let (instance, copy) = self.create(container, &wanted.folder, passed.clone()).await?;
+        let (copy, home) = (Arc::new(Mutex::new(copy)), instance.home().to_owned());
+        let mut copier = Copier { copy, home, applied: None };
+        let mut arguments: Vec<OsString> = ["-c", CONNECT, "sh"].map(OsString::from).into();
+        arguments.extend([client_path().into(), agent.id().into(), launch.program.clone().into()]);
+        arguments.append(&mut launch.arguments);
+        let launch =
+            Launch { program: "/bin/sh".into(), arguments, container: Some(&instance), ..launch };
+        let ended = tokio::select! {
+            ended = Box::pin(run_process(launch, controls, limits, listener)) => ended,
+            error = self.keep_copying(&mut copier) => Err(error),
+        };
+        let copied = self.copy_session(&mut copier).await;
+        if let Ok(home) = Folder::open(instance.home()) {
+            for (_, name) in &passed {
+                // The file may not have existed.
+                home.remove(name).ok();
+            }
+        }
+        instance.remove().await;
+        copied.and(ended)
+    }
+
+    /// Returns the container with the agent's variables, which include `own`.
+    fn describe(&self, wanted: &RunContainer, own: Vec<(OsString, OsString)>) -> Container {
+        let (request, mut container) = (&self.task.request, wanted.container.clone());
+        let mut all: Vec<(OsString, OsString)> =
+            VARIABLES.map(|(name, value)| (name.into(), value.into())).into();
+        all.extend(own);
+        all.push(Gate::variable_in(RUN_FOLDER));
+        container.variables.0.extend(Variables::from_iter(all).0);
+        for mount in &mut container.mounts {
+            mount.is_writable &= request.freedom != PermissionMode::ReadOnly;
+        }
+        container
+    }
+
+    /// Prepares the container, with the passed files and the session in its initial home.
+    async fn create(
+        &self,
+        container: Container,
+        folder: &Path,
+        passed: Vec<(PathBuf, PathBuf)>,
+    ) -> io::Result<(Instance, SessionCopy)> {
+        let (request, homes) = (&self.task.request, self.shared.programs.homes());
+        if request.endpoint.is_some() && container.network.as_deref() != Some("host") {
+            return Err(io::Error::other(
+                "an added model is served on the host's loopback address, which the container \
+                 cannot reach: set containerNetwork to \"host\" in settings.json",
+            ));
+        }
+        let (vendor, host) = (homes.vendor(request.agent), homes.of(request.agent).to_owned());
+        let mut copy = SessionCopy::new(vendor, host, folder.to_owned());
+        let (session, is_fork) = (self.session.map(str::to_owned), request.fork_of.is_some());
+        let create = move || -> io::Result<(Instance, SessionCopy)> {
+            let instance = Instance::create(container)?;
+            let home = instance.initial_home();
+            fs::create_dir_all(vendor.default_home(&home))?;
+            for (source, name) in passed {
+                let target = home.join(name);
+                fs::create_dir_all(target.parent().unwrap_or(&home))?;
+                match fs::copy(&source, target) {
+                    Err(error) if error.kind() != ErrorKind::NotFound => {
+                        let text = format!("cannot pass {}: {error}", source.display());
+                        return Err(io::Error::other(text));
+                    }
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            session.map_or(Ok(()), |session| copy.put(&session, &home, is_fork))?;
+            Ok((instance, copy))
+        };
+        self.shared.jobs.blocking("create a container", create).await.map_err(io::Error::other)?
+    }
+
+    /// Copies the session whenever it may have changed. Returns only if the run must end.
+    async fn keep_copying(&mut self, copier: &mut Copier) -> io::Error {
+        loop {
+            // The sender outlives this call.
+            timeout(COPY_INTERVAL, self.reported.changed()).await.ok();
+            if let Err(error) = self.copy_session(copier).await {
+                return error;
+            }
+        }
+    }
+
+    /// Copies the reported session, and then gives the run its id. Cancelling this loses nothing.
+    async fn copy_session(&self, copier: &mut Copier) -> io::Result<()> {
+        let reported = Option::clone(&self.reported.borrow());
+        let Some(Event::Session { id, .. }) = &reported else { return Ok(()) };
+        let (id, copy, home) = (id.clone(), Arc::clone(&copier.copy), copier.home.clone());
+        let update = move || -> io::Result<()> {
+            let mut copy = lock(&copy);
+            if id.is_empty() {
+                return Ok(());
+            }
+            copy.claim(&id)?;
+            // The next call tries again, and the files matter more than the session.
+            if let Err(error) = copy.update(&id, &home) {
+                tracing::debug!(%error, "cannot copy a session out of its container");
+            }
+            Ok(())
+        };
+        self.shared.jobs.blocking("copy a session", update).await.map_err(io::Error::other)??;
+        if let Some(event) = reported.filter(|event| copier.applied.as_ref() != Some(event)) {
+            copier.applied = Some(event.clone());
+            self.shared.change(&self.task.run, |record| record.apply(event));
+        }
+        Ok(())
+    }
+}
+
+/// Turns the end of a container that has failed, rather than its agent, into an error.
+pub(super) fn check_end(ended: Ended) -> Result<Ended, String> {
+    let Ended { code, errors, .. } = &ended;
+    let failure = explain_exit(*code, errors).or_else(|| engine_error(*code, errors));
+    failure.map_or(Ok(ended), Err)
+}
