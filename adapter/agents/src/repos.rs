@@ -18,5 +18,7 @@ pub use project_file::ProjectFile;
 pub use replica::{
     Changes, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
 };
-pub use workspace::{Committed, Merged, MissingSubmodule, Snapshot, Workspace};
+pub use workspace::{
+    Committed, Isolation, Merged, MissingSubmodule, Snapshot, Workspace, workspace_isolation,
+};
 pub(crate) use workspace::{borrowed_folder, is_state_folder};

@@ -207,6 +207,26 @@ impl Replica {
         git.run(&["cat-file", "blob", id]).map(Some)
     }
 
+    /// Returns the id of a folder in a commit; `None` if it has none. The empty path is the top.
+    ///
+    /// # Errors
+    /// If the id is invalid, or git cannot be run.
+    pub fn tree_at(&self, commit: &str, path: &str) -> Result<Option<String>, GitError> {
+        let resolve = |name: String| self.git().line(&["rev-parse", "--verify", "--quiet", &name]);
+        let Some(id) = resolve(format!("{}:{path}", check_id(commit)?))? else { return Ok(None) };
+        Ok(resolve(format!("{id}^{{tree}}"))?.filter(|tree| *tree == id))
+    }
+
+    /// Writes the files of a tree into an empty folder, without any filter.
+    ///
+    /// # Errors
+    /// If the tree is not here, or the files cannot be written.
+    pub fn extract(&self, tree: &str, folder: &Path) -> Result<(), GitError> {
+        let git = self.git().with_index(None)?.0.in_work_tree(folder);
+        git.run(&["read-tree", check_id(tree)?])?;
+        git.run(&["checkout-index", "--all"]).map(drop)
+    }
+
     /// Returns the files that differ between two commits, and the diff if it is small enough.
     ///
     /// # Errors

@@ -9,14 +9,18 @@
 //! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits.
 //! 3. `snapshot`, `merge` and `commit` make commits; `markers` finds unresolved conflicts.
 //! 4. `removal`: deletes the workspace, and sets aside what exists nowhere else.
+//! 5. `container`: lets containers work in it, with `exports` of objects and commit `hooks`.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
 
 mod agent_git;
 mod checkout;
 mod commit;
+mod container;
+mod exports;
 mod files;
 mod history;
+mod hooks;
 mod included;
 mod lfs;
 mod markers;
@@ -32,10 +36,12 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use super::{OwnerClone, Replica};
+use crate::containers::Container;
 use crate::git::{GitError, at};
 use crate::preserve::is_folder;
 use agent_git::AgentGit;
 pub use commit::Committed;
+pub use container::{Isolation, workspace_isolation};
 pub use merge::Merged;
 use private_git::{PrivateGit, Record};
 pub use snapshot::Snapshot;
@@ -50,13 +56,17 @@ pub struct Workspace {
     private: PrivateGit,
     replica: Replica,
     owner: OwnerClone,
+    /// The isolation that each operation records; `None` keeps the recorded one.
+    isolation: Option<Isolation>,
+    /// The container of commit hooks.
+    container: Option<Box<Container>>,
 }
 
 impl Workspace {
     /// Returns the workspace in a folder, which need not exist.
     pub fn new(folder: PathBuf, replica: Replica, owner: OwnerClone) -> Self {
         let folder = std::path::absolute(&folder).unwrap_or(folder);
-        Self { private: private_git_of(folder), replica, owner }
+        Self { private: private_git_of(folder), replica, owner, isolation: None, container: None }
     }
 
     /// Returns the top of the work tree.
@@ -77,6 +87,7 @@ impl Workspace {
         let file = File::create(&path).map_err(at(&path))?;
         file.lock().map_err(at(&path))?;
         self.private.remove_stale_locks();
+        self.record_isolation()?;
         Ok(file)
     }
 

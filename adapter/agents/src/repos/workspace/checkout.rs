@@ -63,6 +63,7 @@ impl Workspace {
     /// If the replica lacks the commit, or git fails.
     pub fn reset(&self, commit: &str) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
+        let _containers = self.exclude_containers()?;
         if !self.exists() {
             return self.build(CHECK_BRANCH, commit, commit, &History::at(commit));
         }
@@ -84,6 +85,7 @@ impl Workspace {
     /// If the workspace does not exist, or git fails.
     pub fn complete_submodules(&self) -> Result<Vec<MissingSubmodule>, GitError> {
         let _lock = self.open()?;
+        let _containers = self.exclude_containers()?;
         submodules::complete(&self.private, &self.owner, &self.private.required(Record::Base)?)
     }
 

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::history::History;
+use super::hooks::Hooked;
 use super::merge::BEFORE_MERGE;
 use super::private_git::Record;
 use super::{Workspace, files, staging};
-use crate::git::{GitError, at, listed, scratch_folder};
+use crate::git::{Git, GitError, at, listed, scratch_folder};
 
 /// The line above the subjects of the agent's own commits.
 const SQUASHED: &str = "Squashed commits:";
@@ -44,6 +45,7 @@ impl Workspace {
     /// If the workspace does not exist, signing fails, or git fails for another reason.
     pub fn commit(&self, base: &str, head: &str, message: &str) -> Result<Committed, GitError> {
         let _lock = self.open()?;
+        let mut containers = self.exclude_containers()?;
         self.check_commit(base)?;
         self.check_commit(head)?;
         if let Some(command) = self.unfinished_operation() {
@@ -74,7 +76,17 @@ impl Workspace {
                     format!("{base}\n").as_bytes(),
                 )?;
             }
-            let message = with_subjects(message, &subjects(&history, [base, &parent], message)?);
+            let history = self.readable(history, base)?;
+            let mut message =
+                with_subjects(message, &subjects(&history, [base, &parent], message)?);
+            if self.private.has_containers() {
+                drop(containers);
+                message = match self.run_hooks(&parent, message)? {
+                    Hooked::Passed(message) => message,
+                    Hooked::Refused(why) => return Ok(Committed::Refused(why)),
+                };
+                containers = self.exclude_containers()?;
+            }
             if let Some(why) = self.run_commit(&message, &mut notes)? {
                 return Ok(Committed::Refused(why));
             }
@@ -86,7 +98,17 @@ impl Workspace {
         notes.extend(self.omissions()?);
         self.move_head(&branch, &commit)?;
         self.private.write(Record::Base, parent.as_bytes())?;
+        drop(containers);
         Ok(Committed::Done { base: parent, commit, notes })
+    }
+
+    /// Returns the history whose messages may be quoted. A container could point its git at another
+    /// repository of the host, so only commits that can be imported count.
+    fn readable(&self, history: History, base: &str) -> Result<History, GitError> {
+        if !self.private.has_containers() {
+            return Ok(history);
+        }
+        Ok(History { git: Some(self.replica.git()), ..self.import_history(&history, base)? })
     }
 
     /// Returns the names of the work without which a commit would misrepresent the task: changes
@@ -118,12 +140,7 @@ impl Workspace {
     ) -> Result<Option<String>, GitError> {
         let (git, has_identity) = self.private.git_as_owner(&self.owner)?;
         notes.extend((!has_identity).then(|| NO_IDENTITY.to_owned()));
-        // The owner's copy of hooks in the work tree comes first: an agent cannot weaken it, and
-        // it has generated files such as husky's.
-        let configured = self.owner.hooks_setting()?;
-        let hooks = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
-        let git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
-        let git = git.set("core.hooksPath", hooks.unwrap_or(configured).to_string_lossy());
+        let git = if self.private.has_containers() { git } else { self.with_hooks(git)? };
         let commit = ["commit", "--quiet", "--allow-empty", "--cleanup=whitespace", "--file=-"];
         let result = match git.try_run(&commit, message.as_bytes(), u64::MAX) {
             Err(error @ GitError::TimedOut { .. }) => {
@@ -137,6 +154,16 @@ impl Workspace {
             Some(1) => Ok(Some(format!("a commit hook refused the commit:\n{}", result.errors))),
             _ => Err(GitError::Failed { command: "commit".to_owned(), stderr: result.errors }),
         }
+    }
+
+    /// Returns a git that runs the owner's hooks on the host.
+    fn with_hooks(&self, git: Git) -> Result<Git, GitError> {
+        // The owner's copy of hooks in the work tree comes first: an agent cannot weaken it, and
+        // it has generated files such as husky's.
+        let configured = self.owner.hooks_setting()?;
+        let hooks = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
+        let git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
+        Ok(git.set("core.hooksPath", hooks.unwrap_or(configured).to_string_lossy()))
     }
 
     /// Returns why a commit must not leave this machine, or why other machines would refuse it.

@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::files;
+use super::{container, files};
 use crate::git::{Git, GitError, at, records};
 use crate::repos::OwnerClone;
 
@@ -114,6 +114,9 @@ impl PrivateGit {
         let version = Git::unconfined(directory).text(&["version"])?;
         if WITHOUT_FSYNC.iter().any(|old| version.starts_with(&format!("git version {old}."))) {
             config.push_str("[core]\n\tfsyncObjectFiles = true\n");
+        }
+        if self.has_containers() {
+            config.push_str(&container::blocked_commands(owner));
         }
         let path = directory.join("config");
         nexus_rt::write_atomic(&path, config.as_bytes(), 0o600).map_err(at(&path))?;

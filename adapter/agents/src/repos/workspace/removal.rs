@@ -53,6 +53,8 @@ impl Workspace {
             return Ok(Vec::new());
         }
         let _lock = self.lock()?;
+        let _containers = self.exclude_containers()?;
+        self.unprotect_home();
         let mut notes = Vec::new();
         if self.private.has(Record::Branch) || self.private.has(Record::Removing) {
             self.private.write(Record::Removing, aside.as_os_str().as_bytes())?;

@@ -98,6 +98,11 @@ impl Workspace {
                 &joined(gone),
             )?;
         }
+        let pinned = self.private.has_containers().then(|| self.pin(&mut present)).transpose()?;
+        let git = match &pinned {
+            Some(pinned) => git.clone().in_work_tree(pinned.path()),
+            None => git.clone(),
+        };
         // Until the index is written again, git reads every file that is as new as the index.
         let update = [
             "update-index",
@@ -164,6 +169,13 @@ impl Workspace {
 /// Returns the differences between two trees or commits.
 pub(super) fn changes(git: &Git, from: &str, to: &str) -> Result<Vec<Change>, GitError> {
     let compare = ["diff-tree", "-r", "-z", "--raw", "--ignore-submodules=dirty", from, to];
+    Ok(parse_changes(&git.run(&compare)?))
+}
+
+/// Returns the differences between `HEAD` and the index.
+pub(super) fn staged(git: &Git) -> Result<Vec<Change>, GitError> {
+    let compare =
+        ["diff-index", "--cached", "-z", "--raw", "--ignore-submodules=dirty", "HEAD", "--"];
     Ok(parse_changes(&git.run(&compare)?))
 }
 

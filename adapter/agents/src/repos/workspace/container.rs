@@ -1,0 +1,224 @@
+//! A workspace in which containers work. Nothing that they write may act on the host.
+//!
+//! - A container sees the work tree, a home of its own, and `exports` in place of the replica.
+//! - git on the host runs none of the owner's filters and merge drivers, which may be scripts of
+//!   the work tree. Commit hooks run in a container.
+//! - The node changes the work tree only while no container exists. A snapshot, which cannot wait
+//!   for that, reads the files through hard links, so that no symbolic link can replace them.
+
+use std::fs::{self, File, Permissions, TryLockError};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nexus_rt::no_follow::Folder;
+use tempfile::TempDir;
+
+use super::private_git::{PrivateGit, Record};
+use super::{
+    Workspace, borrowed_folder, exports, files, is_state_folder, staging, state_folder, submodules,
+};
+use crate::containers::Container;
+use crate::git::{GitError, at};
+use crate::preserve::is_folder;
+use crate::repos::OwnerClone;
+
+/// The file in the node's state that records [`Isolation::Container`], with the image's name.
+const MARKER: &str = "container";
+/// The file beside it on which each container has a shared lock.
+const LOCK: &str = "container.lock";
+/// The folder beside it that containers have as their home.
+const HOME: &str = "home";
+/// The wait for containers to be removed: this many intervals.
+const WAITS_MAX: u32 = 600;
+const WAIT_INTERVAL: Duration = Duration::from_millis(50);
+/// The command that replaces a filter.
+const BLOCKED_FILTER: &str = "\"echo 'nexus runs no custom git filter for a task in a container, \
+                              because it would run on the host' >&2; false\"";
+
+/// The place in which a workspace's agents and commands run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Isolation {
+    /// On the host.
+    Host,
+    /// In containers.
+    Container {
+        /// The image, if it is not the repository's.
+        image: Option<String>,
+    },
+}
+
+/// Returns the repository's id and the recorded isolation, if a folder is a workspace. The folder's
+/// parent must be out of the reach of agents.
+pub fn workspace_isolation(folder: &Path) -> Option<(String, Isolation)> {
+    let repo = borrowed_folder(folder)?.parent()?.file_stem()?.to_str()?.to_owned();
+    let marker = state_folder(folder).join(MARKER);
+    if !marker.exists() {
+        return Some((repo, Isolation::Host));
+    }
+    let image = fs::read_to_string(marker).ok().filter(|image| !image.is_empty());
+    Some((repo, Isolation::Container { image }))
+}
+
+impl PrivateGit {
+    /// Returns whether containers work in the workspace that this git directory belongs to.
+    pub(super) fn has_containers(&self) -> bool {
+        let is_state = |folder: &&Path| folder.file_name().is_some_and(is_state_folder);
+        self.directory.ancestors().find(is_state).is_some_and(|it| it.join(MARKER).exists())
+    }
+}
+
+impl Workspace {
+    /// Returns a handle whose operations record this isolation. Other handles keep what they find.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Self {
+        Self { isolation: Some(isolation), ..self }
+    }
+
+    /// Returns a handle that runs commit hooks in this container.
+    #[must_use]
+    pub fn with_container(self, container: Option<Container>) -> Self {
+        Self { container: container.map(Box::new), ..self }
+    }
+
+    /// Records the isolation, and gives a container, if there is one, the workspace to work in.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn mount(&self, container: Option<Container>) -> Result<Option<Container>, GitError> {
+        let _lock = self.open()?;
+        let Some(container) = container else { return Ok(None) };
+        // The workspace may have been created for the host.
+        self.configure(&self.private.required(Record::Base)?)?;
+        self.add_mounts(container).map(Some)
+    }
+
+    pub(super) fn add_mounts(&self, mut container: Container) -> Result<Container, GitError> {
+        if !self.private.has_containers() {
+            return Err(self.refused("the workspace is not prepared for containers: try again"));
+        }
+        let state = state_folder(self.folder());
+        let lock = state.join(LOCK);
+        File::create(&lock).map_err(at(&lock))?;
+        (container.home, container.lock) = (Some(state.join(HOME)), Some(lock));
+        container.share(&self.folder().canonicalize().map_err(at(self.folder()))?);
+        let mut needed = vec![(self.private.clone(), self.needed_objects()?)];
+        for (_, submodule) in submodules::checked_out(&self.private)? {
+            let commit = submodule.required(Record::Saved)?;
+            needed.push((submodule, vec![commit]));
+        }
+        for (private, objects) in needed {
+            let (exported, borrowed) = exports::export(&private, &self.replica, &objects)?;
+            // Two submodules may borrow from one repository.
+            if container.mounts.iter().all(|mount| mount.target != borrowed) {
+                container.show(exported, borrowed);
+            }
+        }
+        Ok(container)
+    }
+
+    /// Returns the commits and the staged files to which the node has pointed the agent's git.
+    fn needed_objects(&self) -> Result<Vec<String>, GitError> {
+        let (git, base) = (self.private.git(), self.private.required(Record::Base)?);
+        let mut needed = vec![self.private.required(Record::Saved)?];
+        needed.push(git.text(&["rev-parse", "--verify", "HEAD"])?);
+        needed.extend(self.target()?.map(|(_, tip)| tip));
+        // The agent could name any commit, but a session shares no history with the code.
+        let is_code = |id: &String| self.replica.merge_base(id, &base).is_ok_and(|it| it.is_some());
+        needed.extend(self.agent().id_in("MERGE_HEAD").filter(is_code));
+        let staged = staging::staged(&git)?.into_iter().filter_map(|change| change.new);
+        needed.extend(staged.filter(|entry| !entry.is_gitlink()).map(|entry| entry.id));
+        needed.push(base);
+        Ok(needed)
+    }
+
+    /// Writes or deletes the marker. The caller holds the workspace's lock.
+    pub(super) fn record_isolation(&self) -> Result<(), GitError> {
+        let marker = state_folder(self.folder()).join(MARKER);
+        let image = match &self.isolation {
+            None => return Ok(()),
+            Some(Isolation::Host) => return files::remove(&marker),
+            Some(Isolation::Container { image }) => image.as_deref().unwrap_or_default(),
+        };
+        if fs::read_to_string(&marker).is_ok_and(|recorded| recorded == image) {
+            return Ok(());
+        }
+        nexus_rt::write_atomic(&marker, image.as_bytes(), 0o600).map_err(at(&marker))
+    }
+
+    /// Waits until no container can change the work tree, and keeps new ones from starting until
+    /// the file is dropped. The caller holds the workspace's lock.
+    pub(super) fn exclude_containers(&self) -> Result<Option<File>, GitError> {
+        let path = state_folder(self.folder()).join(LOCK);
+        if !path.exists() {
+            return Ok(None);
+        }
+        let file = File::open(&path).map_err(at(&path))?;
+        for _ in 0..WAITS_MAX {
+            match file.try_lock() {
+                Ok(()) => return Ok(Some(file)),
+                Err(TryLockError::WouldBlock) => pause(),
+                Err(TryLockError::Error(error)) => return Err(at(&path)(error)),
+            }
+        }
+        let text = format!("a container is still working in {}", self.folder().display());
+        Err(GitError::Run(io::Error::other(text)))
+    }
+
+    /// Lets the node delete the containers' home, in which Go, for one, has read-only folders.
+    pub(super) fn unprotect_home(&self) {
+        let mut pending = vec![state_folder(self.folder()).join(HOME)];
+        while let Some(folder) = pending.pop() {
+            // The removal reports what remains.
+            fs::set_permissions(&folder, Permissions::from_mode(0o700)).ok();
+            let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+            pending.extend(entries.map(|entry| entry.path()).filter(|path| is_folder(path)));
+        }
+    }
+
+    /// Links files into a private work tree, and drops the names of those that are gone.
+    pub(super) fn pin(&self, names: &mut Vec<&PathBuf>) -> Result<TempDir, GitError> {
+        let directory = &self.private.directory;
+        let pinned = tempfile::tempdir_in(directory).map_err(at(directory))?;
+        let root = Folder::open(self.folder()).map_err(at(self.folder()))?;
+        let mut kept = Vec::new();
+        for name in std::mem::take(names) {
+            let Some((parent, file)) = name.parent().zip(name.file_name()) else { continue };
+            if !files::create_parents(pinned.path(), name)? {
+                continue;
+            }
+            let copy = pinned.path().join(name);
+            let shared = root.folder(parent).and_then(|it| it.share(Path::new(file), &copy));
+            // git stores a symbolic link without following it.
+            kept.extend((shared.is_ok() || copy.is_symlink()).then_some(name));
+        }
+        *names = kept;
+        Ok(pinned)
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "this thread may block, and the wait is bounded")]
+fn pause() {
+    std::thread::sleep(WAIT_INTERVAL);
+}
+
+/// Returns the settings that disable the commands of the owner's git config. A file that needs a
+/// filter makes git fail, and one that needs a merge driver conflicts.
+pub(super) fn blocked_commands(owner: &OwnerClone) -> String {
+    let config = &owner.checkout().config;
+    let section = |kind: &str, name: &str, settings: &str| {
+        let name = name.replace('\\', "\\\\").replace('"', "\\\"");
+        format!("[{kind} \"{name}\"]\n{settings}")
+    };
+    let commands =
+        ["clean", "smudge", "process"].map(|key| format!("\t{key} = {BLOCKED_FILTER}\n"));
+    let blocked = commands.concat() + "\trequired = true\n";
+    let filters = config.custom_filters().into_iter().map(|it| section("filter", &it, &blocked));
+    // `true` is the usual way to keep our side.
+    let drivers = config.each("merge", "driver").filter(|(_, command)| *command != "true");
+    let drivers = drivers.map(|(name, _)| section("merge", name, "\tdriver = false\n"));
+    let hooks = config.each("hook", "command");
+    let hooks = hooks.map(|(name, _)| section("hook", name, "\tenabled = false\n"));
+    filters.chain(drivers).chain(hooks).collect()
+}

@@ -1,0 +1,165 @@
+//! Runs the owner's commit hooks in a container.
+//!
+//! There, git commits the node's index in a temporary git directory. The node takes only the tree
+//! and the message of that commit, and makes the real one on the host, where the signing key is.
+
+use std::fs;
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use super::agent_git::AgentGit;
+use super::private_git::{PrivateGit, Record};
+use super::{Workspace, files};
+use crate::containers::{Container, Instance, Mount, RUN_FOLDER, engine_error};
+use crate::git::{GitError, at, capture};
+
+/// The hooks that `git commit` runs.
+const HOOKS: [&str; 4] = ["pre-commit", "prepare-commit-msg", "commit-msg", "post-commit"];
+/// The timeout of all hooks together, as on the host.
+const TIMEOUT: Duration = Duration::from_secs(600);
+/// The temporary git directory inside the container.
+const GIT_DIRECTORY: &str = "/nexus/git";
+/// The depth to which the owner's folder of hooks is copied. A link could make a cycle.
+const DEPTH_MAX: usize = 4;
+/// The exit code of [`SCRIPT`] in an image without git.
+const NO_GIT: i32 = 3;
+/// The size limit of its output, which is one commit id.
+const OUTPUT_BYTES_MAX: u64 = 1_024;
+
+/// Commits standard input as the message, in the git directory `$1` and with the hooks in `$2`.
+const SCRIPT: &str = r#"
+command -v git >/dev/null || exit 3
+export GIT_DIR="$1" GIT_WORK_TREE="$PWD"
+if ! git var GIT_COMMITTER_IDENT >/dev/null 2>&1; then
+    git config user.name nexus && git config user.email nexus@localhost
+fi
+git -c core.hooksPath="$2" commit --quiet --allow-empty --cleanup=whitespace --file=- >&2 &&
+    git rev-parse HEAD
+"#;
+
+/// The outcome of the hooks.
+#[derive(Debug)]
+pub(super) enum Hooked {
+    /// The node's index has the files to commit, with this message.
+    Passed(String),
+    /// The agent has to fix this first.
+    Refused(String),
+}
+
+impl Workspace {
+    /// Runs the hooks, if there are any, for a commit of the node's index on top of `parent`.
+    pub(super) fn run_hooks(&self, parent: &str, message: String) -> Result<Hooked, GitError> {
+        let configured = self.owner.hooks_setting()?;
+        let owners = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
+        let hooks = owners.clone().unwrap_or_else(|| self.folder().join(&configured));
+        if !HOOKS.iter().any(|name| files::exists(&hooks.join(name))) {
+            return Ok(Hooked::Passed(message));
+        }
+        let Some(container) = self.container.as_deref() else {
+            return Err(self.refused("its commit hooks have no container: try again"));
+        };
+        let directory = &self.private.directory;
+        let scratch = tempfile::tempdir_in(directory).map_err(at(directory))?;
+        let instance = self.prepare_hooks(container.clone(), scratch.path(), parent)?;
+        let hooks = match owners {
+            Some(owners) => copy_hooks(&owners, &instance.run_folder()).map_err(at(&owners))?,
+            None => configured,
+        };
+        match self.commit_in(instance, &hooks, &message)? {
+            Ok(commit) => self.adopt(scratch.path(), &commit, parent),
+            Err(why) => Ok(Hooked::Refused(why)),
+        }
+    }
+
+    /// Creates the temporary git directory in `scratch`, and a container that has it.
+    fn prepare_hooks(
+        &self,
+        container: Container,
+        scratch: &Path,
+        parent: &str,
+    ) -> Result<Instance, GitError> {
+        let twin = PrivateGit { folder: scratch.to_owned(), ..self.private.clone() };
+        let git = AgentGit(&twin);
+        git.init(&self.owner, parent)?;
+        git.copy_index(&self.private.index())?;
+        git.set_head(Some(&self.private.required(Record::Branch)?), parent)?;
+        let mut container = self.add_mounts(container)?;
+        let (source, target) = (git.directory(), GIT_DIRECTORY.into());
+        container.mounts.push(Mount { source, target, is_writable: true });
+        Instance::create(container).map_err(GitError::Run)
+    }
+
+    /// Returns the commit that the container has made, or the reason why it has made none.
+    fn commit_in(
+        &self,
+        instance: Instance,
+        hooks: &Path,
+        message: &str,
+    ) -> Result<Result<String, String>, GitError> {
+        let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
+        let mut command = instance.command("hooks", &folder);
+        command.args(["/bin/sh", "-c", SCRIPT, "sh", GIT_DIRECTORY]).arg(hooks).process_group(0);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = command.spawn().map_err(GitError::Run)?;
+        let result = capture(child, message.as_bytes(), OUTPUT_BYTES_MAX, TIMEOUT);
+        drop(instance);
+        drop(self.exclude_containers()?);
+        let Some(result) = result.map_err(GitError::Run)? else {
+            let seconds = TIMEOUT.as_secs();
+            return Ok(Err(format!("`git commit` timed out after {seconds} s: a hook may hang")));
+        };
+        if let Some(error) = engine_error(result.code, &result.errors) {
+            return Err(GitError::Run(io::Error::other(error)));
+        }
+        match result.code {
+            Some(0) => Ok(Ok(String::from_utf8_lossy(&result.output).trim().to_owned())),
+            Some(NO_GIT) => Err(self.refused("commit hooks need git: add it to the image")),
+            _ => Ok(Err(format!("a commit hook refused the commit:\n{}", result.errors))),
+        }
+    }
+
+    /// Puts the tree of the container's commit into the node's index.
+    fn adopt(&self, scratch: &Path, commit: &str, parent: &str) -> Result<Hooked, GitError> {
+        match self.replica.import_own(scratch, commit) {
+            Err(error) if !error.is_transient() => {
+                return Ok(Hooked::Refused(format!("the commit is invalid: {error}")));
+            }
+            imported => imported?,
+        }
+        if !self.replica.is_ancestor(parent, commit)? {
+            return Ok(Hooked::Refused("a commit hook has moved HEAD elsewhere".to_owned()));
+        }
+        self.private.git().run(&["read-tree", "--reset", commit])?;
+        let text = self.replica.git().text(&["cat-file", "commit", commit])?;
+        Ok(Hooked::Passed(text.split_once("\n\n").unwrap_or_default().1.to_owned()))
+    }
+}
+
+/// Copies the owner's hooks into a container's read-only folder, and returns their path there.
+fn copy_hooks(hooks: &Path, run_folder: &Path) -> io::Result<PathBuf> {
+    // The hooks that husky generates in `_` run the scripts beside that folder.
+    let (top, name) = match hooks.parent().filter(|_| hooks.ends_with("_")) {
+        Some(parent) => (parent, "hooks/_"),
+        None => (hooks, "hooks"),
+    };
+    copy_folder(top, &run_folder.join("hooks"), DEPTH_MAX)?;
+    Ok(Path::new(RUN_FOLDER).join(name))
+}
+
+/// Copies a folder of the owner. It follows links, which would dangle in the container.
+fn copy_folder(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+        if path.is_file() {
+            fs::copy(path, copy)?;
+        } else if path.is_dir() && depth > 0 {
+            copy_folder(&path, &copy, depth - 1)?;
+        }
+    }
+    Ok(())
+}
