@@ -62,8 +62,9 @@ impl Contents {
                  the same as this machine's, or newer"
             ));
         }
-        let Some(info) = nexus_vendors::of(agent).map(|vendor| vendor.info()) else {
-            return Err(format!("{agent} cannot run in a container"));
+        let vendor = nexus_vendors::of(agent).filter(|vendor| vendor.driver().is_some());
+        let Some(info) = vendor.map(|vendor| vendor.info()) else {
+            return Err(format!("nexus cannot start {agent} in a container: choose another agent"));
         };
         if self.binaries.contains(info.binary) {
             return Ok(());

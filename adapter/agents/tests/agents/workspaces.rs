@@ -3,6 +3,7 @@
 mod checkouts;
 mod commands;
 mod commits;
+mod containers;
 mod merges;
 mod owner_clone;
 mod snapshots;
