@@ -1,5 +1,7 @@
 //! Replicated git repositories: adding, listing and removing them, and access with plain git.
 
+mod container;
+
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -9,6 +11,7 @@ use serde_json::{Map, Value};
 use crate::http::Body;
 use crate::marks::{ReadMarks, is_false};
 use crate::schema;
+pub use container::{ContainerRequest, ContainerView, NetworkAccess};
 
 /// `GET` the [`RepoList`]. `POST` an [`AddRequest`]; returns [`Added`].
 ///
@@ -85,6 +88,9 @@ pub struct AddRequest {
     /// The way in which approved work lands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub land: Option<LandMode>,
+    /// The changes to the container of agents and commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<ContainerRequest>,
     /// The read-only profile that reviews each submission before its approver; empty for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
@@ -163,6 +169,9 @@ pub struct RepoView {
     /// The profile that reviews each submission before its approver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
+    /// The container of its agents and commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<ContainerView>,
     /// The ids of the tasks in the merge queue, in order.
     pub queue: Vec<String>,
     /// The problems of the repository, and of this machine's clone.

@@ -2,6 +2,7 @@
 
 mod add;
 mod clone;
+mod container;
 pub mod git_service;
 mod transfer;
 
@@ -83,6 +84,11 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
     } else {
         let header = ["NAME", "BRANCH", "HEAD", "MACHINES", "LAND", "QUEUE", "CHECK"];
         out.table(&header, list.repositories.iter().map(row).collect());
+    }
+    for RepoView { name, container, .. } in &list.repositories {
+        if let Some(container) = container {
+            out.line(&format!("Container of {name}: {container}"));
+        }
     }
     for repository in &list.repositories {
         show_problems(repository, out);

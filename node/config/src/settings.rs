@@ -6,6 +6,7 @@
 //! `30.0`, `"True"`, `" CORE "`.
 
 mod agents;
+mod containers;
 mod file;
 mod keys;
 
@@ -141,6 +142,8 @@ pub struct Settings {
     pub agents: AgentRules,
     /// Further home folders with sessions of coding agents.
     pub agent_homes: Vec<String>,
+    /// The rules for containers. Unlike the other settings, they are read at each use.
+    pub containers: nexus_agents::containers::Rules,
     /// Warnings about the settings.
     pub warnings: Vec<String>,
 }
@@ -230,6 +233,7 @@ impl Settings {
             seeds: keys.seeds()?,
             agents: keys.agents()?,
             agent_homes: keys.agent_homes()?,
+            containers: keys.containers()?,
             warnings: keys.warning().into_iter().collect(),
         })
     }

@@ -58,6 +58,17 @@ pub fn size(text: &str) -> Result<ByteSize, String> {
     text.parse().map_err(|_not_one| "give a size, such as 2GiB or 500MB".to_owned())
 }
 
+/// Reads a number of processors, such as `2` or `0.5`, in thousandths.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn millicores(text: &str) -> Result<u32, String> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let parsed = format!("{whole}{fraction:0<3}").parse().ok();
+    let parsed = parsed.filter(|_| !whole.is_empty() && fraction.len() <= 3);
+    parsed.ok_or_else(|| "give a number of processors, such as 2 or 0.5".to_owned())
+}
+
 /// Reads an address to serve HTTP on.
 pub(crate) fn http(text: &str) -> Result<SocketAddr, String> {
     text.parse()

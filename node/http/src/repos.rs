@@ -30,7 +30,9 @@ pub(super) async fn add(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Added>, ErrorResponse> {
     let agents = &shared.node.agents;
-    let check_agent = |agent: &str, full: bool| agents.worker.settings.check_agent(agent, full);
+    let check_agent = |agent: &str, full: bool, is_in_image: bool| {
+        agents.worker.settings.check_agent(agent, full, is_in_image)
+    };
     Ok(Json(Box::pin(agents.repos.registry.add(parse_body(body)?, &check_agent)).await?))
 }
 

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
-use nexus_agents::repos::{Merged, Workspace};
+use nexus_agents::repos::{Isolation, Merged, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
 use nexus_domain::repos::{self, Target};
@@ -25,6 +25,7 @@ use pool::Pool;
 pub(crate) use pool::Slot;
 use workspace::CheckWorkspace;
 
+use crate::containers::Containers;
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, repository, target, wait_for_event};
 use crate::replicas::Replicas;
@@ -48,13 +49,23 @@ pub(crate) enum Trial {
 pub struct Checks {
     context: Context,
     replicas: Arc<Replicas>,
+    containers: Arc<Containers>,
     pools: Mutex<BTreeMap<String, Arc<Pool>>>,
 }
 
 impl Checks {
-    pub(crate) fn new(context: &Context, replicas: &Arc<Replicas>) -> Arc<Self> {
+    pub(crate) fn new(
+        context: &Context,
+        replicas: &Arc<Replicas>,
+        containers: &Arc<Containers>,
+    ) -> Arc<Self> {
         let (context, replicas) = (context.clone(), Arc::clone(replicas));
-        Arc::new(Self { context, replicas, pools: Mutex::default() })
+        Arc::new(Self {
+            context,
+            replicas,
+            containers: Arc::clone(containers),
+            pools: Mutex::default(),
+        })
     }
 
     /// Returns a repository's commands: from its settings, or else from `.nexus.toml` at the head.
@@ -115,9 +126,14 @@ impl Checks {
         target: &Target,
     ) -> Result<Commands, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let (replica, target) = (self.replicas.open(repo).await?, target.clone());
-        let read = move || Commands::read(&replica, &target);
-        blocking(&self.context.jobs, read).await?.map_err(RepoError::Invalid)
+        let (replica, own) = (self.replicas.open(repo).await?, target.clone());
+        let read = move || Commands::read(&replica, &own);
+        let mut commands = blocking(&self.context.jobs, read).await?.map_err(RepoError::Invalid)?;
+        if repository(&self.context.cluster, repo)?.container.is_some_and(|it| it.image.is_none()) {
+            let file = Box::pin(self.containers.devcontainer(repo, target)).await?;
+            commands.setup = file.before(commands.setup);
+        }
+        Ok(commands)
     }
 
     /// Fast-forwards `head` to `commit` or merges the two, and checks the result. Moves no ref.
@@ -173,8 +189,11 @@ impl Checks {
         }
         let Some(check) = &commands.check else { return Ok(None) };
         let workspace = self.workspace(repo, slot.await).await?;
+        let plan = self.containers.plan(repo, None)?;
+        let workspace =
+            workspace.with_container(self.containers.for_commands(plan.as_ref()).await?);
         let setup = commands.setup.as_deref();
-        workspace.check(commit, setup, check, commands.timeout, fence).await.map(Some)
+        Box::pin(workspace.check(commit, setup, check, commands.timeout, fence)).await.map(Some)
     }
 
     fn pool(&self, repo: &str) -> Arc<Pool> {
@@ -190,7 +209,10 @@ impl Checks {
     async fn workspace(&self, repo: &str, slot: Slot) -> Result<CheckWorkspace, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
-        let workspace = Workspace::new(slot.folder().to_owned(), replica, owner);
+        let plan = self.containers.plan(repo, None)?;
+        let isolation = plan.map_or(Isolation::Host, |_| Isolation::Container { image: None });
+        let workspace =
+            Workspace::new(slot.folder().to_owned(), replica, owner).with_isolation(isolation);
         Ok(CheckWorkspace::new(workspace, slot, self.context.jobs.clone()))
     }
 

@@ -6,11 +6,12 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → origins → reviews → checks → lease, replicas → log →
-//! error, text, fixture.
+//! Layers: repos → backups, queue, registry → origins → reviews → checks → containers →
+//! lease, replicas → log → error, text, fixture.
 
 pub mod backups;
 mod checks;
+mod containers;
 mod error;
 #[cfg(test)]
 mod fixture;
@@ -25,6 +26,7 @@ mod reviews;
 mod text;
 
 pub use checks::{Checks, Commands};
+pub use containers::{ContainerPlan, Containers};
 pub use error::{RepoError, blocking};
 pub use lease::hold_lease;
 pub use log::{on_this_machine, propose, repository, wait_for_event};

@@ -1,10 +1,12 @@
 //! Adds, lists and removes repositories, and serves plain git: fetches, pushes and clones.
 //!
 //! `add`, `list`, `origin`, `remove` and `push` each have one operation, and `choices` merges a
-//! request with the current settings. Every operation can be repeated after it was interrupted.
+//! request with the current settings, as `container` does for its container. Every operation can be
+//! repeated after it was interrupted.
 
 mod add;
 mod choices;
+mod container;
 mod list;
 mod origin;
 mod push;
@@ -14,7 +16,7 @@ mod reviewer;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
-pub use choices::AgentCheck;
+pub use container::AgentCheck;
 use nexus_agents::GitError;
 use nexus_agents::repos::Replica;
 use nexus_agents::repos::remote::Remote;
@@ -27,6 +29,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, names};
 
 use crate::checks::Checks;
+use crate::containers::Containers;
 use crate::error::{RepoError, blocking};
 use crate::replicas::Replicas;
 
@@ -39,6 +42,7 @@ pub struct Registry {
     context: Context,
     replicas: Arc<Replicas>,
     checks: Arc<Checks>,
+    containers: Arc<Containers>,
     /// This process's binary, found at the start: Linux reports a replaced one as deleted.
     program: PathBuf,
     /// Serializes adding, cloning and removing.
@@ -62,6 +66,7 @@ struct Entry {
     id: String,
     name: String,
     target: Target,
+    container: Option<repos::Container>,
     /// The holders on which a person has added it.
     holders: Vec<Holder>,
 }
@@ -71,7 +76,8 @@ impl Entry {
     fn all(state: &impl Read) -> Result<Vec<Self>, Fault> {
         let entry = |mut repo: repos::Repository| {
             repo.holders.retain(|holder| holder.is_added);
-            Some(Self { id: repo.id, name: repo.name, target: repo.target?, holders: repo.holders })
+            let repos::Repository { id, name, target, holders, container } = repo;
+            Some(Self { id, name, target: target?, container, holders })
         };
         let mut all: Vec<Self> = repos::all(state)?.into_iter().filter_map(entry).collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
@@ -92,11 +98,13 @@ impl Registry {
         context: &Context,
         replicas: &Arc<Replicas>,
         checks: &Arc<Checks>,
+        containers: &Arc<Containers>,
     ) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
             replicas: Arc::clone(replicas),
             checks: Arc::clone(checks),
+            containers: Arc::clone(containers),
             // Without a path, the launcher searches the `PATH`.
             program: nexus_rt::platform::own_executable().unwrap_or_default(),
             changes: tokio::sync::Mutex::default(),

@@ -6,13 +6,15 @@ use nexus_node_core::Context;
 use tokio_util::sync::CancellationToken;
 
 use crate::reviews::ReviewChecks;
-use crate::{Checks, MergeQueue, Origins, Registry, Replicas};
+use crate::{Checks, Containers, MergeQueue, Origins, Registry, Replicas};
 
 /// The components for repositories that other crates call.
 #[derive(Debug)]
 pub struct Repos {
     /// This machine's replicas, and transfers between machines.
     pub replicas: Arc<Replicas>,
+    /// Describes the containers of agents and commands.
+    pub containers: Arc<Containers>,
     /// Runs a repository's setup and check commands.
     pub checks: Arc<Checks>,
     /// Follows each repository's origin, and pushes to it.
@@ -28,11 +30,20 @@ impl Repos {
     /// Builds the components. No git runs until a repository needs it.
     pub fn new(context: &Context) -> Arc<Self> {
         let replicas = Replicas::new(context);
-        let checks = Checks::new(context, &replicas);
+        let containers = Containers::new(context, &replicas);
+        let checks = Checks::new(context, &replicas, &containers);
         let origins = Origins::new(context, &replicas, &checks);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins);
-        let registry = Registry::new(context, &replicas, &checks);
-        Arc::new(Self { replicas, checks, origins, queue, registry, context: context.clone() })
+        let registry = Registry::new(context, &replicas, &checks, &containers);
+        Arc::new(Self {
+            replicas,
+            containers,
+            checks,
+            origins,
+            queue,
+            registry,
+            context: context.clone(),
+        })
     }
 
     /// Runs the background jobs until the token is cancelled.
@@ -46,6 +57,7 @@ impl Repos {
             Box::pin(self.origins.run()),
             Box::pin(self.queue.run()),
         );
+        let jobs = futures::future::join(jobs, Box::pin(self.containers.remove_leftovers()));
         token.run_until_cancelled(jobs).await;
     }
 }

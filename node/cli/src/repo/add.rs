@@ -11,6 +11,7 @@ use nexus_node_config::value;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
 
+use super::container::ContainerArgs;
 use super::{show_problems, transfer};
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -22,15 +23,19 @@ const COPY_WARNING: &str =
     "If the repository has no worker, this machine runs its checks and merges";
 const SANDBOX_WARNING: &str =
     "Setup, check and commit hooks run code that agents have changed, without a sandbox";
+const CONTAINER_WARNING: &str = "Those commands run in containers, with the logins that you pass";
 
 const AFTER_HELP: &str = "\
 Every machine in the cluster can read the repository, and every person in the
 cluster can make an agent run commands on this machine. Setup, check and commit
-hooks run code that agents have changed, without a sandbox.
+hooks run code that agents have changed, without a sandbox. With --image or
+--devcontainer, they and the agents run in containers (podman or docker), which
+see only the task's files. There, --full gives no access to this machine.
 
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout and --land
-apply to all machines, and override .nexus.toml on the target branch.
+apply to all machines, and override .nexus.toml on the target branch. The image
+and its limits apply to all machines too.
 
 It adds the remote `nexus`, and never changes your files or branches. A push to
 that remote is limited to 4 GiB, and cannot be forced.";
@@ -76,6 +81,8 @@ pub(super) struct AddArgs {
     /// none
     #[arg(long, value_name = "PROFILE")]
     reviewer: Option<String>,
+    #[command(flatten)]
+    container: ContainerArgs,
 }
 
 fn land_parser() -> impl TypedValueParser<Value = LandMode> {
@@ -96,6 +103,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         check: args.check,
         check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
         land: args.land,
+        container: args.container.request(),
         reviewer: args.reviewer,
     };
     let added = send(&caller.local.node()?, &request, out).await?;
@@ -179,7 +187,14 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     }
     out.line(&describe_landing(repository));
     let commands = if is_worker { WORKER_WARNING } else { COPY_WARNING };
-    out.warning(&format!("{ACCESS_WARNING}. {commands}. {SANDBOX_WARNING}"));
+    let sandbox = if repository.container.is_some() { CONTAINER_WARNING } else { SANDBOX_WARNING };
+    out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}"));
+    if let Some(container) = repository.container.as_ref().filter(|it| !it.ignored.is_empty()) {
+        out.warning(&format!(
+            "nexus ignores {} in devcontainer.json",
+            container.ignored.join(", ")
+        ));
+    }
     if !is_worker {
         out.hint("to run tasks here, run `nexus repo add --max-agents 1` in the clone");
     }
@@ -196,7 +211,9 @@ fn describe_commands(repository: &RepoView) -> Vec<String> {
     };
     let is_unchecked = repository.check.is_none() && !repository.commands_incomplete;
     let unchecked = is_unchecked.then(|| "Tasks are not checked: set --check CMD.".to_owned());
-    let lines = [line("Setup", &repository.setup), line("Check", &repository.check), unchecked];
+    let container = repository.container.as_ref().map(|it| format!("Container: {it}"));
+    let lines =
+        [container, line("Setup", &repository.setup), line("Check", &repository.check), unchecked];
     lines.into_iter().flatten().collect()
 }
 

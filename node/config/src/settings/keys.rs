@@ -80,4 +80,24 @@ pub(super) const KEYS: &[&str] = &[
     "runMinutes",
     // The longest time that a run may produce no output. Default: `60`.
     "runSilenceMinutes",
+    // The engine for the containers of agents: `"podman"`, `"docker"` or a path. Changes to this
+    // and the following settings need no restart. Default: the first one that is installed.
+    "containerEngine",
+    // The engine's network for them, such as `"none"`, `"host"` or one with a proxy.
+    // Default: the engine's default.
+    "containerNetwork",
+    // The most processors that one container may use. Default: no limit.
+    "containerCpus",
+    // The most memory that one container may use. Default: no limit.
+    "containerMemoryMib",
+    // The most processes that one container may have. Default: the repository's limit, or 4096.
+    "containerProcesses",
+    // Build the Dockerfile of a repository's `devcontainer.json`. Default: `false`.
+    "containerBuilds",
+    // The agents whose login their containers get. Default: `[]`.
+    "containerLogins",
+    // The names of variables that containers get. Default: `[]`.
+    "containerEnv",
+    // Files that the containers of agents get, relative to your home. Default: `[]`.
+    "containerFiles",
 ];

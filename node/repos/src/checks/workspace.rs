@@ -6,6 +6,7 @@ use std::fs;
 use std::time::Duration;
 
 use nexus_agents::GitError;
+use nexus_agents::containers::Container;
 use nexus_agents::repos::{Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
@@ -25,11 +26,17 @@ pub(super) struct CheckWorkspace {
     workspace: Workspace,
     slot: Slot,
     jobs: Jobs,
+    /// The container in which commands run; `None` for the host.
+    container: Option<Box<Container>>,
 }
 
 impl CheckWorkspace {
     pub(super) fn new(workspace: Workspace, slot: Slot, jobs: Jobs) -> Self {
-        Self { workspace, slot, jobs }
+        Self { workspace, slot, jobs, container: None }
+    }
+
+    pub(super) fn with_container(self, container: Option<Container>) -> Self {
+        Self { container: container.map(Box::new), ..self }
     }
 
     /// Checks out a commit, and returns notes on what the workspace lacks.
@@ -61,16 +68,21 @@ impl CheckWorkspace {
         let notes = self.reset(commit).await?;
         let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
         let notes = clipped(&notes, NOTE_CHARS_MAX);
+        let container = match self.container.as_deref().cloned() {
+            Some(container) => self.git(move |workspace| workspace.mount(Some(container))).await?,
+            None => None,
+        };
+        let place = (container.as_ref(), fence);
         let mut setup_millis = 0;
         if let Some(setup) = setup {
             let ran =
-                self.run(commit, setup, timeout, fence, format!("{SETUP_FAILED}{notes}")).await?;
+                self.run(commit, setup, timeout, place, format!("{SETUP_FAILED}{notes}")).await?;
             if !ran.passed() {
                 return Ok(ran);
             }
             setup_millis = ran.millis;
         }
-        let ran = self.run(commit, check, timeout, fence, notes).await?;
+        let ran = self.run(commit, check, timeout, place, notes).await?;
         Ok(Check { millis: ran.millis.saturating_add(setup_millis), ..ran })
     }
 
@@ -80,11 +92,12 @@ impl CheckWorkspace {
         commit: &str,
         command: &str,
         timeout: Duration,
-        fence: Option<&Fence>,
+        (container, fence): (Option<&Container>, Option<&Fence>),
         preface: String,
     ) -> Result<Check, RepoError> {
         let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
-        let ran = run_command(command, self.workspace.folder(), timeout, room, fence).await;
+        let folder = self.workspace.folder();
+        let ran = Box::pin(run_command(command, folder, container, timeout, room, fence)).await;
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;

@@ -17,8 +17,7 @@ use nexus_node_core::{errors, names};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
 
-use super::choices::{self, AgentCheck};
-use super::{COMMAND, Entry, Registry, check_person};
+use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices};
 use crate::error::{RepoError, blocking};
 use crate::log::{propose, repository};
 use crate::text::git_command;
@@ -54,10 +53,11 @@ impl Registry {
         let configs =
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
-        let holder = identity.known.as_ref().and_then(|known| known.holder_on(node));
-        let agents = choices::agents(&request, offer, holder.is_some(), check_agent)?;
+        let known = identity.known.as_ref();
+        let (agents, container) = self.choose(&request, (known, offer), check_agent)?;
         let folder = clone.root().display().to_string();
-        let moved = holder
+        let moved = known
+            .and_then(|known| known.holder_on(node))
             .filter(|holder| holder.folder != folder)
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
 
@@ -85,7 +85,9 @@ impl Registry {
             other_agents: agents.others,
             max_agents: agents.count_max,
             skips_approvals: agents.skips_approvals,
+            container,
         };
+        self.save_rules(&request)?;
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
         self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {
@@ -99,13 +101,24 @@ impl Registry {
                  `nexus repo add` again"
             ))
         })?;
-        let (replica, target) = (transfer.replica.clone(), entry.target.clone());
-        let compare = move || compare_branch(&clone, &replica, &target);
-        // The repository is added even if the advice cannot be given.
-        let advice = blocking(&self.context.jobs, compare).await.unwrap_or_default();
         let published = (land == Some(LandMode::Push)).then(|| publication_note(&entry.target));
-        let notes = moved.into_iter().chain(published).chain(advice).collect();
-        Ok(Added { repository: self.view(entry).await?, notes })
+        let notes = moved.into_iter().chain(published).collect();
+        Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes)).await
+    }
+
+    /// Returns the answer, with advice after these notes. Advice that cannot be given is left out.
+    async fn describe_added(
+        &self,
+        entry: Entry,
+        (clone, replica): (OwnerClone, Replica),
+        mut notes: Vec<String>,
+    ) -> Result<Added, ApiError> {
+        let target = entry.target.clone();
+        let compare = move || compare_branch(&clone, &replica, &target);
+        notes.extend(blocking(&self.context.jobs, compare).await.unwrap_or_default());
+        let mut added = Added { repository: self.view(entry).await?, notes };
+        Box::pin(self.advise_on_container(&mut added)).await;
+        Ok(added)
     }
 
     /// Opens the clone and finds its repository. Refuses what would otherwise fail only after the

@@ -8,7 +8,7 @@ use nexus_domain::command::repos::{LandMode, RepoSettings};
 
 /// Checks that this machine can start an agent, with or without full access, and returns the other
 /// agents that it can start.
-pub type AgentCheck<'a> = dyn Fn(&str, bool) -> Result<Vec<String>, ApiError> + Sync + 'a;
+type UsableCheck<'a> = dyn Fn(&str, bool) -> Result<Vec<String>, ApiError> + Sync + 'a;
 
 /// The agents that this machine runs for a repository. The default is none.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(super) fn agents(
     request: &AddRequest,
     offer: Option<&Offer>,
     is_holder: bool,
-    check: &AgentCheck<'_>,
+    check: &UsableCheck<'_>,
 ) -> Result<Agents, ApiError> {
     let wants_agents = !is_holder || request.agent.is_some() || request.full == Some(true);
     let current_max = offer.map_or(u32::from(wants_agents), |offer| offer.max_agents);

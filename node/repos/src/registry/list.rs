@@ -14,7 +14,7 @@ use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, errors};
 
-use super::{COMMAND, Entry, Registry};
+use super::{COMMAND, Entry, Registry, container};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, temporary_members};
@@ -62,6 +62,10 @@ impl Registry {
             Ok(Some(Commands { setup, check, timeout })) => {
                 (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
                 view.check_timeout_seconds = Some(timeout.as_secs());
+                if let Some(container) = view.container.as_mut().filter(|it| it.image.is_none()) {
+                    let file = Box::pin(self.containers.devcontainer(&entry.id, &entry.target));
+                    container.ignored = file.await.map(|file| file.ignored).unwrap_or_default();
+                }
             }
             Ok(None) => {}
             Err(error) => view.problems.push(Problem { text: error.to_string(), fix: None }),
@@ -205,6 +209,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         check: settings.check.filter(is_command),
         check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),
         reviewer,
+        container: entry.container.as_ref().map(container::view),
         queue: queue.iter().map(u64::to_string).collect(),
         problems: problem
             .map(|text| Problem { text, fix: None })

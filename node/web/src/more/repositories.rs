@@ -127,6 +127,9 @@ fn machine_line(machine: &RepoMachine) -> Markup {
 fn commands(repository: &RepoView) -> Markup {
     let exact = |command: &str| html! { code dir="ltr" { (revealed(command)) } };
     html! {
+        @if let Some(container) = &repository.container {
+            dt { (strings::container()) } dd { (exact(&container.to_string())) }
+        }
         @if let Some(setup) = &repository.setup {
             dt { (strings::setup_command()) } dd { (exact(setup)) }
         }

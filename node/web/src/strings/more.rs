@@ -288,6 +288,7 @@ catalogue! {
     only_copy = "None: only keep a copy", "不运行，仅保存副本";
     default_choice = "Default", "默认";
     check_command = "Check command", "检查命令";
+    container = "Container", "容器";
     setup_command = "Setup command", "准备命令";
     check_timeout = "Timeout of each command, such as 10m", "每条命令的超时时间，例如 10m";
     skip_approvals = "Let agents run any command without asking", "允许智能体无需审批即可运行任何命令";

@@ -190,6 +190,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         check: changed("check"),
         check_timeout_seconds: timeout.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
         land: land.transpose()?,
+        container: None,
         reviewer: None,
     })
 }
@@ -221,8 +222,9 @@ pub(in crate::more) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Ou
             let request = parse(form, visit.person)?;
             check_exists(&request.folder).await?;
             let add = async move {
-                let check =
-                    |agent: &str, full: bool| agents.worker.settings.check_agent(agent, full);
+                let check = |agent: &str, full: bool, is_in_image: bool| {
+                    agents.worker.settings.check_agent(agent, full, is_in_image)
+                };
                 Box::pin(agents.repos.registry.add(request, &check)).await
             };
             added(&to_completion(visit, add).await?)
