@@ -1,5 +1,6 @@
 //! Runs: starting, following and stopping them, here and on other machines.
 
+mod containers;
 pub(crate) mod control;
 pub(crate) mod interrupts;
 pub(crate) mod launcher;

@@ -16,6 +16,7 @@ use nexus_domain::repos;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
+use super::containers::RunContainers;
 use super::recorder::RunRecorder;
 use super::shared_home::Claims;
 use crate::access::audit::AuditLog;
@@ -46,6 +47,7 @@ pub(crate) struct RunLauncher {
     models: Arc<Models>,
     claims: Arc<Claims>,
     recorder: Arc<RunRecorder>,
+    containers: RunContainers,
 }
 
 impl RunLauncher {
@@ -66,6 +68,7 @@ impl RunLauncher {
             models: Arc::clone(&components.models),
             claims: Arc::clone(claims),
             recorder: Arc::clone(recorder),
+            containers: RunContainers::new(components),
         }
     }
 
@@ -76,7 +79,6 @@ impl RunLauncher {
         permissions: &Permissions,
         request: SendRequest,
     ) -> Result<Run, ApiError> {
-        refuse_image(request.image.as_deref())?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         let (agent, added) = self.resolve(&request.agent, session_id.as_deref()).await?;
         // A read-only agent must not gain write access through another agent.
@@ -118,6 +120,7 @@ impl RunLauncher {
                 workspace.as_deref(),
                 &request.text,
             )?,
+            container: None,
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: added.endpoint,
@@ -134,9 +137,7 @@ impl RunLauncher {
             from_node: Some(requester.node).filter(|node| *node != self.context.cluster.node()),
             prior: prior.map(|origin| self.prior_session(origin)),
         };
-        // Identify the binary first: an unrelated program may have the same name.
-        self.programs.find(agent).await;
-        let run = self.runs.start(run_request).map_err(api_error)?;
+        let run = Box::pin(self.start(run_request, request.image.as_deref())).await?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
     }
@@ -154,6 +155,14 @@ impl RunLauncher {
             Some((agent, id)) if self.store.origin_of(agent, id).await.is_ok() => Ok((agent, None)),
             Some(_) | None => Ok(resolved),
         }
+    }
+
+    /// Starts a run, in a container if its image or its folder asks for one.
+    async fn start(&self, request: RunRequest, image: Option<&str>) -> Result<Run, ApiError> {
+        // Identify the binary first: an unrelated program may have the same name.
+        self.programs.find(request.agent).await;
+        let start = |request| self.runs.start(request).map_err(api_error);
+        self.containers.start(request, image, start).await
     }
 
     fn prior_session(&self, origin: Origin) -> PriorSession {
@@ -294,13 +303,6 @@ impl RunLauncher {
 /// Returns the distance of a timestamp from now, in either direction: the clock can be reset.
 pub(super) fn age(now_millis: u64, seconds: f64) -> Duration {
     Duration::from_millis(now_millis.abs_diff(time::from_seconds(seconds)))
-}
-
-/// Refuses a profile's image, because such a run must never fall back to the host.
-fn refuse_image(image: Option<&str>) -> Result<(), ApiError> {
-    let Some(image) = image else { return Ok(()) };
-    let text = format!("this machine cannot start a profile in the image {image}");
-    Err(ApiError::because(Reason::NotSupported, text))
 }
 
 fn api_error(error: RunError) -> ApiError {

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::repos::{Isolation, workspace_isolation};
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::{Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_contract::coding::{SendRequest, Stopped};
 use nexus_contract::{ErrorCode, Reason};
 use nexus_domain::command::board::Observation;
-use nexus_domain::tasks;
+use nexus_domain::{conversations, tasks};
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -68,9 +69,14 @@ impl AgentRuns {
         })
     }
 
+    /// Returns the kind of an attempt's agent, unless this machine has none of that name.
+    pub(crate) fn kind(&self, attempt: &Attempt) -> Option<AgentKind> {
+        self.models.resolve(attempt.agent()).ok().map(|(kind, _)| kind)
+    }
+
     /// Returns the task's session, if the agent of this attempt is of the kind that wrote it.
     pub(crate) fn matching_session<'a>(&self, attempt: &'a Attempt) -> Option<(&'a str, &'a str)> {
-        let (kind, _) = self.models.resolve(attempt.agent()).ok()?;
+        let kind = self.kind(attempt)?;
         attempt.session().filter(|(agent, _)| *agent == kind.id())
     }
 
@@ -88,11 +94,11 @@ impl AgentRuns {
         let mut request = SendRequest {
             agent: session.map_or(attempt.agent(), |(agent, _)| agent).to_owned(),
             model: attempt.model(),
-            image: attempt.profile.as_ref().and_then(|profile| profile.settings.image.clone()),
+            image: attempt.image().map(str::to_owned),
             text: prompt::build(attempt, &brief, paragraphs),
             session_id: session.map(|(_, id)| id.to_owned()),
             workspace: Some(folder.display().to_string()),
-            freedom: attempt.permission_mode(),
+            freedom: self.permission_mode(attempt),
             ..SendRequest::default()
         };
         self.audit.task_authors.register(&request.text, &task.created_by);
@@ -115,6 +121,25 @@ impl AgentRuns {
         Err(TaskError::Abandoned)
     }
 
+    /// Returns the permission mode of an attempt. Its `--full` may have been meant for a container
+    /// that the owner has removed since.
+    fn permission_mode(&self, attempt: &Attempt) -> PermissionMode {
+        let (mode, own) = (attempt.permission_mode(), self.settings.own());
+        let offer = attempt.assignment.work.repo().map(|repo| own.offer_in(repo));
+        let is_withdrawn = offer.is_some_and(|offer| offer.is_none_or(|it| !it.skips_approvals));
+        if mode == PermissionMode::Full && is_withdrawn { PermissionMode::Edit } else { mode }
+    }
+
+    /// Returns whether a container claims the session of an agent on another machine, which would
+    /// put that session into the task after a failover.
+    fn is_foreign(&self, attempt: &Attempt, agent: &str) -> bool {
+        let is_in_container =
+            workspace_isolation(&attempt.folder).is_some_and(|(_, it)| it != Isolation::Host);
+        let row = self.cluster.read_local(|view| conversations::caller_row(view, agent));
+        is_in_container
+            && row.is_ok_and(|row| row.is_some_and(|row| row.home != self.cluster.node()))
+    }
+
     /// Returns a run once it has succeeded, and renews the lease while it makes progress. Stops the
     /// run if the assignment ends first.
     pub(crate) async fn follow(&self, attempt: &Attempt, id: &str) -> Result<Run, TaskError> {
@@ -124,6 +149,11 @@ impl AgentRuns {
             let run = self.runs.get(id).ok_or(TaskError::Abandoned)?;
             let agent = agent_id(&run);
             if !run.session_id.is_empty() && owner.as_ref() != Some(&agent) {
+                if !run.resumed && self.is_foreign(attempt, &agent) {
+                    Box::pin(self.stop(&attempt.by, id)).await;
+                    let why = format!("the agent named a session of another machine: {agent}");
+                    return Err(TaskError::NotStarted(why));
+                }
                 let began = Observation::Began(agent.clone());
                 owner = self.assignments.report(assignment, None, began).await.ok().map(|()| agent);
             } else if run.ended_at.is_some() {

@@ -38,6 +38,11 @@ impl Attempt {
         named.or_else(|| self.profile.as_ref()?.settings.model.clone())
     }
 
+    /// Returns the image of the task's profile.
+    pub(crate) fn image(&self) -> Option<&str> {
+        self.profile.as_ref()?.settings.image.as_deref()
+    }
+
     /// Returns the permission mode. A profile can only lower that of the worker.
     pub(crate) fn permission_mode(&self) -> PermissionMode {
         if self.profile.as_ref().is_some_and(|profile| profile.settings.is_read_only) {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::GitError;
-use nexus_agents::repos::{Changes, Workspace};
+use nexus_agents::repos::{Changes, Isolation, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_contract::ErrorCode;
 use nexus_contract::agents::{PermissionMode, Run, RunStatus};
@@ -24,7 +24,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Event, Fault, NodeId, Read, repos};
+use nexus_domain::{Event, Fault, NodeId, Read};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking, on_this_machine};
 use tokio::sync::Semaphore;
@@ -177,7 +177,6 @@ impl FirstReviews {
 
     /// Returns the profile's review, or the reason why there is none.
     async fn review(&self, job: &Job, folder: &Path) -> Result<FirstReview, String> {
-        let image = self.image(job)?;
         let changes = loop {
             match Box::pin(self.check_out(job, folder)).await {
                 Ok(changes) => break changes,
@@ -193,7 +192,7 @@ impl FirstReviews {
             freedom: PermissionMode::ReadOnly,
             ..SendRequest::default()
         };
-        let request = SendRequest { image, ..apply(&job.profile, request) };
+        let request = apply(&job.profile, request);
         let started = Box::pin(self.start(job, request)).await?;
         loop {
             let run = self.runs.get(&started.id).ok_or("its run was lost")?;
@@ -208,31 +207,18 @@ impl FirstReviews {
         }
     }
 
-    /// Returns the image of the profile, or else of the repository. A repository whose work
-    /// belongs in a container is never reviewed on the host.
-    fn image(&self, job: &Job) -> Result<Option<String>, String> {
-        let cluster = &self.context.cluster;
-        let found = cluster.read_local(|view| repos::repository(view, &job.repo));
-        let repo = found.map_err(|error| error.to_string())?.ok_or("the repository was removed")?;
-        let needs_container = repo.container.is_some()
-            || repo.holder(cluster.node()).is_some_and(|own| own.needs_container == Some(true));
-        let image = job.profile.settings.image.clone().or_else(|| repo.container?.image);
-        if needs_container && image.is_none() {
-            let name = &job.profile.name;
-            return Err(format!(
-                "it needs a container: run `nexus profile set {name} --image NAME`"
-            ));
-        }
-        Ok(image)
-    }
-
     /// Checks the result out, and writes the whole diff where the agent can read it.
     async fn check_out(&self, job: &Job, folder: &Path) -> Result<Changes, RepoError> {
         let replicas = &self.repos.replicas;
         replicas.fetch_stored(&job.repo, &job.result).await?;
         let (replica, owner) =
             (replicas.open(&job.repo).await?, replicas.owner_clone(&job.repo).await?);
-        let workspace = Workspace::new(folder.to_owned(), replica.clone(), owner);
+        // The run gets the same container, because it starts in this workspace.
+        let image = job.profile.settings.image.clone();
+        let plan = self.repos.containers.plan(&job.repo, image.as_deref())?;
+        let isolation = plan.map_or(Isolation::Host, |_| Isolation::Container { image });
+        let workspace =
+            Workspace::new(folder.to_owned(), replica.clone(), owner).with_isolation(isolation);
         let (base, commit) = (job.base.clone(), job.result.commit.clone());
         let (branch, path) = (format!("task/{}", job.task), folder.join(protocol::DIFF_FILE));
         let check_out = move || {

@@ -77,8 +77,13 @@ impl Folders {
 /// Returns whether a folder is a linked worktree of the owner's clone, rather than a workspace.
 /// An agent can replace a workspace's `.git`, but not the node's state beside the workspace.
 pub(crate) fn is_worktree(folder: &Path) -> bool {
+    folder.join(".git").is_file() && !state_folder(folder).exists()
+}
+
+/// Returns the folder with the node's state of a workspace, which is removed together with it.
+pub(crate) fn state_folder(folder: &Path) -> PathBuf {
     let project = folder.file_name().unwrap_or_default().to_string_lossy();
-    folder.join(".git").is_file() && !folder.with_file_name(format!(".{project}.nexus")).exists()
+    folder.with_file_name(format!(".{project}.nexus"))
 }
 
 /// Returns the branch of an offer's task in the owner's clone.

@@ -10,7 +10,7 @@ use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
 use nexus_domain::{Event, VERSION_NOTIFICATIONS, system, tasks};
 use nexus_node_core::Context;
-use nexus_node_repos::{Replicas, RepoError, blocking, propose, repository};
+use nexus_node_repos::{Containers, Replicas, RepoError, blocking, propose, repository};
 use tokio::time::timeout;
 
 use super::assignments::wait_for_event;
@@ -25,11 +25,12 @@ const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 /// The file that shows whether the folder of workspaces can be written.
 const PROBE_FILE: &str = ".write-test";
 
-/// Inspects this machine's clones, its folder of workspaces and its agents.
+/// Inspects this machine's clones, its folder of workspaces, its agents and their images.
 #[derive(Debug)]
 pub(crate) struct Health {
     context: Context,
     replicas: Arc<Replicas>,
+    containers: Arc<Containers>,
     models: Arc<Models>,
     programs: Arc<Programs>,
     settings: Arc<WorkerSettings>,
@@ -40,6 +41,7 @@ impl Health {
         Self {
             context: components.context.clone(),
             replicas: Arc::clone(&components.repos.replicas),
+            containers: Arc::clone(&components.repos.containers),
             models: Arc::clone(&components.models),
             programs: Arc::clone(&components.programs),
             settings: Arc::clone(settings),
@@ -70,7 +72,7 @@ impl Health {
     /// Records the problem in a repository if it has changed, and returns whether there is none.
     async fn report(&self, repo: &str, offer: &Offer) -> Result<bool, RepoError> {
         let problem = match self.check_workspaces(repo).await {
-            Ok(()) => self.agent_problem(offer).await,
+            Ok(()) => Box::pin(self.agent_problem(repo, offer)).await,
             Err(error) if is_lasting(&error) => {
                 Some(WorkerProblem { why: error.to_string(), agent: None })
             }
@@ -100,8 +102,15 @@ impl Health {
         blocking(&self.context.jobs, write).await
     }
 
-    async fn agent_problem(&self, offer: &Offer) -> Option<WorkerProblem> {
+    async fn agent_problem(&self, repo: &str, offer: &Offer) -> Option<WorkerProblem> {
+        let plan = match self.containers.plan(repo, None) {
+            Ok(plan) => plan,
+            Err(error) => return Some(WorkerProblem { why: error.to_string(), agent: None }),
+        };
         if let Ok((kind, _)) = self.models.resolve(&offer.agent) {
+            if let Some(plan) = plan {
+                return self.containers.problem(&plan, (offer.agent.as_str(), kind)).await;
+            }
             // A binary with an ambiguous name counts as installed only once it is identified.
             self.programs.find(kind).await;
         }

@@ -30,7 +30,7 @@ pub(crate) async fn keep_current(context: &Context, settings: &WorkerSettings) {
         attached.retain(|folder| offers.iter().any(|offer| offer.folder == *folder));
         for offer in &offers {
             if let Some(repo) = &offer.repo {
-                let agents = settings.other_agents(&offer.agent, offer.skips_approvals);
+                let agents = settings.other_agents_in(repo, offer).await;
                 // The log may shorten the list, which must not repeat the write.
                 let known = reported.get(repo).or(offer.other_agents.as_ref());
                 if known != Some(&agents) {

@@ -1,9 +1,11 @@
 //! The flow of a task in a replicated repository: workspace, setup, agent, commit, check, submit.
 //!
 //! Each step can be repeated, so a restarted node runs the flow from its start. `base` chooses the
-//! commit from which a new workspace starts, and `submodules` stops a task that cannot succeed.
+//! commit from which a new workspace starts, `container` the place in which the work runs, and
+//! `submodules` stops a task that cannot succeed.
 
 mod base;
+mod container;
 mod submodules;
 
 use std::fs::File;
@@ -25,7 +27,7 @@ use super::agent_runs::AgentRuns;
 use super::assignments::Assignments;
 use super::attempt::{Attempt, TaskError, evidence};
 use super::checkpoints::Checkpoints;
-use super::folders::{Folders, is_worktree};
+use super::folders::{Folders, is_worktree, state_folder};
 use super::prompt;
 use super::steps::Steps;
 use crate::components::Components;
@@ -87,6 +89,7 @@ impl RepositoryTasks {
     /// Runs an attempt up to the submission of its result.
     pub(crate) async fn run(&self, attempt: &Attempt, repo: &str) -> Result<(), TaskError> {
         let steps = &self.steps;
+        steps.run(attempt, || self.require_container(attempt, repo)).await?;
         let prepared = steps.run(attempt, || self.prepare(attempt, repo)).await?;
         let run = match self.finished_run(attempt) {
             Some(run) => run,
@@ -172,6 +175,7 @@ impl RepositoryTasks {
         paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
         paragraphs.extend(prepared.notes.iter().cloned());
 
+        steps.run(attempt, || self.mount(attempt, repo)).await?;
         let workspace = steps.run(attempt, || self.workspace(attempt, repo)).await?;
         let run = self.agents.start(attempt, &attempt.folder, session, &paragraphs).await?;
         // Without the marker, a restart merely gives the agent one more turn.
@@ -206,8 +210,10 @@ impl RepositoryTasks {
         let mut problem = None;
         if let Some(setup) = &commands.setup {
             let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
+            let container = Box::pin(self.mount(attempt, repo)).await?;
+            let (place, timeout) = (container.as_deref(), commands.timeout);
             let run =
-                run_command(setup, folder, commands.timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
+                run_command(setup, folder, place, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
             let output = self.fenced(attempt, &fence, Box::pin(run)).await?;
             let output = output.map_err(|error| {
                 TaskError::Transient(format!("cannot start the setup command: {error}"))
@@ -258,6 +264,7 @@ impl RepositoryTasks {
     ) -> Result<Committed, TaskError> {
         let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let (workspace, head) = (self.workspace(attempt, repo).await?, self.head(repo).await?);
+        let workspace = workspace.with_container(self.container(attempt, repo).await?);
         let message = prompt::commit_message(&run.output).unwrap_or(attempt.title()).to_owned();
         Ok(blocking(&self.context.jobs, move || workspace.commit(&base, &head, &message)).await?)
     }
@@ -323,7 +330,8 @@ impl RepositoryTasks {
         // Another worker can do the task while this machine's clone is missing.
         let unavailable = |error: RepoError| TaskError::Transient(error.to_string());
         let owner = replicas.owner_clone(repo).await.map_err(unavailable)?;
-        Ok(Workspace::new(attempt.folder.clone(), replicas.open(repo).await?, owner))
+        let workspace = Workspace::new(attempt.folder.clone(), replicas.open(repo).await?, owner);
+        Ok(workspace.with_isolation(self.isolation(attempt, repo)?))
     }
 
     /// Returns the task's commits as the log has them now.
@@ -345,7 +353,8 @@ impl RepositoryTasks {
 /// Returns the file which shows that a run has worked in this workspace, and not in an earlier one
 /// that a checkpoint from another machine has replaced.
 fn run_marker(attempt: &Attempt, run: &Run) -> PathBuf {
-    attempt.folder.join(".git").join(format!("nexus-{}", run.id))
+    // In the workspace itself, an agent could make the path lead anywhere.
+    state_folder(&attempt.folder).join(&run.id)
 }
 
 /// Returns the paragraphs that say what happens at the end of the agent's turn.

@@ -15,7 +15,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, names};
 use nexus_node_format::time;
-use nexus_node_repos::blocking;
+use nexus_node_repos::{Containers, blocking};
 
 use super::assignments::{has_repositories, propose, wait_for_event};
 use crate::components::Components;
@@ -31,6 +31,7 @@ pub struct WorkerSettings {
     context: Context,
     models: Arc<Models>,
     usage: Arc<Usage>,
+    containers: Arc<Containers>,
 }
 
 impl WorkerSettings {
@@ -39,6 +40,7 @@ impl WorkerSettings {
             context: components.context.clone(),
             models: Arc::clone(&components.models),
             usage: Arc::clone(&components.usage),
+            containers: Arc::clone(&components.repos.containers),
         })
     }
 
@@ -112,17 +114,38 @@ impl WorkerSettings {
     }
 
     /// Checks that this machine can start an agent for tasks, and returns the other agents that it
-    /// can start with the same permissions.
+    /// can start with the same permissions. An agent that `is_in_image` need not be installed.
     ///
     /// # Errors
     /// If the agent is unknown or not installed, or needs full access and does not get it.
-    pub fn check_agent(&self, agent: &str, skips_approvals: bool) -> Result<Vec<String>, ApiError> {
+    pub fn check_agent(
+        &self,
+        agent: &str,
+        skips_approvals: bool,
+        is_in_image: bool,
+    ) -> Result<Vec<String>, ApiError> {
+        if is_in_image {
+            return self.check_permitted(agent, skips_approvals).map(|()| Vec::new());
+        }
         self.check_usable(agent, skips_approvals)?;
         Ok(self.other_agents(agent, skips_approvals))
     }
 
+    /// Returns the further agents that this machine can start for the tasks of a repository.
+    pub(crate) async fn other_agents_in(&self, repo: &str, offer: &command::Offer) -> Vec<String> {
+        let Ok(Some(plan)) = self.containers.plan(repo, None) else {
+            return self.other_agents(&offer.agent, offer.skips_approvals);
+        };
+        let in_image = Box::pin(self.containers.agents(&plan)).await.into_iter().map(AgentKind::id);
+        in_image
+            .filter(|name| !name.eq_ignore_ascii_case(&offer.agent))
+            .filter(|name| self.check_permitted(name, offer.skips_approvals).is_ok())
+            .map(str::to_owned)
+            .collect()
+    }
+
     /// Returns the agents and added models that this machine can start for tasks, except one.
-    pub(crate) fn other_agents(&self, agent: &str, skips_approvals: bool) -> Vec<String> {
+    fn other_agents(&self, agent: &str, skips_approvals: bool) -> Vec<String> {
         let added = self.models.added_names();
         let mut all = AgentKind::ALL.map(|kind| kind.id().to_owned()).to_vec();
         all.retain(|id| !added.contains(id));
@@ -217,6 +240,12 @@ impl WorkerSettings {
 
     /// Checks that this machine can start an agent for tasks.
     pub(crate) fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
+        self.check_permitted(agent, skips_approvals)?;
+        self.models.check_installed(agent)
+    }
+
+    /// Checks that an agent is known, and needs no more permissions than it gets.
+    fn check_permitted(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
         let (kind, added) = self.models.resolve(agent)?;
         let is_unconfined = nexus_vendors::driver_of(kind).is_some_and(|it| !it.can_confine());
         if is_unconfined && !skips_approvals {
@@ -226,7 +255,7 @@ impl WorkerSettings {
                  it full access (--full)"
             )));
         }
-        self.models.check_installed(agent)
+        Ok(())
     }
 
     /// Checks that an offer takes neither the place of an added repository, nor the name of another

@@ -69,7 +69,7 @@ impl CheckWorkspace {
         let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
         let notes = clipped(&notes, NOTE_CHARS_MAX);
         let container = match self.container.as_deref().cloned() {
-            Some(container) => self.git(move |workspace| workspace.mount(Some(container))).await?,
+            Some(container) => Some(self.git(move |it| it.mount(container)).await?),
             None => None,
         };
         let place = (container.as_ref(), fence);

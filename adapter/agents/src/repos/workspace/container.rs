@@ -82,16 +82,23 @@ impl Workspace {
         Self { container: container.map(Box::new), ..self }
     }
 
-    /// Records the isolation, and gives a container, if there is one, the workspace to work in.
+    /// Records the isolation, by which runs in this folder get their container.
     ///
     /// # Errors
-    /// If the workspace does not exist, or git fails.
-    pub fn mount(&self, container: Option<Container>) -> Result<Option<Container>, GitError> {
+    /// If the workspace does not exist, or its state cannot be written.
+    pub fn save_isolation(&self) -> Result<(), GitError> {
+        self.open().map(drop)
+    }
+
+    /// Gives a container the workspace to work in.
+    ///
+    /// # Errors
+    /// If the workspace does not exist or is meant for the host, or git fails.
+    pub fn mount(&self, container: Container) -> Result<Container, GitError> {
         let _lock = self.open()?;
-        let Some(container) = container else { return Ok(None) };
         // The workspace may have been created for the host.
         self.configure(&self.private.required(Record::Base)?)?;
-        self.add_mounts(container).map(Some)
+        self.add_mounts(container)
     }
 
     pub(super) fn add_mounts(&self, mut container: Container) -> Result<Container, GitError> {

@@ -1,0 +1,223 @@
+//! Gives a run its container and its agent token.
+//!
+//! A run gets a container if it names an image, or if its folder is in a workspace whose repository
+//! has one. So a person's message to a task's agent stays in the container too, where the settings
+//! and hooks that the agent has written into that folder can do no harm.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::containers::{Container, Rules};
+use nexus_agents::repos::{Isolation, Workspace, workspace_isolation};
+use nexus_agents::runs::{RunContainer, RunRequest, Runs};
+use nexus_contract::agents::{AgentKind, Run};
+use nexus_contract::client_url::{ClientUrl, ENV_URL};
+use nexus_contract::{ApiError, Reason};
+use nexus_domain::tasks::WORKTREES;
+use nexus_node_core::{Context, agent_tokens};
+use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
+
+use crate::components::Components;
+use crate::sessions::ids::session_key;
+
+/// The folder of the node's socket inside a container.
+const SOCKET_FOLDER: &str = "/nexus/socket";
+/// The folder that has an empty file for each session that has run in a container.
+const SESSIONS_FOLDER: &str = "coding/containers/sessions";
+/// The validity of a run's token, which exceeds the longest run. The end of the run revokes it.
+const TOKEN_VALIDITY: Duration = Duration::from_secs(8 * 86_400);
+/// The longest single wait for the events of a run.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// Starts runs in their containers.
+#[derive(Debug)]
+pub(super) struct RunContainers {
+    context: Context,
+    runs: Runs,
+    repos: Arc<Repos>,
+    user_home: PathBuf,
+}
+
+impl RunContainers {
+    pub(super) fn new(components: &Components) -> Self {
+        Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            repos: Arc::clone(&components.repos),
+            user_home: components.programs.user_home().to_owned(),
+        }
+    }
+
+    /// Puts a request into its container, if it has one, and lets `start` start it.
+    pub(super) async fn start(
+        &self,
+        mut request: RunRequest,
+        image: Option<&str>,
+        start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
+    ) -> Result<Run, ApiError> {
+        let recorded = request.prior.as_ref().and_then(|prior| prior.folder.as_deref());
+        let folder = request.workspace.as_deref().or(recorded).unwrap_or(&self.user_home);
+        let session = request.session_id.as_ref().or(request.fork_of.as_ref());
+        let session = session.map(|id| session_key(request.agent, id));
+        // A missing image must not look like a busy machine, for which callers wait.
+        let found = Box::pin(self.for_run(request.agent, image, folder)).await;
+        let Some(mut container) = found.map_err(ApiError::invalid)? else {
+            self.check_for_host(session.as_deref().filter(|_| request.workspace.is_none()))?;
+            return start(request);
+        };
+        if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
+            let text = "this session began outside the container's folder, so the container does \
+                        not get it: start a new session";
+            return Err(ApiError::because(Reason::NoSession, text));
+        }
+        let label = container.folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let resumes = session.as_deref().filter(|_| request.fork_of.is_none());
+        let token =
+            agent_tokens::issue_for_run(&self.context, &label, resumes, TOKEN_VALIDITY).await?;
+        self.connect(&mut container.container, token.secret);
+        request.container = Some(Box::new(container));
+        let run = start(request);
+        self.follow(run.as_ref().ok(), token.name);
+        run
+    }
+
+    /// Returns the container for a run in a folder; `None` if it runs on the host.
+    async fn for_run(
+        &self,
+        agent: AgentKind,
+        image: Option<&str>,
+        folder: &Path,
+    ) -> Result<Option<RunContainer>, RepoError> {
+        // The run reports a missing folder.
+        let real = canonical(folder);
+        // A link in a workspace leads to the container's choice of folder.
+        let roots = [self.workspace_of(folder), self.workspace_of(&real)];
+        let found =
+            roots.into_iter().flatten().find_map(|it| Some((workspace_isolation(&it)?, it)));
+        let prepared = match (found, image) {
+            (Some((recorded, root)), _) => self.in_workspace(agent, image, recorded, root).await?,
+            (None, Some(image)) => Some(self.in_folder(agent, image, &real).await?),
+            (None, None) => None,
+        };
+        Ok(prepared.map(|(container, rules)| RunContainer { container, folder: real, rules }))
+    }
+
+    /// Returns the top of the task's folder that a path names or lies in.
+    fn workspace_of(&self, path: &Path) -> Option<PathBuf> {
+        let given = self.context.data.join(WORKTREES);
+        let root = canonical(&given);
+        let below = path.strip_prefix(&root).or_else(|_| path.strip_prefix(&given)).ok()?;
+        let mut names = below.iter();
+        Some(root.join(names.next()?).join(names.next()?))
+    }
+
+    async fn in_workspace(
+        &self,
+        agent: AgentKind,
+        image: Option<&str>,
+        (repo, isolation): (String, Isolation),
+        root: PathBuf,
+    ) -> Result<Option<(Container, Rules)>, RepoError> {
+        let Repos { containers, replicas, .. } = &*self.repos;
+        let recorded = match &isolation {
+            Isolation::Container { image } => image.as_deref(),
+            Isolation::Host => None,
+        };
+        let image = image.or(recorded);
+        let Some(plan) = containers.plan(&repo, image)? else {
+            let text = "this workspace was used by a container, which its repository has lost: \
+                        request changes to its task, or run `nexus repo add --image IMAGE`";
+            let is_on_host = isolation == Isolation::Host;
+            return if is_on_host { Ok(None) } else { Err(RepoError::Invalid(text.to_owned())) };
+        };
+        let (container, rules) = containers.for_agent(&plan, agent).await?;
+        let (replica, owner) = (replicas.open(&repo).await?, replicas.owner_clone(&repo).await?);
+        let isolation = Isolation::Container { image: image.map(str::to_owned) };
+        let workspace = Workspace::new(root, replica, owner).with_isolation(isolation);
+        let mounted = blocking(&self.context.jobs, move || workspace.mount(container)).await?;
+        Ok(Some((mounted, rules)))
+    }
+
+    async fn in_folder(
+        &self,
+        agent: AgentKind,
+        image: &str,
+        folder: &Path,
+    ) -> Result<(Container, Rules), RepoError> {
+        let data = canonical(&self.context.data);
+        let is_worktree = self.workspace_of(folder).is_some_and(|root| root.join(".git").is_file());
+        if data.starts_with(folder)
+            || canonical(&self.user_home).starts_with(folder)
+            || (folder.starts_with(&data) && !is_worktree)
+        {
+            return Err(RepoError::Invalid(format!(
+                "a container in {} would see your home or the data of nexus: choose the folder of \
+                 a project",
+                folder.display()
+            )));
+        }
+        let plan = ContainerPlan::of_image(image);
+        let (mut container, rules) = self.repos.containers.for_agent(&plan, agent).await?;
+        container.share_folder(folder);
+        Ok((container, rules))
+    }
+
+    /// Refuses to resume a container's session on the host, in a folder that the session names.
+    fn check_for_host(&self, session: Option<&str>) -> Result<(), ApiError> {
+        let folder = self.context.data.join(SESSIONS_FOLDER);
+        if session.is_none_or(|session| !folder.join(session).exists()) {
+            return Ok(());
+        }
+        Err(ApiError::invalid(
+            "this session ran in a container: send with its profile, or name a folder to continue \
+             it on the host",
+        ))
+    }
+
+    /// Lets a container reach the node with a token.
+    fn connect(&self, container: &mut Container, token: String) {
+        container.show(agent_tokens::socket_folder(&self.context), SOCKET_FOLDER);
+        let socket = Some(Path::new(SOCKET_FOLDER).join(agent_tokens::SOCKET_NAME));
+        let url = ClientUrl { token, addresses: Vec::new(), authority: None, socket };
+        container.variables.0.insert(ENV_URL.to_owned(), url.expose());
+    }
+
+    /// Records the sessions of a run, and revokes its token when it ends, or if it did not start.
+    fn follow(&self, run: Option<&Run>, token: String) {
+        let (context, runs) = (self.context.clone(), self.runs.clone());
+        let run = run.map(|run| (run.id.clone(), run.agent));
+        self.context.jobs.spawn("token of a run", async move {
+            if let Some((id, agent)) = run {
+                let folder = context.data.join(SESSIONS_FOLDER);
+                let record = record_sessions(&runs, (&id, agent), &folder);
+                context.jobs.token().run_until_cancelled(record).await;
+            }
+            // A person may have revoked it already.
+            Box::pin(agent_tokens::revoke(&context, &token)).await.ok();
+        });
+    }
+}
+
+/// Creates a file for each session of a run, and returns when the run has ended.
+async fn record_sessions(runs: &Runs, (run, agent): (&str, AgentKind), folder: &Path) {
+    let mut after = 0;
+    while let Some(events) = runs.follow(run, after, EVENTS_TIMEOUT).await {
+        let sessions = events.iter().filter_map(|event| event.session_id.as_deref());
+        for session in sessions.filter(|session| !session.is_empty()) {
+            let file = folder.join(session_key(agent, session));
+            if let Err(error) = fs::create_dir_all(folder).and_then(|()| fs::write(&file, "")) {
+                tracing::warn!(%error, "cannot write {}", file.display());
+            }
+        }
+        match events.last() {
+            Some(last) if last.is_final => return,
+            last => after = last.map_or(after, |last| last.seq),
+        }
+    }
+}
+
+fn canonical(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
