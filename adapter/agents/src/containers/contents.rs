@@ -10,7 +10,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::engine::{CALL_TIMEOUT, error_of};
-use super::{Container, HOME, Instance, client_path};
+use super::{Container, HOME, Instance, client_path, vendor_info};
 
 /// The first line of the output of [`SCRIPT`].
 const STARTED: &str = "started";
@@ -62,10 +62,10 @@ impl Contents {
                  the same as this machine's, or newer"
             ));
         }
-        let vendor = nexus_vendors::of(agent).filter(|vendor| vendor.driver().is_some());
-        let Some(info) = vendor.map(|vendor| vendor.info()) else {
+        if !nexus_vendors::can_start(agent) {
             return Err(format!("nexus cannot start {agent} in a container: choose another agent"));
-        };
+        }
+        let info = vendor_info(agent)?;
         if self.binaries.contains(info.binary) {
             return Ok(());
         }

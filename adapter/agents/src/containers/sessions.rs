@@ -2,8 +2,8 @@
 //!
 //! The copy among the user's own sessions is what lists, search, usage, checkpoints and moves read.
 //! The container chooses its session's id and file names, so it must not get at any other session:
-//! a new id must be unused, only files that the session brought or created are replaced, and no file
-//! may name another session as its earlier history.
+//! a new id must be unused, only files that the session brought or created are replaced, and no
+//! file may name another session as its earlier history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
@@ -74,9 +74,15 @@ impl SessionCopy {
         Ok(())
     }
 
+    /// Returns the agent's own files of sessions on the host.
+    fn list(&self) -> Vec<SessionFile> {
+        let reader = self.vendor.sessions();
+        if reader.is_recorded() { Vec::new() } else { reader.list(&self.host) }
+    }
+
     /// Returns the files of a session of the host, each with its path in a container.
     fn files_of(&self, session: &str) -> io::Result<Vec<(PathBuf, PathBuf)>> {
-        let mut listed = sorted(self.vendor.sessions().list(&self.host));
+        let mut listed = sorted(self.list());
         listed.retain(|file| file.id == session);
         let relative = |path: &Path| path.strip_prefix(&self.host).ok().map(Path::to_owned);
         let Some((transfer, main)) = self.vendor.transfer().zip(listed.first()) else {
@@ -96,8 +102,7 @@ impl SessionCopy {
         if self.claimed.contains(session) {
             return Ok(());
         }
-        let listed = self.vendor.sessions().list(&self.host);
-        if !is_id(session) || listed.iter().any(|file| file.id == session) {
+        if !is_id(session) || self.list().iter().any(|file| file.id == session) {
             return Err(io::Error::other(format!(
                 "the agent in the container named a session that is not its own: {session:.80?}"
             )));
@@ -108,6 +113,9 @@ impl SessionCopy {
 
     /// Copies what has changed in a claimed session. `home` is the container's.
     pub(crate) fn update(&mut self, session: &str, home: &Path) -> io::Result<()> {
+        if self.vendor.sessions().is_recorded() {
+            return Ok(());
+        }
         let info = self.vendor.info();
         // The agent may not have written anything yet.
         let Ok(own) = Folder::open(home)?.folder(Path::new(info.home)) else { return Ok(()) };

@@ -198,7 +198,9 @@ impl Runner<'_> {
             container: None,
             input,
         };
-        let place = Place { shared, task, session, reported: listener.reported.subscribe() };
+        let scratch = context.as_ref().map(|context| context.scratch.path());
+        let place =
+            Place { shared, task, session, scratch, reported: listener.reported.subscribe() };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {

@@ -10,10 +10,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_contract::agents::{AgentKind, PermissionMode};
+use nexus_contract::client_url::ENV_URL;
 use nexus_rt::lock;
 use nexus_rt::no_follow::Folder;
 use nexus_vendors::Homes;
-use nexus_vendors::driver::Event;
+use nexus_vendors::driver::{Event, McpServer};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -63,6 +64,13 @@ impl RunContainer {
         })
     }
 
+    /// Returns the MCP server of nexus, as an agent in the container starts it.
+    pub(super) fn mcp_server(&self) -> McpServer {
+        let url = self.container.variables.0.get(ENV_URL);
+        let variables = url.map(|url| (ENV_URL.to_owned(), url.clone())).into_iter().collect();
+        McpServer { program: client_path(), variables }
+    }
+
     /// Returns those of the node's variables that the agent gets.
     pub(super) fn environment(&self, homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
         let mut all = Vec::new();
@@ -90,6 +98,8 @@ pub(super) struct Place<'a> {
     pub(super) task: &'a Task,
     /// The session to resume or fork.
     pub(super) session: Option<&'a str>,
+    /// The folder with the driver's files for the agent.
+    pub(super) scratch: Option<&'a Path>,
     /// The latest [`Event::Session`] from a container. The run gets it only after a check.
     pub(super) reported: watch::Receiver<Option<Event>>,
 }
@@ -149,6 +159,9 @@ impl Place<'_> {
         all.extend(own);
         all.push(Gate::variable_in(RUN_FOLDER));
         container.variables.0.extend(Variables::from_iter(all).0);
+        if let Some(scratch) = self.scratch {
+            container.show(scratch, scratch);
+        }
         for mount in &mut container.mounts {
             mount.is_writable &= request.freedom != PermissionMode::ReadOnly;
         }

@@ -47,7 +47,7 @@ async fn program(shared: &Shared, task: &Task) -> Result<PathBuf, String> {
     })
 }
 
-/// Returns the context of a run, if its driver needs one. All its paths are those of the host.
+/// Returns the context of a run, if its driver needs one.
 pub(super) fn context(
     shared: &Shared,
     task: &Task,
@@ -57,13 +57,18 @@ pub(super) fn context(
         return Ok(None);
     }
     let (request, programs) = (&task.request, &shared.programs);
+    let mcp_server = match &request.container {
+        Some(container) => Some(container.mcp_server()),
+        None => shared.mcp_server.get().cloned(),
+    };
     Ok(Some(Arc::new(RunContext {
         agent: request.agent,
         added_name: request.acp_agent.as_ref().map(|added| added.name.clone()),
         user_home: programs.user_home().to_owned(),
         scratch: crate::git::scratch_folder().map_err(io::Error::other)?,
         transcripts: programs.homes().transcripts(request.agent),
-        mcp_server: shared.mcp_server.get().cloned(),
+        mcp_server,
+        is_in_container: request.container.is_some(),
         clock: Arc::clone(&shared.clock),
     })))
 }

@@ -28,12 +28,18 @@ const NOT_APPROVED: &str = "nexus did not run this command, because no approval 
 ///
 /// This is for an agent that runs some commands without asking, whatever its settings say.
 pub(crate) fn write_guarded_shell(context: &RunContext) -> io::Result<PathBuf> {
+    // A container lasts for one turn, and has its own `/tmp`.
+    let consume = if context.is_in_container {
+        r#"mkdir "/tmp/nexus-${approved##*/}" 2>/dev/null"#
+    } else {
+        r#"rm "$approved""#
+    };
     // The full stop keeps the command's final line breaks.
     let text = format!(
         r#"#!/bin/sh
 for approved in "${{0%/*}}"/approved-*; do
     if [ "$#$1" = 2-c ] && [ -f "$approved" ] && [ "$(cat "$approved")" = "$2." ]; then
-        rm "$approved" && exec "$(command -v bash || echo /bin/sh)" "$@"
+        {consume} && exec "$(command -v bash || echo /bin/sh)" "$@"
     fi
 done
 echo '{NOT_APPROVED}' >&2

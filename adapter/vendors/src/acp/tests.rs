@@ -35,6 +35,7 @@ impl Fixture {
             scratch: tempfile::tempdir().unwrap(),
             transcripts: Some(root.path().join("transcripts")),
             mcp_server: Some(McpServer { program: "/usr/bin/nexus".into(), variables: Vec::new() }),
+            is_in_container: false,
             clock: Arc::new(SystemClock),
         };
         Self { root, folder, context: Arc::new(context), confinement: None }

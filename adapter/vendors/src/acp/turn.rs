@@ -131,7 +131,7 @@ impl AcpTurn {
             None if self.context.as_ref().is_some_and(|it| it.agent == AgentKind::Acp) => {
                 format!("{:032x}", u128::from_le_bytes(nexus_rt::unique_bytes()))
             }
-            None if is_id(&own) => own.clone(),
+            None if is_id(&own) && !self.is_foreign(&own) => own.clone(),
             None => return Err(format!("the agent gave an invalid session id: {}", quoted(&own))),
         };
         if let Some(context) = &self.context {
@@ -144,6 +144,12 @@ impl AcpTurn {
         self.state = State::Working;
         let (model, text) = (self.handshake.model.clone(), self.first_prompt());
         Ok(vec![Event::Session { id, model }, self.prompt(&text)])
+    }
+
+    /// Returns true if a container names its new session after one that has a transcript.
+    fn is_foreign(&self, id: &str) -> bool {
+        let context = self.context.as_deref().filter(|context| context.is_in_container);
+        context.is_some_and(|context| transcript::agent_session(context, id).is_some())
     }
 
     fn first_prompt(&self) -> String {

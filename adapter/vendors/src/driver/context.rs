@@ -28,6 +28,8 @@ pub struct RunContext {
     pub transcripts: Option<PathBuf>,
     /// The MCP server of nexus.
     pub mcp_server: Option<McpServer>,
+    /// True if the agent runs in a container, where `scratch` is read-only.
+    pub is_in_container: bool,
     /// The clock for the times in transcripts.
     pub clock: Arc<dyn Clock>,
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::sync::Arc;
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::agents::PermissionMode::{self, Edit, Full, ReadOnly};
@@ -169,4 +170,18 @@ fn opencode_asks_unless_it_has_full_access_and_keeps_other_inherited_settings() 
     assert_eq!((&rules["edit"], &strict["agents"]), (&json!("deny"), &Value::Null));
     assert_eq!(strict["model"], "m");
     assert_eq!(strict["mcp"]["n2n-nexus"]["command"], json!(["/usr/bin/nexus", "mcp"]));
+}
+
+#[test]
+fn container_cannot_append_to_the_transcript_of_another_session() {
+    let mut fixture = Fixture::new(AgentKind::Opencode);
+    Arc::get_mut(&mut fixture.context).unwrap().is_in_container = true;
+    fixture.open(&fixture.turn());
+    let transcript = fs::read(fixture.path("transcripts/s.jsonl")).unwrap();
+    let mut protocol = fixture.protocol(&fixture.turn());
+    protocol.start().unwrap();
+    protocol.on_line(&json!({"id": 1, "result": {"protocolVersion": 1}}));
+    let events = protocol.on_line(&json!({"id": 2, "result": {"sessionId": "s"}}));
+    assert!(error_of(&events).contains("invalid session id"));
+    assert_eq!(fs::read(fixture.path("transcripts/s.jsonl")).unwrap(), transcript);
 }
