@@ -185,7 +185,7 @@ impl Bearer {
             return Ok(tokens::caller_id(claimed, &self.name));
         }
         // A conversation is named after its program, so an unknown one could pass for a person.
-        let agent = AgentKind::ALL.into_iter().find(|agent| agent.id() == program);
+        let agent = all_agents().find(|agent| agent.id() == program);
         self.session(context, agent.ok_or_else(|| self.not_own(claimed))?, id)?;
         Ok(claimed.to_owned())
     }
@@ -200,11 +200,16 @@ impl Bearer {
     }
 }
 
+/// Returns every agent that a run can have.
+fn all_agents() -> impl Iterator<Item = AgentKind> {
+    AgentKind::ALL.into_iter().chain([AgentKind::Acp])
+}
+
 /// Returns whether neither the log nor this node knows a session id, for any agent. Approvals and
 /// interrupts are found by that id alone.
 fn is_unused(context: &Context, session: &str) -> Result<bool, ApiError> {
     let presence = &context.presence;
-    for agent in AgentKind::ALL {
+    for agent in all_agents() {
         let id = format!("{}:{session}", agent.id());
         let is_logged = |view: &View<'_>| {
             Ok(caller_row(view, &id)?.is_some()
