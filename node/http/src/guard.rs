@@ -20,8 +20,8 @@ const HOST_NAMES: &[&str] = &["localhost", "host.docker.internal"];
 /// The token and the host policy that requests are checked against.
 pub struct Guard {
     token: String,
+    listen_url: String,
     url: String,
-    browser_url: String,
     allowed_hosts: Vec<String>,
     local_trust: LocalTrust,
 }
@@ -45,14 +45,15 @@ impl Guard {
         local_trust: LocalTrust,
     ) -> Self {
         let allowed_hosts = allowed_hosts.iter().map(|name| name.to_lowercase()).collect();
-        let browser_url = url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
-        Self { token, url: url.to_owned(), browser_url, allowed_hosts, local_trust }
+        let listen_url = url.to_owned();
+        let url = url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
+        Self { token, listen_url, url, allowed_hosts, local_trust }
     }
 
     /// Proves that this node knows the token, to a client that has not sent it yet.
     pub(super) fn prove(&self, nonce: &str) -> proof::Answer {
-        let proof = proof::proof(&self.token, nonce, &self.url);
-        proof::Answer { address: self.url.clone(), proof }
+        let proof = proof::proof(&self.token, nonce, &self.listen_url);
+        proof::Answer { address: self.listen_url.clone(), proof }
     }
 
     /// Checks a request.
@@ -80,7 +81,7 @@ impl Guard {
     /// Returns the node's URL for links. For a node that listens on all interfaces, as in a
     /// container, it names loopback, because browsers refuse the unspecified address.
     pub fn url(&self) -> &str {
-        &self.browser_url
+        &self.url
     }
 
     /// Checks a web UI request. Browsers authenticate with a cookie, which they also send with
