@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub(crate) use devcontainer::Devcontainer;
 use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits, Rules};
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::repos::WorkerProblem;

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use jsonc_parser::{ParseOptions, parse_to_serde_value};
+use jsonc_parser::ParseOptions;
+use jsonc_parser::cst::CstRootNode;
 use nexus_agents::GitError;
 use nexus_agents::containers::is_variable_name;
 use nexus_agents::repos::Replica;
@@ -76,8 +77,11 @@ impl Devcontainer {
     /// Parses the file, which lies in `folder`.
     fn parse(text: &str, folder: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let file: Map<String, Value> =
-            parse_to_serde_value(text, &ParseOptions::default()).map_err(|it| it.to_string())?;
+        let root = CstRootNode::parse(text, &ParseOptions::default());
+        let value = root.map_err(|error| error.to_string())?.value();
+        let Some(Value::Object(file)) = value.and_then(|value| value.to_serde_value()) else {
+            return Err("the file must contain a JSON object".to_owned());
+        };
         if file.contains_key("dockerComposeFile") {
             return Err("dockerComposeFile is not supported: use image or build".to_owned());
         }
