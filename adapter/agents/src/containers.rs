@@ -190,21 +190,30 @@ impl Container {
         self.mounts.iter().any(|mount| mount.is_writable && path.starts_with(&mount.source))
     }
 
-    /// Shows `nexus-client`, which is installed beside the running binary.
+    /// Shows `nexus-client`, or else `nexus` under that name.
     ///
     /// # Errors
-    /// If the client is missing.
+    /// If both binaries are missing.
     pub fn show_client(&mut self) -> io::Result<()> {
-        let client = nexus_rt::platform::own_executable()?.with_file_name(CLIENT_BINARY);
-        if !client.is_file() {
+        let running = nexus_rt::platform::own_executable()?;
+        let Some(client) = find_client(&running) else {
             return Err(io::Error::other(format!(
                 "agents in containers need {}: install it from the same release as nexus",
-                client.display()
+                running.with_file_name(CLIENT_BINARY).display()
             )));
-        }
+        };
         self.show(client, client_path());
         Ok(())
     }
+}
+
+/// Returns the binary that connects agents in containers. Invites and upgrades install only
+/// `nexus`, which has the client's commands but needs more libraries.
+fn find_client(running: &Path) -> Option<PathBuf> {
+    // An upgrade replaces the running binary, whose path then ends with " (deleted)".
+    let installed = running.with_file_name("nexus");
+    let all = [running.with_file_name(CLIENT_BINARY), running.to_owned(), installed];
+    all.into_iter().find(|binary| binary.is_file())
 }
 
 /// Returns the path of `nexus-client` inside a container.
@@ -230,6 +239,18 @@ pub fn is_variable_name(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nexus_replaces_a_missing_client() {
+        let folder = tempfile::tempdir().unwrap();
+        let (nexus, client) = (folder.path().join("nexus"), folder.path().join(CLIENT_BINARY));
+        assert_eq!(find_client(&nexus), None);
+        std::fs::write(&nexus, "").unwrap();
+        assert_eq!(find_client(&nexus).unwrap(), nexus);
+        assert_eq!(find_client(&folder.path().join("nexus (deleted)")).unwrap(), nexus);
+        std::fs::write(&client, "").unwrap();
+        assert_eq!(find_client(&nexus).unwrap(), client);
+    }
 
     #[test]
     fn repository_cannot_exceed_the_limits_of_a_machine() {

@@ -59,7 +59,7 @@ impl Contents {
         if let Some(error) = &self.client_error {
             return Err(format!(
                 "nexus-client does not run in {image} ({error}): use an image whose C library is \
-                 the same as this machine's, or newer"
+                 the same as this machine's or newer, and install nexus-client beside nexus"
             ));
         }
         if !nexus_vendors::can_start(agent) {
