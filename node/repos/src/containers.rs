@@ -15,7 +15,7 @@ use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::repos::WorkerProblem;
 use nexus_domain::repos::{self, NetworkAccess};
-use nexus_node_config::Settings;
+use nexus_node_config::{LocalTrust, Settings};
 use nexus_node_core::Context;
 use nexus_rt::error_chain;
 use tokio::sync::{Mutex, OnceCell};
@@ -198,8 +198,12 @@ impl Containers {
 
     /// Reads the owner's current rules.
     pub(crate) fn rules(&self) -> Result<Rules, RepoError> {
+        Ok(self.settings()?.containers)
+    }
+
+    fn settings(&self) -> Result<Settings, RepoError> {
         let settings = Settings::read(&self.settings_file());
-        Ok(settings.map_err(|error| RepoError::Unavailable(error_chain(&error)))?.containers)
+        settings.map_err(|error| RepoError::Unavailable(error_chain(&error)))
     }
 
     /// Returns the engine, if it can enforce a plan's limits.
@@ -216,7 +220,8 @@ impl Containers {
 
     async fn prepare(&self, plan: &ContainerPlan) -> Result<Prepared, RepoError> {
         self.remove_leftovers().await;
-        let rules = self.rules()?;
+        let Settings { containers: rules, local_trust, .. } = self.settings()?;
+        check_network(rules.network.as_deref(), local_trust)?;
         let engine = self.engine(plan, &rules).await?;
         let image = self.image(plan, &rules).await?;
         let id = Box::pin(self.obtain(&engine, &image)).await?;
@@ -258,7 +263,30 @@ impl Containers {
     }
 }
 
+/// Refuses a network from which a container could call the node as any agent, without a token.
+fn check_network(network: Option<&str>, trust: LocalTrust) -> Result<(), RepoError> {
+    if network == Some("host") && trust == LocalTrust::Open {
+        let text = "with containerNetwork \"host\" and localTrust \"open\", a container could call \
+                    this node without a token: remove one of them from settings.json, and restart \
+                    the node";
+        return Err(RepoError::Unavailable(text.to_owned()));
+    }
+    Ok(())
+}
+
 fn limits(plan: &ContainerPlan, rules: &Rules) -> ResourceLimits {
     let repos::Container { millicores, memory_mib, processes, .. } = plan.wanted;
     ResourceLimits { millicores, memory_mib, processes }.within(rules.limits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_network_is_refused_if_local_calls_need_no_token() {
+        check_network(Some("host"), LocalTrust::Open).unwrap_err();
+        check_network(Some("host"), LocalTrust::Token).unwrap();
+        check_network(None, LocalTrust::Open).unwrap();
+    }
 }
