@@ -55,6 +55,7 @@ impl SessionArchives {
         agent: AgentKind,
         id: &str,
     ) -> Result<Offer, ApiError> {
+        self.store.check_movable(agent, id)?;
         let folder = self.store.origin_of(agent, id).await?.folder;
         let sessions = Arc::clone(&self.sessions);
         let offer = move || {
@@ -80,6 +81,7 @@ impl SessionArchives {
         id: String,
         known_commits: Vec<String>,
     ) -> Result<SessionArchive, ApiError> {
+        self.store.check_movable(agent, &id)?;
         let conversation = self.context.presence.conversation_of_session(&session_key(agent, &id));
         let archive = self
             .files

@@ -4,7 +4,6 @@
 //! has one. So a person's message to a task's agent stays in the container too, where the settings
 //! and hooks that the agent has written into that folder can do no harm.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +20,10 @@ use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
 
 use crate::components::Components;
 use crate::sessions::ids::session_key;
+use crate::sessions::store::SessionStore;
 
 /// The folder of the node's socket inside a container.
 const SOCKET_FOLDER: &str = "/nexus/socket";
-/// The folder that has an empty file for each session that has run in a container.
-const SESSIONS_FOLDER: &str = "coding/containers/sessions";
 /// The validity of a run's token, which exceeds the longest run. The end of the run revokes it.
 const TOKEN_VALIDITY: Duration = Duration::from_secs(8 * 86_400);
 /// The longest single wait for the events of a run.
@@ -37,6 +35,7 @@ pub(super) struct RunContainers {
     context: Context,
     runs: Runs,
     repos: Arc<Repos>,
+    store: Arc<SessionStore>,
     user_home: PathBuf,
 }
 
@@ -46,6 +45,7 @@ impl RunContainers {
             context: components.context.clone(),
             runs: components.runs.clone(),
             repos: Arc::clone(&components.repos),
+            store: Arc::clone(&components.store),
             user_home: components.programs.user_home().to_owned(),
         }
     }
@@ -58,14 +58,17 @@ impl RunContainers {
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let recorded = request.prior.as_ref().and_then(|prior| prior.folder.as_deref());
-        let folder = request.workspace.as_deref().or(recorded).unwrap_or(&self.user_home);
-        let session = request.session_id.as_ref().or(request.fork_of.as_ref());
+        let session = request.session_id.as_deref().or(request.fork_of.as_deref());
+        // A container writes its transcript, so the folder that is recorded there may be any.
+        let last = session.filter(|_| request.workspace.is_none());
+        let last = last.and_then(|id| self.store.container_folder(request.agent, id));
         let session = session.map(|id| session_key(request.agent, id));
+        let named = request.workspace.as_deref().or(last.as_deref());
+        let folder = named.or(recorded).unwrap_or(&self.user_home);
         // A missing image must not look like a busy machine, for which callers wait.
         let found = Box::pin(self.for_run(request.agent, image, folder)).await;
         let Some(mut container) = found.map_err(ApiError::invalid)? else {
-            self.check_for_host(session.as_deref().filter(|_| request.workspace.is_none()))?;
-            return start(request);
+            return if last.is_none() { start(request) } else { Err(not_on_host_error()) };
         };
         if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
             let text = "this session began outside the container's folder, so the container does \
@@ -77,9 +80,11 @@ impl RunContainers {
         let token =
             agent_tokens::issue_for_run(&self.context, &label, resumes, TOKEN_VALIDITY).await?;
         self.connect(&mut container.container, token.secret);
+        let folder = container.folder.clone();
+        request.workspace = request.workspace.take().or(last);
         request.container = Some(Box::new(container));
         let run = start(request);
-        self.follow(run.as_ref().ok(), token.name);
+        self.follow(run.as_ref().ok(), folder, token.name);
         run
     }
 
@@ -164,18 +169,6 @@ impl RunContainers {
         Ok((container, rules))
     }
 
-    /// Refuses to resume a container's session on the host, in a folder that the session names.
-    fn check_for_host(&self, session: Option<&str>) -> Result<(), ApiError> {
-        let folder = self.context.data.join(SESSIONS_FOLDER);
-        if session.is_none_or(|session| !folder.join(session).exists()) {
-            return Ok(());
-        }
-        Err(ApiError::invalid(
-            "this session ran in a container: send with its profile, or name a folder to continue \
-             it on the host",
-        ))
-    }
-
     /// Lets a container reach the node with a token.
     fn connect(&self, container: &mut Container, token: String) {
         container.show(agent_tokens::socket_folder(&self.context), SOCKET_FOLDER);
@@ -185,13 +178,17 @@ impl RunContainers {
     }
 
     /// Records the sessions of a run, and revokes its token when it ends, or if it did not start.
-    fn follow(&self, run: Option<&Run>, token: String) {
+    fn follow(&self, run: Option<&Run>, folder: PathBuf, token: String) {
         let (context, runs) = (self.context.clone(), self.runs.clone());
+        let store = Arc::clone(&self.store);
+        if let Some(run) = run {
+            // A move must not take a queued run to another host.
+            store.record_container(run.agent, &run.session_id, &folder);
+        }
         let run = run.map(|run| (run.id.clone(), run.agent));
         self.context.jobs.spawn("token of a run", async move {
             if let Some((id, agent)) = run {
-                let folder = context.data.join(SESSIONS_FOLDER);
-                let record = record_sessions(&runs, (&id, agent), &folder);
+                let record = record_sessions(&runs, &store, (&id, agent), &folder);
                 context.jobs.token().run_until_cancelled(record).await;
             }
             // A person may have revoked it already.
@@ -200,22 +197,30 @@ impl RunContainers {
     }
 }
 
-/// Creates a file for each session of a run, and returns when the run has ended.
-async fn record_sessions(runs: &Runs, (run, agent): (&str, AgentKind), folder: &Path) {
+/// Records each session of a run, and returns when the run has ended.
+async fn record_sessions(
+    runs: &Runs,
+    store: &SessionStore,
+    (run, agent): (&str, AgentKind),
+    folder: &Path,
+) {
     let mut after = 0;
     while let Some(events) = runs.follow(run, after, EVENTS_TIMEOUT).await {
-        let sessions = events.iter().filter_map(|event| event.session_id.as_deref());
-        for session in sessions.filter(|session| !session.is_empty()) {
-            let file = folder.join(session_key(agent, session));
-            if let Err(error) = fs::create_dir_all(folder).and_then(|()| fs::write(&file, "")) {
-                tracing::warn!(%error, "cannot write {}", file.display());
-            }
+        for session in events.iter().filter_map(|event| event.session_id.as_deref()) {
+            store.record_container(agent, session, folder);
         }
         match events.last() {
             Some(last) if last.is_final => return,
             last => after = last.map_or(after, |last| last.seq),
         }
     }
+}
+
+fn not_on_host_error() -> ApiError {
+    ApiError::invalid(
+        "this session ran in a container: send with its profile, or name a folder to continue it \
+         on the host",
+    )
 }
 
 fn canonical(path: &Path) -> PathBuf {

@@ -3,6 +3,10 @@
 //! `/background` continues a conversation in a new session, which has no file before its first
 //! message. While that session runs, the old id refers to it.
 
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -12,6 +16,9 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 
 use super::ids::{no_session_error, session_key, without_prefix};
+
+/// The folder with a file for each session of a container. The file names its working directory.
+const CONTAINER_SESSIONS: &str = "coding/containers/sessions";
 
 /// Reads this machine's session files off the async threads.
 #[derive(Debug)]
@@ -57,6 +64,37 @@ impl SessionStore {
         let wanted = id.to_owned();
         let found = self.read(move |all, now| all.describe(agent, &wanted, now)).await?;
         found.ok_or_else(|| no_session_error(agent, id))
+    }
+
+    /// Returns the working directory of a session's latest container, if it has had one.
+    pub(crate) fn container_folder(&self, agent: AgentKind, id: &str) -> Option<PathBuf> {
+        let file = self.context.data.join(CONTAINER_SESSIONS).join(session_key(agent, id));
+        fs::read(file).ok().map(|path| OsString::from_vec(path).into())
+    }
+
+    /// Records that a session runs in a container, in this working directory.
+    pub(crate) fn record_container(&self, agent: AgentKind, id: &str, folder: &Path) {
+        if id.is_empty() || self.container_folder(agent, id).as_deref() == Some(folder) {
+            return;
+        }
+        let parent = self.context.data.join(CONTAINER_SESSIONS);
+        let (file, path) = (parent.join(session_key(agent, id)), folder.as_os_str().as_bytes());
+        let write = |()| nexus_rt::write_atomic(&file, path, 0o600);
+        if let Err(error) = fs::create_dir_all(&parent).and_then(write) {
+            tracing::warn!(%error, "cannot write {}", file.display());
+        }
+    }
+
+    /// Refuses to move or copy the session of a container. The other machine would resume it on its
+    /// host, and the archive would have the folder that the container has named in the transcript.
+    pub(crate) fn check_movable(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
+        if self.container_folder(agent, id).is_none() {
+            return Ok(());
+        }
+        Err(ApiError::invalid(
+            "cannot move or copy a session that ran in a container, because it would continue \
+             outside one: start a new session on the other machine",
+        ))
     }
 
     /// Returns all model responses in a session's files.

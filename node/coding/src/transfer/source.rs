@@ -17,6 +17,7 @@ use crate::protocol::{InterruptedWork, Requester, SuspendedSession, with_short_o
 use crate::runs::control::RunControl;
 use crate::runs::interrupts::Interrupts;
 use crate::sessions::owners::SessionOwners;
+use crate::sessions::store::SessionStore;
 use crate::sessions::terminals::Terminals;
 
 /// The timeout for a turn to end before a move. The model may still be generating.
@@ -31,6 +32,7 @@ pub(crate) struct MoveSource {
     sessions: Arc<Sessions>,
     peers: Arc<Peers>,
     owners: Arc<SessionOwners>,
+    store: Arc<SessionStore>,
     terminals: Arc<Terminals>,
     run_control: Arc<RunControl>,
     interrupts: Arc<Interrupts>,
@@ -49,6 +51,7 @@ impl MoveSource {
             sessions: Arc::clone(&components.sessions),
             peers: Arc::clone(&components.peers),
             owners: Arc::clone(&components.owners),
+            store: Arc::clone(&components.store),
             terminals: Arc::clone(&components.terminals),
             run_control: Arc::clone(run_control),
             interrupts: Arc::clone(interrupts),
@@ -68,6 +71,8 @@ impl MoveSource {
         self.owners.update_closed_marker(agent, id);
         self.terminals.reclaim_from_successor(agent, id).await?;
         let mut queued = self.run_control.list_after_submissions().await;
+        // By now, each listed run has recorded its container.
+        self.store.check_movable(agent, id)?;
         queued.retain(|run| run.agent == agent && run.session_id == id);
         let running = queued.iter().find(|run| run.status == RunStatus::Running);
         let freedom = running.map_or(PermissionMode::Edit, |run| run.freedom);

@@ -8,6 +8,7 @@ use nexus_tests::agent::{Home, SESSION};
 use nexus_tests::browser::Browser;
 use nexus_tests::command::Running;
 use nexus_tests::process::{Node, TIMEOUT, text};
+use nexus_tests::repos::write_file;
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -128,6 +129,28 @@ async fn session_moves_to_another_machine_and_back() {
             "{told}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn session_of_a_container_stays_on_its_machine_and_in_its_folder() {
+    let team = Team::start().await;
+    let (desk, home) = (&team.desk, team.desk_home.path());
+    let record = desk.data().join(format!("coding/containers/sessions/claude:{SESSION}"));
+    write_file(&record, &home.display().to_string());
+    for option in ["--keep-copy", "--to"] {
+        let refused = desk.nexus(&["move", "5f0c", option, "sofa"]).await;
+        assert!(refused.stderr.contains("cannot move or copy"), "{refused}");
+    }
+    assert!(!team.there().exists());
+    let refused = say(desk, "fix it", "desk").await.unwrap_err();
+    assert!(refused.contains("send with its profile"), "{refused}");
+
+    // The error shows that the recorded folder was chosen, and not the transcript's.
+    let add = ["profile", "add", "boxed", "--agent", "claude", "--image", "shop/dev"];
+    let _ended = desk.nexus(&add).await.success();
+    let prompt = json!({"agent": "profile:boxed", "text": "fix it", "session_id": SESSION});
+    let refused = desk.http().post("/api/coding/send", &prompt).await.unwrap_err().to_string();
+    assert!(refused.contains("would see your home"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
