@@ -131,7 +131,7 @@ impl Programs {
     }
 
     /// Returns the user's home.
-    pub(crate) fn user_home(&self) -> &Path {
+    pub fn user_home(&self) -> &Path {
         &self.search.home
     }
 

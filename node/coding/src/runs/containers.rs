@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use nexus_agents::containers::{Container, Rules};
 use nexus_agents::repos::{Isolation, Workspace, workspace_isolation};
 use nexus_agents::runs::{RunContainer, RunRequest, Runs};
@@ -65,9 +66,10 @@ impl RunContainers {
         let session = session.map(|id| session_key(request.agent, id));
         let named = request.workspace.as_deref().or(last.as_deref());
         let folder = named.or(recorded).unwrap_or(&self.user_home);
+        // Erasing the type keeps the callers' futures within the compiler's depth limit.
+        let found = self.for_run(request.agent, image, folder).boxed();
         // A missing image must not look like a busy machine, for which callers wait.
-        let found = Box::pin(self.for_run(request.agent, image, folder)).await;
-        let Some(mut container) = found.map_err(ApiError::invalid)? else {
+        let Some(mut container) = found.await.map_err(ApiError::invalid)? else {
             return if last.is_none() { start(request) } else { Err(not_on_host_error()) };
         };
         if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
