@@ -131,11 +131,13 @@ impl AgentServer {
     async fn serve(
         &self,
         channel: Channel,
+        client: &ClientConnection,
         request: Request,
         next: Next,
     ) -> Result<Response, ApiError> {
         let (mut parts, body) = request.into_parts();
         let bearer = self.authorize(channel, parts.uri.path(), &parts.headers).await?;
+        client.mark_authenticated();
         let _room = self.bodies.admit(&body)?;
         parts.extensions.insert(bearer.clone());
         let response = tokio::select! {
@@ -172,7 +174,8 @@ async fn check_request(
     let _active = client.active.begin();
     let (parts, body) = request.into_parts();
     let (body, unread) = server.bodies.watch(&parts.headers, body);
-    let served = Box::pin(server.serve(channel, Request::from_parts(parts, body), next)).await;
+    let served =
+        Box::pin(server.serve(channel, &client, Request::from_parts(parts, body), next)).await;
     server.bodies.drain_unread(unread);
     let response = served.unwrap_or_else(|error| {
         let is_stranger = error.code == ErrorCode::Unauthorized;

@@ -3,6 +3,8 @@
 //! A response counts as written once hyper has flushed its last byte to the kernel. If the
 //! connection closes earlier, the response counts as lost.
 
+mod slots;
+
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
@@ -14,9 +16,9 @@ use std::time::Duration;
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
 use nexus_adapter::streamable::DeliveryGuard;
+use slots::{Admission, Slot, Slots};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream, unix};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep};
 
 /// The maximum number of open connections; further ones wait in the kernel. The default limit is
@@ -30,7 +32,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug)]
 pub struct HttpListener {
     listener: TcpListener,
-    permits: Arc<Semaphore>,
+    slots: Slots,
 }
 
 impl HttpListener {
@@ -41,7 +43,12 @@ impl HttpListener {
 
     /// Wraps a bound listener, with a custom connection limit.
     pub(super) fn with_limit(listener: TcpListener, connections_max: usize) -> Self {
-        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
+        Self { listener, slots: Slots::new(connections_max) }
+    }
+
+    /// Like [`Self::with_limit`], but connections that show no token make room for new ones.
+    pub(super) fn for_tokens(listener: TcpListener, connections_max: usize) -> Self {
+        Self { listener, slots: Slots::evicting(connections_max) }
     }
 }
 
@@ -50,13 +57,12 @@ impl Listener for HttpListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        // The semaphore is never closed.
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
         let (stream, address) = Listener::accept(&mut self.listener).await;
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "TCP_NODELAY cannot be set");
         }
-        (Connection::new(stream, permit), address)
+        let slot = self.slots.take().await;
+        (Connection::new(stream, slot), address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -68,13 +74,13 @@ impl Listener for HttpListener {
 #[derive(Debug)]
 pub(crate) struct SocketListener {
     listener: UnixListener,
-    permits: Arc<Semaphore>,
+    slots: Slots,
 }
 
 impl SocketListener {
-    /// Wraps a bound listener.
+    /// Wraps a bound listener. Connections that show no token make room for new ones.
     pub(crate) fn new(listener: UnixListener, connections_max: usize) -> Self {
-        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
+        Self { listener, slots: Slots::evicting(connections_max) }
     }
 }
 
@@ -83,10 +89,9 @@ impl Listener for SocketListener {
     type Addr = unix::SocketAddr;
 
     async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        // The semaphore is never closed.
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
         let (stream, address) = Listener::accept(&mut self.listener).await;
-        (Connection::new(stream, permit), address)
+        let slot = self.slots.take().await;
+        (Connection::new(stream, slot), address)
     }
 
     fn local_addr(&self) -> io::Result<Self::Addr> {
@@ -102,18 +107,18 @@ pub struct Connection<S = TcpStream> {
     active: ActiveRequests,
     /// Fires when the connection has been idle for too long.
     idle_timer: Pin<Box<Sleep>>,
-    _permit: Option<OwnedSemaphorePermit>,
+    slot: Slot,
 }
 
 impl<S> Connection<S> {
-    fn new(stream: S, permit: Option<OwnedSemaphorePermit>) -> Self {
+    fn new(stream: S, slot: Slot) -> Self {
         let idle_timer = Box::pin(tokio::time::sleep(IDLE_TIMEOUT));
         Self {
             stream,
             unwritten: UnwrittenResponses::default(),
             active: ActiveRequests::default(),
             idle_timer,
-            _permit: permit,
+            slot,
         }
     }
 
@@ -125,11 +130,11 @@ impl<S> Connection<S> {
     /// Returns the connection info for handlers.
     pub fn client(&self, address: SocketAddr, is_phone: bool) -> ClientConnection {
         let (unwritten, active) = (self.unwritten.clone(), self.active.clone());
-        ClientConnection { address, unwritten, active, is_phone }
+        ClientConnection { address, unwritten, active, admission: self.slot.admission(), is_phone }
     }
 
     /// Passes on the outcome of a read or write. While it is pending, it fails once the connection
-    /// has been idle for too long.
+    /// is evicted or has been idle for too long.
     fn check_idle<T>(
         &mut self,
         context: &mut Context<'_>,
@@ -138,6 +143,9 @@ impl<S> Connection<S> {
         if outcome.is_ready() {
             self.idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
             return outcome;
+        }
+        if self.slot.poll_evicted(context).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         while self.idle_timer.as_mut().poll(context).is_ready() {
             if !self.active.any() {
@@ -206,9 +214,17 @@ pub struct ClientConnection {
     pub(crate) unwritten: UnwrittenResponses,
     /// The active requests on the connection.
     pub active: ActiveRequests,
+    admission: Arc<Admission>,
     /// Set for TLS connections. On the main router they come from phones, which may use only the
     /// web UI.
     pub is_phone: bool,
+}
+
+impl ClientConnection {
+    /// Records that the client has shown a valid token, so that its connection is never evicted.
+    pub(crate) fn mark_authenticated(&self) {
+        self.admission.authenticate();
+    }
 }
 
 impl Connected<IncomingStream<'_, HttpListener>> for ClientConnection {
