@@ -32,7 +32,7 @@ pub use marks::Marks;
 use marks::MeetingMarksQueue;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
-use nexus_domain::{VERSION_REVISIONS, mail, system};
+use nexus_domain::{VERSION_REVISIONS, mail, system, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
 pub use previews::Position;
@@ -44,6 +44,9 @@ use tokio::sync::Notify;
 
 /// The maximum number of tracked client processes. An evicted one returns with its next prompt.
 const PROCESSES_MAX: usize = 4_096;
+/// The start of the ids of tool uses and processes that agent tokens report. Tokens have their own
+/// share of each table, so that they cannot evict the entries of this machine's agents.
+pub(crate) const TOKEN_ID_PREFIX: &str = "token.";
 
 /// The status of this node's conversations.
 #[derive(Debug)]
@@ -68,6 +71,7 @@ struct Inner {
     meeting_marks: MeetingMarksQueue,
     liveness: Liveness,
     bindings: Bindings,
+    token_bindings: Bindings,
     /// The current conversation of each client process.
     processes: BTreeMap<String, String>,
     sessions: Sessions,
@@ -88,6 +92,31 @@ impl Inner {
         self.past.record(&self.sessions, earlier, now);
         self.sessions.continue_session(session, earlier);
     }
+
+    /// Returns the table for the id of a tool use or instance.
+    fn bindings_of(&mut self, id: &str) -> &mut Bindings {
+        if is_from_token(id) { &mut self.token_bindings } else { &mut self.bindings }
+    }
+
+    /// Evicts a process of the same origin as a new one, if that origin has used up its share.
+    fn make_room_for(&mut self, process: &str) {
+        if self.processes.len() < PROCESSES_MAX || self.processes.contains_key(process) {
+            return;
+        }
+        let is_token = is_from_token(process);
+        let same: Vec<&String> =
+            self.processes.keys().filter(|it| is_from_token(it) == is_token).collect();
+        if same.len() >= PROCESSES_MAX
+            && let Some(first) = same.first().copied().cloned()
+        {
+            self.processes.remove(&first);
+        }
+    }
+}
+
+/// Returns whether the id of a tool use, process or instance comes from an agent token.
+fn is_from_token(id: &str) -> bool {
+    id.starts_with(TOKEN_ID_PREFIX) || tokens::token_of(id).is_some()
 }
 
 /// An event of a conversation that a hook reported.
@@ -114,6 +143,7 @@ impl Presence {
         let saved = file.read();
         let mut inner = Inner {
             bindings: Bindings::restore(saved.bindings),
+            token_bindings: Bindings::restore(saved.token_bindings),
             processes: saved.processes,
             sessions: Sessions::restore(saved.sessions),
             past: saved.past,
@@ -259,9 +289,7 @@ impl Presence {
         if inner.processes.get(process).is_some_and(|known| known == id) {
             return None;
         }
-        if inner.processes.len() >= PROCESSES_MAX {
-            inner.processes.pop_first();
-        }
+        inner.make_room_for(process);
         let before = inner.processes.insert(process.to_owned(), id.to_owned());
         drop(inner);
         self.unsaved.notify_one();
@@ -315,13 +343,13 @@ impl Presence {
     /// Notes that a tool has run.
     pub(crate) fn finish_use(&self, tool_use: &str, process: Option<&str>) {
         let now = self.clock.boot_millis();
-        self.lock().bindings.finish(tool_use, process, now);
+        self.lock().bindings_of(tool_use).finish(tool_use, process, now);
     }
 
     /// Binds a tool use of a client process to a conversation.
     pub fn bind(&self, tool_use: &str, process: Option<&str>, id: &str) {
         let now = self.clock.boot_millis();
-        self.lock().bindings.bind(tool_use, process, id, now);
+        self.lock().bindings_of(tool_use).bind(tool_use, process, id, now);
         self.unsaved.notify_one();
         self.save_now.notify_one();
     }
@@ -329,7 +357,7 @@ impl Presence {
     /// Returns the conversation that a tool use belongs to.
     pub fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String> {
         let now = self.clock.boot_millis();
-        self.lock().bindings.conversation_of(tool_use, process, now).map(str::to_owned)
+        self.lock().bindings_of(tool_use).conversation_of(tool_use, process, now).map(str::to_owned)
     }
 
     /// Returns whether the state version supports conversations of clients without hooks.
@@ -352,14 +380,14 @@ impl Presence {
     /// Records that an instance made a call from a conversation.
     pub(crate) fn note_identified(&self, instance: &str) {
         let now = self.clock.boot_millis();
-        self.lock().bindings.note_identified(instance, now);
+        self.lock().bindings_of(instance).note_identified(instance, now);
         self.unsaved.notify_one();
     }
 
     /// Returns whether an instance had a conversation within the last 30 minutes.
     pub(crate) fn was_identified(&self, instance: &str) -> bool {
         let now = self.clock.boot_millis();
-        self.lock().bindings.was_identified(instance, now)
+        self.lock().bindings_of(instance).was_identified(instance, now)
     }
 
     /// Returns whether a conversation or instance is watched: it has been active, and has not
@@ -432,6 +460,7 @@ impl Presence {
         SavedState {
             waiting: waiting.collect(),
             bindings,
+            token_bindings: inner.token_bindings.to_saved(file::BINDINGS_SAVED_MAX),
             processes: inner.processes.clone(),
             sessions: inner.sessions.to_saved(),
             past: inner.past.clone(),

@@ -17,6 +17,7 @@ use nexus_domain::{agents, people, tokens};
 use nexus_raft::View;
 
 use super::{Bearer, hash};
+use crate::presence::TOKEN_ID_PREFIX;
 use crate::{Context, errors};
 
 /// The prefixes of conversations that nexus itself creates: people, profiles and bus agents.
@@ -131,7 +132,7 @@ impl Bearer {
 
     /// Returns this token's name for a tool use or process.
     fn opaque(&self, claimed: &str) -> String {
-        hash(format!("{}/{claimed}", self.name))
+        format!("{TOKEN_ID_PREFIX}{}", hash(format!("{}/{claimed}", self.name)))
     }
 
     /// Returns this token's name for a process. Its hooks may have gone to another node, so its

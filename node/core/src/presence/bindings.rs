@@ -13,9 +13,9 @@ const FINISHED_TTL_MILLIS: u64 = 5 * 60 * 1_000;
 /// The time for which an instance is expected to have a conversation again.
 const IDENTIFIED_TTL_MILLIS: u64 = 30 * 60 * 1_000;
 /// The maximum number of bindings: an hour of fifty busy conversations. The oldest is evicted.
-const BINDINGS_MAX: usize = 16_384;
+pub(super) const BINDINGS_MAX: usize = 16_384;
 /// The maximum number of instances. The oldest is evicted.
-const INSTANCES_MAX: usize = 4_096;
+pub(super) const INSTANCES_MAX: usize = 4_096;
 
 /// A tool use id and its process, which is empty if unknown. Some models number their tool uses
 /// from zero, so ids can repeat across processes.

@@ -32,6 +32,9 @@ pub(super) struct SavedState {
     pub(super) waiting: Vec<SavedReport>,
     /// The tool use bindings, and the instances that had a conversation.
     pub(super) bindings: SavedBindings,
+    /// The same for agent tokens.
+    #[serde(default)]
+    pub(super) token_bindings: SavedBindings,
     /// The current conversation of each client process.
     #[serde(default)]
     pub(super) processes: BTreeMap<String, String>,

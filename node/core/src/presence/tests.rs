@@ -13,6 +13,7 @@ use nexus_raft::{Config, Request, Start, View};
 use nexus_rt::{Jobs, ManualClock, SystemClock};
 use tokio::time::Instant;
 
+use super::bindings::{BINDINGS_MAX, INSTANCES_MAX};
 use super::liveness::SILENCE_MILLIS_MAX;
 use super::*;
 
@@ -389,4 +390,30 @@ async fn calls_are_written_once_a_minute_at_most() {
     assert!(after.last_active_at >= before.1.last_active_at);
     let all = node.cluster.read_local(|view| conversations::walk(view, "", 9)).unwrap();
     assert_eq!(all.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_cannot_evict_the_tool_uses_processes_and_instances_of_the_host() {
+    let node = TestNode::new().await;
+    let (presence, process, flooder) = (&node.presence, "host/7/1", "claude:b~token.ci");
+    presence.bind("toolu_1", Some(process), "claude:a");
+    presence.note_process(process, "claude:a");
+    presence.note_identified("mcp-a");
+    let id = |number: usize| format!("{TOKEN_ID_PREFIX}{number}");
+    for number in 0..=BINDINGS_MAX {
+        presence.bind(&id(number), None, flooder);
+    }
+    for number in 0..=PROCESSES_MAX {
+        presence.note_process(&id(number), flooder);
+    }
+    for number in 0..=INSTANCES_MAX {
+        presence.note_identified(&format!("other-{number}~token.ci"));
+    }
+    assert_eq!(presence.conversation_of("toolu_1", Some(process)).unwrap(), "claude:a");
+    assert_eq!(presence.conversation_of_process(process).unwrap(), "claude:a");
+    assert!(presence.was_identified("mcp-a"));
+    assert_eq!(presence.conversation_of(&id(0), None), None);
+    assert_eq!(presence.conversation_of(&id(1), None).unwrap(), flooder);
+    assert_eq!(presence.conversation_of_process(&id(0)), None);
+    assert_eq!(presence.conversation_of_process(&id(1)).unwrap(), flooder);
 }
