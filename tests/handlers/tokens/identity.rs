@@ -109,6 +109,7 @@ async fn run_token_acts_only_as_its_new_and_resumed_sessions() {
     wait_for_field(&[&node], "boxed", "status", "idle").await;
     let added = Caller::Other("acp:added".to_owned());
     assert_eq!(call(&run, &added, "peers", json!({})).await["self"]["id"], "acp:added");
+    assert_eq!(call(&run, &codex("v1.2"), "peers", json!({})).await["self"]["id"], "codex:v1.2");
     // Its MCP server may name another session, such as the one that the run was forked from.
     hook(&run, "boxed", "PreToolUse", json!({"tool_use_id": "toolu_2"})).await;
     let forked = call_with(&run, &claims()[3], "peers").await.unwrap();

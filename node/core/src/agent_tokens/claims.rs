@@ -15,6 +15,7 @@ use nexus_contract::{ApiError, ErrorCode, Reason, ids};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{agents, people, tokens};
 use nexus_raft::View;
+use nexus_vendors::sessions::files::is_id;
 
 use super::{Bearer, hash};
 use crate::presence::TOKEN_ID_PREFIX;
@@ -168,9 +169,8 @@ impl Bearer {
             return Ok(tokens::caller_id(id, &self.name));
         }
         let conversation = format!("{}:{id}", agent.id());
-        let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         let is_own = self.owns(context, &conversation)
-            || (is_plain
+            || (is_id(id)
                 && is_unused(context, id)?
                 && context.tokens.claim(&self.hash, &conversation));
         if is_own { Ok(id.to_owned()) } else { Err(self.not_own(&conversation)) }
