@@ -4,6 +4,7 @@ mod identity;
 mod permissions;
 
 use nexus_tests::api::delivery::Conversation;
+use nexus_tests::api::hooks::{get_peer, start, wait_for_field};
 use nexus_tests::api::tokens::{self, TokenClient, assert_refused, url_of};
 use nexus_tests::api::{call, codex, instance, texts, wait_for_status};
 use nexus_tests::call::CallError;
@@ -165,4 +166,25 @@ async fn agent_known_by_its_process_fails_over_without_its_cleared_session() {
     let listed = wait::until("the peers", TIMEOUT, listed).await;
     assert_eq!(listed["result"]["self"]["id"], new);
     assert!(!listed.to_string().contains(old), "{listed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pending_report_does_not_take_an_agent_back_from_its_new_node() {
+    let [first, second, _third] = three_voters(["first", "second", "third"]).await;
+    let secret = tokens::create(&first, "ci").await;
+    let before = TokenClient::connect(first.data(), &secret).await;
+    let after = TokenClient::connect(second.data(), &secret).await;
+    let report = async |client: &TokenClient, name: &str| {
+        let event = json!({"hook_event_name": name, "session_id": "s"});
+        wait::until(name, TIMEOUT, async || client.http().hook("claude", &event).await).await;
+    };
+    report(&before, "SessionStart").await;
+    wait_for_field(&[&second], "s~token.ci", "status", "idle").await;
+    // A node writes once a second, so this report is usually pending when the client moves.
+    report(&before, "UserPromptSubmit").await;
+    report(&after, "UserPromptSubmit").await;
+    // Reports are written in order.
+    start(&first, "later").await;
+    wait_for_field(&[&first], "later", "status", "idle").await;
+    assert_eq!(get_peer(&first, "s~token.ci").await["node"], "second");
 }

@@ -190,7 +190,9 @@ impl Presence {
             inner.liveness.forget(&id);
         }
         let report = PendingReport {
-            client: Some(client),
+            // The conversation of a token is registered before its hook is answered. A report that
+            // is written later must not take it back from the node to which its client has moved.
+            client: tokens::token_of(&id).is_none().then_some(client),
             cwd,
             title,
             arrived,

@@ -94,14 +94,17 @@ fn row(context: &Context, id: &str) -> Result<Option<CallerRow>, ApiError> {
     context.cluster.read_local(|view| caller_row(view, id)).map_err(errors::read_failed)
 }
 
-/// Registers a conversation here, unless this is its home. Returns whether it was not.
+/// Registers a conversation here, unless this is its home and the log lacks no working directory.
+/// Returns whether it did.
 async fn move_here(
     context: &Context,
     id: &str,
     row: Option<CallerRow>,
     cwd: Option<&str>,
 ) -> Result<bool, ApiError> {
-    if row.is_some_and(|row| row.home == context.cluster.node()) {
+    let cwd = caller::displayable_cwd(cwd.map(str::to_owned));
+    let adds_cwd = |row: &CallerRow| row.cwd.is_empty() && !cwd.is_empty();
+    if row.is_some_and(|row| row.home == context.cluster.node() && !adds_cwd(&row)) {
         return Ok(false);
     }
     let caller = Caller {
@@ -109,7 +112,7 @@ async fn move_here(
         client: clients::client_of(id),
         // The client's process is the same, so nothing is delivered to it again.
         incarnation: None,
-        cwd: caller::displayable_cwd(cwd.map(str::to_owned)),
+        cwd,
     };
     let call = Call::new("hook", CallerState::Known(caller.clone()));
     Box::pin(context.register(&call, &caller)).await?;

@@ -47,7 +47,7 @@ impl Activity {
 pub(crate) struct PendingReport {
     /// Its activity.
     pub(crate) activity: Activity,
-    /// Its client, if a hook reported it. Required for registration.
+    /// Its client, if a hook reported it without an agent token. Required for registration.
     pub(crate) client: Option<Client>,
     /// Its working directory; empty if unknown.
     pub(crate) cwd: String,
