@@ -120,6 +120,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     staging.test(&binaries, &offer)?;
     staging.install(&binaries)?;
+    replace_client(&staging, out);
     wait_for_restarting_voters(&args.local, out).await?;
     let version = restart::restart(&args.local).await?.map(|health| health.version);
     let now = version.unwrap_or_else(|| offer.version.clone());
@@ -132,6 +133,18 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("Installed nexus {now} from {}.", offer.from));
     }
     Ok(Exit::Done)
+}
+
+/// Keeps containers from using the `nexus-client` of the previous version.
+fn replace_client(staging: &Staging, out: &mut Out) {
+    match staging.link_client() {
+        Ok(false) => {}
+        Ok(true) => out.note(
+            "Replaced nexus-client with a link to nexus. If an image lacks the libraries of nexus, \
+             install nexus-client from a package.",
+        ),
+        Err(error) => out.warning(&format!("{error:#}; containers use it until you remove it")),
+    }
 }
 
 /// Asks the node for the available upgrade.

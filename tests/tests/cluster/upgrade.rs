@@ -63,11 +63,13 @@ async fn upgrade_installs_the_newer_binary_of_another_machine() {
     assert!(unknown.code() == 1 && unknown.stderr.contains("the others are lap"), "{unknown}");
     assert_eq!(version(&desk).await, before, "nothing was changed");
 
+    std::fs::write(old.join("nexus-client"), "outdated").unwrap();
     let process = desk_node.pid();
     let done = desk_node.nexus(&["upgrade", "--yes"]).await.success();
     assert_eq!(done.stdout, format!("Installed nexus {after} from lap.\n"));
     assert_eq!((version(&desk).await, desk_node.pid()), (after.clone(), process));
     assert!(old.join("nexus-hook").is_file());
+    assert_eq!(std::fs::read_link(old.join("nexus-client")).unwrap(), Path::new("nexus"));
     let left: Vec<_> = std::fs::read_dir(&old).unwrap().map(|it| it.unwrap().file_name()).collect();
     assert!(left.iter().all(|name| !name.to_string_lossy().starts_with('.')), "{left:?}");
     wait::until("both as they were", TIMEOUT, async || {

@@ -12,6 +12,7 @@ use anyhow::{Context as _, ensure};
 use data_encoding::HEXLOWER;
 use flate2::read::GzDecoder;
 use nexus_contract::upgrade::BinaryOffer;
+use nexus_vendors::install::CLIENT_BINARY;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
@@ -150,6 +151,23 @@ impl Staging {
             Ok(()) => {}
         }
         replaced
+    }
+
+    /// Replaces an installed `nexus-client` with a link to `nexus`, which has its commands. The
+    /// archive cannot carry it, because older versions refuse a third binary. Returns whether there
+    /// was one to replace.
+    pub(super) fn link_client(&self) -> anyhow::Result<bool> {
+        let client = self.program.with_file_name(CLIENT_BINARY);
+        let link = || -> io::Result<bool> {
+            if !client.is_file() || client.canonicalize()? == self.program.canonicalize()? {
+                return Ok(false);
+            }
+            let staged = self.path(CLIENT_BINARY);
+            std::os::unix::fs::symlink(self.program.file_name().unwrap_or_default(), &staged)?;
+            fs::rename(staged, &client)?;
+            Ok(true)
+        };
+        link().with_context(|| format!("cannot replace {}", client.display()))
     }
 }
 
