@@ -12,7 +12,7 @@ use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_domain::command::{Client, ConversationCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
-use nexus_node_config::Config;
+use nexus_node_config::{Config, LocalTrust};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, Committed, Fresh, ProposeError, Request, View};
 use nexus_rt::{Backoff, Clock, Jobs};
@@ -48,6 +48,8 @@ pub struct Context {
     pub tokens: Arc<LocalTokens>,
     /// Minutes of silence in a meeting before a draft's approvers are reminded; 0 for never.
     pub reminder_minutes: u32,
+    /// The policy for loopback calls with which the node was started.
+    pub local_trust: LocalTrust,
 }
 
 /// One tool call, with its caller and request id.
@@ -153,6 +155,7 @@ impl Context {
             tokens: Arc::new(LocalTokens::open(data)),
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,
+            local_trust: config.local_trust,
             cluster,
             clock,
             jobs,

@@ -198,12 +198,8 @@ impl Containers {
 
     /// Reads the owner's current rules.
     pub(crate) fn rules(&self) -> Result<Rules, RepoError> {
-        Ok(self.settings()?.containers)
-    }
-
-    fn settings(&self) -> Result<Settings, RepoError> {
         let settings = Settings::read(&self.settings_file());
-        settings.map_err(|error| RepoError::Unavailable(error_chain(&error)))
+        Ok(settings.map_err(|error| RepoError::Unavailable(error_chain(&error)))?.containers)
     }
 
     /// Returns the engine, if it can enforce a plan's limits.
@@ -220,8 +216,8 @@ impl Containers {
 
     async fn prepare(&self, plan: &ContainerPlan) -> Result<Prepared, RepoError> {
         self.remove_leftovers().await;
-        let Settings { containers: rules, local_trust, .. } = self.settings()?;
-        check_network(rules.network.as_deref(), local_trust)?;
+        let rules = self.rules()?;
+        check_network(rules.network.as_deref(), self.context.local_trust)?;
         let engine = self.engine(plan, &rules).await?;
         let image = self.image(plan, &rules).await?;
         let id = Box::pin(self.obtain(&engine, &image)).await?;
@@ -263,15 +259,19 @@ impl Containers {
     }
 }
 
-/// Refuses a network from which a container could call the node as any agent, without a token.
+/// Refuses a network from which a container could call the node as any agent, without a token. Only
+/// a plain name is accepted, because options and other namespaces can lead to the host's loopback.
 fn check_network(network: Option<&str>, trust: LocalTrust) -> Result<(), RepoError> {
-    if network == Some("host") && trust == LocalTrust::Open {
-        let text = "with containerNetwork \"host\" and localTrust \"open\", a container could call \
-                    this node without a token: remove one of them from settings.json, and restart \
-                    the node";
-        return Err(RepoError::Unavailable(text.to_owned()));
+    let Some(network) = network.filter(|_| trust == LocalTrust::Open) else { return Ok(()) };
+    let is_name =
+        network.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    if is_name && !network.eq_ignore_ascii_case("host") {
+        return Ok(());
     }
-    Ok(())
+    Err(RepoError::Unavailable(format!(
+        "with containerNetwork {network:?} and localTrust \"open\", a container could call this \
+         node without a token: remove one of them from settings.json, and restart the node"
+    )))
 }
 
 fn limits(plan: &ContainerPlan, rules: &Rules) -> ResourceLimits {
@@ -285,8 +285,19 @@ mod tests {
 
     #[test]
     fn host_network_is_refused_if_local_calls_need_no_token() {
-        check_network(Some("host"), LocalTrust::Open).unwrap_err();
-        check_network(Some("host"), LocalTrust::Token).unwrap();
-        check_network(None, LocalTrust::Open).unwrap();
+        for network in [
+            "host",
+            "name=host",
+            "slirp4netns:allow_host_loopback=true",
+            "pasta:--map-gw",
+            "ns:/run/netns/other",
+            "container:other",
+        ] {
+            check_network(Some(network), LocalTrust::Open).unwrap_err();
+            check_network(Some(network), LocalTrust::Token).unwrap();
+        }
+        for network in [None, Some("none"), Some("slirp4netns"), Some("shop_net-1")] {
+            check_network(network, LocalTrust::Open).unwrap();
+        }
     }
 }
