@@ -84,6 +84,11 @@ impl ToolCall {
         (self.kind == "execute").then(|| given.unwrap_or(&self.title))
     }
 
+    /// Returns whether the call ends without waiting for its command.
+    pub(super) fn is_in_background(&self) -> bool {
+        self.input.get("background").and_then(Value::as_bool) == Some(true)
+    }
+
     /// Returns the name of the tool, if it is one of nexus.
     pub(super) fn nexus_tool(&self) -> Option<&str> {
         NEXUS_PREFIXES.iter().find_map(|prefix| self.name.strip_prefix(prefix))

@@ -28,7 +28,8 @@ const NOT_APPROVED: &str = "nexus did not run this command, because no approval 
 ///
 /// This is for an agent that runs some commands without asking, whatever its settings say.
 pub(crate) fn write_guarded_shell(context: &RunContext) -> io::Result<PathBuf> {
-    // A container lasts for one turn, and has its own `/tmp`.
+    // A container cannot change the scratch folder. A command could remove the mark in `/tmp`, so
+    // the mark only covers the time until `Permissions::end_call` removes the approval.
     let consume = if context.is_in_container {
         r#"mkdir "/tmp/nexus-${approved##*/}" 2>/dev/null"#
     } else {
@@ -80,6 +81,10 @@ pub(super) struct Permissions {
     /// The run's context, if the agent uses the guarded shell.
     guard: Option<Arc<RunContext>>,
     approved_commands: u64,
+    /// The files of approved commands, each with the id of its call.
+    approvals: Vec<(String, PathBuf)>,
+    /// Those of background commands whose calls have ended.
+    background_approvals: Vec<PathBuf>,
     /// The requests that wait for a person, by their ids in JSON form.
     open: BTreeMap<String, Open>,
     /// The latest denial. The protocol's answer has no room for its reason.
@@ -95,6 +100,8 @@ impl Permissions {
             is_strict,
             guard: turn.context.filter(|_| is_guarded).cloned(),
             approved_commands: 0,
+            approvals: Vec::new(),
+            background_approvals: Vec::new(),
             open: BTreeMap::new(),
             denial: None,
         }
@@ -152,6 +159,23 @@ impl Permissions {
         ended.map(|(id, open)| (id, response(&open.id, None))).collect()
     }
 
+    /// Withdraws the approvals of a call that has ended. The shell of a background command may not
+    /// have started yet, so its approval lasts until the next call begins.
+    pub(super) fn end_call(&mut self, id: &str, call: &ToolCall) {
+        let files =
+            self.approvals.extract_if(.., |(of, _)| of.as_str() == id).map(|(_, file)| file);
+        if call.is_in_background() {
+            self.background_approvals.extend(files);
+        } else {
+            files.for_each(withdraw);
+        }
+    }
+
+    /// Withdraws the approvals that [`Self::end_call`] has left.
+    pub(super) fn begin_call(&mut self) {
+        self.background_approvals.drain(..).for_each(withdraw);
+    }
+
     /// Returns true if a restricted agent has completed a call that needed an approval, without
     /// one. Approvals that the agent has saved, or a new version of it, can cause that.
     pub(super) fn was_bypassed(&self, call: &ToolCall) -> bool {
@@ -170,7 +194,8 @@ impl Permissions {
             self.approved_commands += 1;
             let file = guard.scratch.path().join(format!("approved-{}", self.approved_commands));
             // Without the file, the shell refuses the command.
-            std::fs::write(file, format!("{command}.")).ok();
+            std::fs::write(&file, format!("{command}.")).ok();
+            self.approvals.push((open.call, file));
         }
         if let Some(call) = call {
             call.permitted = Some(open.effect);
@@ -184,6 +209,11 @@ impl Permissions {
         }
         response(&open.id, open.reject.as_ref())
     }
+}
+
+fn withdraw(approval: PathBuf) {
+    // On the host, the shell has removed an approval that it has used.
+    std::fs::remove_file(approval).ok();
 }
 
 /// Returns the response that selects an option, or without one cancels the request.

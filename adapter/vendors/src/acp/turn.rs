@@ -233,11 +233,15 @@ impl AcpTurn {
 
     fn on_call(&mut self, update: &Value) -> Vec<Event> {
         let id = text_at(update, "/toolCallId");
+        if text_at(update, "/sessionUpdate") == "tool_call" {
+            self.permissions.begin_call();
+        }
         let mut events = self.output.on_call(id, update, false);
         let has_ended = self.output.calls.get(id).is_some_and(|call| call.has_ended());
         let Some(call) = has_ended.then(|| self.output.calls.remove(id)).flatten() else {
             return events;
         };
+        self.permissions.end_call(id, &call);
         if self.permissions.was_bypassed(&call) {
             events.extend(self.abort(format!(
                 "the agent used a tool without approval ({}), so the run was ended: remove the \

@@ -133,6 +133,27 @@ fn guarded_shell_runs_only_an_approved_command_and_only_once() {
     assert_eq!(run(command), refused);
 }
 
+#[test]
+fn node_withdraws_the_approval_of_a_command_that_has_ended() {
+    for background in [false, true] {
+        let fixture = Fixture::new(AgentKind::Opencode).restricted();
+        let approval = fixture.context.scratch.path().join("approved-1");
+        let (mut protocol, _) = fixture.open(&fixture.turn());
+        let input = json!({"command": "true", "background": background});
+        let call = json!({"toolCallId": "c", "kind": "execute", "rawInput": input});
+        protocol.on_line(&request(0, &call));
+        protocol.answer("0", &Decision::Allow(Value::Null)).unwrap();
+        let mut report = |kind: &str, id: &str, status: &str| {
+            let fields = json!({"sessionUpdate": kind, "toolCallId": id, "status": status});
+            protocol.on_line(&update(&fields));
+            approval.exists()
+        };
+        assert!(report("tool_call", "parallel", "pending"));
+        assert_eq!(report("tool_call_update", "c", "completed"), background);
+        assert!(!report("tool_call", "next", "pending"));
+    }
+}
+
 fn prepare(fixture: &Fixture, freedom: PermissionMode, inherited: (&str, &str)) -> Preparation {
     let driver = crate::driver_of(fixture.context.agent).unwrap();
     let environment = [(inherited.0.into(), inherited.1.into())];
