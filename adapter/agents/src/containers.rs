@@ -7,6 +7,7 @@
 //! 1. `engine`: finds the engine, and looks up and builds images; `contents`: inspects an image.
 //! 2. `instance`: one container, from its start to its removal; `arguments`: its command line.
 //! 3. `sessions`: copies an agent's session into and out of a container.
+//! 4. `user_folder`: keeps the settings in a user's folder read-only.
 //!
 //! A container can put links anywhere in its folder and its home. The node never writes into that
 //! home, and reads it without following links.
@@ -16,6 +17,7 @@ mod contents;
 mod engine;
 mod instance;
 pub(crate) mod sessions;
+mod user_folder;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -137,6 +139,8 @@ pub struct Container {
     pub(crate) home: Option<PathBuf>,
     /// The file that has a shared lock until the container is gone.
     pub(crate) lock: Option<PathBuf>,
+    /// The user's folder that it shares, if it runs outside a workspace.
+    user_folder: Option<PathBuf>,
 }
 
 impl Container {
@@ -153,6 +157,7 @@ impl Container {
             mounts: Vec::new(),
             home: None,
             lock: None,
+            user_folder: None,
         }
     }
 
@@ -175,14 +180,11 @@ impl Container {
         self.mounts.push(Mount { source: folder.into(), target: folder.into(), is_writable: true });
     }
 
-    /// Shares a user's folder, given by its canonical path. Its `.git` stays read-only, because git
-    /// on the host would run commands from that config.
+    /// Shares a user's folder, given by its canonical path. The settings of git and of agents in it
+    /// stay read-only, because programs on the host would run commands from them.
     pub fn share_folder(&mut self, folder: &Path) {
         self.share(folder);
-        let git = folder.join(".git");
-        if git.symlink_metadata().is_ok_and(|it| !it.is_symlink()) {
-            self.show(&git, &git);
-        }
+        self.user_folder = Some(folder.to_owned());
     }
 
     /// Returns whether a path lies in a folder that the container can change.

@@ -21,7 +21,7 @@ use nexus_contract::agents::PermissionMode;
 use serde_json::Value;
 
 pub(crate) use confinement::resolve;
-pub use confinement::{Confinement, Sandbox};
+pub use confinement::{Confinement, PROJECT_SETTINGS, Sandbox};
 pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
 pub use events::{ApprovalRequest, Decision, Event};
 

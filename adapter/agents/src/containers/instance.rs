@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::arguments::{self, Start};
 use super::engine::CALL_TIMEOUT;
-use super::{Container, HOME, Mount, RUN_FOLDER, is_variable_name};
+use super::{Container, HOME, Mount, RUN_FOLDER, is_variable_name, user_folder};
 use crate::runs::environment::ENV_RUN;
 
 /// The start of the name of each container, and of its folder.
@@ -78,6 +78,11 @@ impl Instance {
             return Err(io::Error::other(format!("`mkfifo {}` failed", pipe.display())));
         }
         let alive = File::options().read(true).write(true).open(pipe)?;
+        if let Some(shared) = container.user_folder.clone() {
+            for path in user_folder::protect(&shared, &container.instances, &name)? {
+                container.show(&path, &path);
+            }
+        }
         container.show(run, RUN_FOLDER);
         container.mounts.push(Mount {
             source: home.clone(),

@@ -9,24 +9,8 @@ use std::sync::Arc;
 use nexus_contract::agents::PermissionMode;
 
 use super::calls::ToolCall;
-use crate::driver::{Confinement, Turn, resolve};
+use crate::driver::{Confinement, PROJECT_SETTINGS, Turn, resolve};
 use crate::install::servers::everyday_tools;
-
-/// Files and folders whose content git or an agent runs or obeys, in lower case.
-const SETTINGS: [&str; 12] = [
-    ".agents",
-    ".claude",
-    ".codex",
-    ".copilot",
-    ".env",
-    ".gemini",
-    ".git",
-    ".mcp.json",
-    ".opencode",
-    ".qwen",
-    "opencode.json",
-    "opencode.jsonc",
-];
 
 /// The decision on a tool call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +83,7 @@ impl Policy {
         let mut read_only = self.confinement.iter().flat_map(|it| &it.read_only);
         let mut names = path.strip_prefix(&self.folder).unwrap_or(path).iter();
         // Some file systems ignore case.
-        !names.any(|name| SETTINGS.iter().any(|setting| name.eq_ignore_ascii_case(setting)))
+        !names.any(|name| PROJECT_SETTINGS.iter().any(|setting| name.eq_ignore_ascii_case(setting)))
             && !read_only.any(|protected| path.starts_with(protected))
     }
 }

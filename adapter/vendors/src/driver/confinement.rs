@@ -7,6 +7,24 @@ use std::path::{Component, Path, PathBuf};
 
 use tempfile::TempDir;
 
+/// Files and folders of a project whose content git or an agent runs or obeys, in lower case.
+pub const PROJECT_SETTINGS: [&str; 14] = [
+    ".agents",
+    ".claude",
+    ".codex",
+    ".copilot",
+    ".cursor",
+    ".env",
+    ".gemini",
+    ".git",
+    ".mcp.json",
+    ".opencode",
+    ".pi",
+    ".qwen",
+    "opencode.json",
+    "opencode.jsonc",
+];
+
 /// The restrictions of one run.
 #[derive(Debug)]
 pub struct Confinement {
