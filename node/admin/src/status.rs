@@ -3,7 +3,7 @@
 use nexus_contract::http::{
     ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
 };
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use nexus_domain::cluster;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::{health, join_names, time, versions};
@@ -282,7 +282,8 @@ fn only_signer_protected(name: &str) -> ApiError {
     )
 }
 
-/// Removes the member with this name or id; the only signer only with `force`.
+/// Removes the member with this name or id; the only signer only with `force`. A temporary
+/// member can remove only itself.
 ///
 /// # Errors
 /// If there is no such member, it may not be removed, or no quorum answers.
@@ -303,6 +304,15 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
             .with_hint(Hint::text(format!("the machines are {}", names.join(", "))));
         return Err(error.with_suggestions(name, names));
     };
+    let is_temporary = members.iter().any(|it| it.id == handle.node() && it.temporary.is_some());
+    if is_temporary && member.id != handle.node() {
+        let text = format!(
+            "this machine is temporary, so it cannot remove {}: run `nexus node remove` on a \
+             permanent machine",
+            member.name
+        );
+        return Err(ApiError::because(Reason::NotAllowed, text));
+    }
     if signers == [member.id] && members.len() > 1 && !force {
         return Err(only_signer_protected(&member.name));
     }
