@@ -141,6 +141,11 @@ async fn task_follows_its_profile_and_keeps_it_from_being_removed() {
     let shown = person_call(&node, "board", json!({"action": "show", "taskId": "1"})).await;
     assert_eq!(shown["task"]["board"]["placement"], json!({"agent": "claude", "profile": "fixer"}));
 
+    assert!(!session.get("/tasks/1").await.1.contains("id=\"container\""));
+    set(&node, "fixer", json!({"image": "shop/dev"})).await;
+    let page = session.get("/tasks/1").await.1;
+    assert!(page.contains("id=\"container\"") && page.contains("shop/dev"), "{page}");
+
     assert_refused(remove(&node, "fixer", PAT).await, "is used by task 1");
     person_call(&node, "board", json!({"action": "edit", "taskId": "1", "profile": ""})).await;
     remove(&node, "fixer", PAT).await.unwrap();

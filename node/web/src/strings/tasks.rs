@@ -125,6 +125,7 @@ catalogue! {
     agent = "Agent", "智能体";
     model = "Model", "模型";
     profile = "Profile", "配置档";
+    container = "Container", "容器";
     room = "Room", "房间";
     source = "From", "来源";
     meeting = "A meeting", "会议";

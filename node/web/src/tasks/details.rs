@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{Action, Board, BoardInput, Code, Evidence, Risk, Stage, Step, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
-use nexus_domain::rooms;
+use nexus_domain::{Fault, Read, profiles, repos, rooms};
 use nexus_node_core::errors::read_failed;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_tools::work::tasks::overview::{self, Choices};
@@ -31,6 +31,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let choices = choices.map_err(read_failed)?;
     let work = task.board.clone().unwrap_or_default();
+    let container = visit.node().cluster.read_local(|view| container(view, &work));
+    let container = container.map_err(read_failed)?;
     let (main, mut others) = moves::of(&task, visit.person);
     // A verdict is given on the review page, which shows what it is about.
     others.retain(|it| !matches!(it.control, Control::Review(_) | Control::Post("accept")));
@@ -57,7 +59,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
                 (code::criteria(&work.criteria))
                 (result(&task, &work, &found.steps, found.evidence.as_ref()))
             }
-            (properties(&task, &work))
+            (properties(&task, &work, container.as_deref()))
             div.task-main #task-activity {
                 (history::render(visit, &task, &found.steps))
                 @if task.board.is_some() { (composer(&task, &choices)) }
@@ -165,7 +167,7 @@ fn composer(task: &Task, choices: &Choices) -> Markup {
     html! { (composer) }
 }
 
-fn properties(task: &Task, work: &Work) -> Markup {
+fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
     let owner = cards::owner(task);
     html! {
         aside.task-properties #properties aria-label=(strings::properties()) {
@@ -182,6 +184,9 @@ fn properties(task: &Task, work: &Work) -> Markup {
                     dt { (strings::risk()) } dd { (ui::badge(Tone::Danger, strings::high_risk())) }
                 }
                 (place(work))
+                @if let Some(image) = container {
+                    dt { (strings::container()) } dd #container { (ui::text(image)) }
+                }
                 (schedule(work))
                 @if let Some(commits) = &work.code { (self::commits(commits)) }
                 @if let Some(id) = &task.source_meeting_id {
@@ -198,6 +203,24 @@ fn properties(task: &Task, work: &Work) -> Markup {
             }
         }
     }
+}
+
+/// Returns the image in which nexus starts a task's agent, or the file that describes it. The log
+/// has only the current settings, which say nothing about a task that has ended.
+fn container(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+    let has_ended = matches!(work.stage, Stage::Done | Stage::Cancelled | Stage::Failed);
+    let is_claimed = work.owner.is_some() && work.started_on.is_none();
+    if has_ended || is_claimed {
+        return Ok(None);
+    }
+    if let Some(name) = work.placement.as_ref().and_then(|it| it.profile.as_deref())
+        && let Some(image) = profiles::profile(state, name)?.and_then(|it| it.settings.image)
+    {
+        return Ok(Some(image));
+    }
+    let Some(project) = &work.project else { return Ok(None) };
+    let of_repo = repos::by_name(state, project)?.and_then(|repo| repo.container);
+    Ok(of_repo.map(|it| it.image.unwrap_or_else(|| "devcontainer.json".to_owned())))
 }
 
 /// Renders the project, and the machine, agent and model.
