@@ -7,7 +7,7 @@
 //! between machines and makes the replicas follow the log.
 //!
 //! Layers: repos → backups, queue, registry → origins → reviews → checks → containers →
-//! lease, replicas → log → error, text, fixture.
+//! jobs, lease, replicas → log → error, text, fixture.
 
 pub mod backups;
 mod checks;
@@ -15,6 +15,7 @@ mod containers;
 mod error;
 #[cfg(test)]
 mod fixture;
+mod jobs;
 mod lease;
 mod log;
 mod origins;

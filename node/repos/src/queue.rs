@@ -7,17 +7,15 @@
 mod job;
 mod landing;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use job::Job;
 use nexus_domain::Event;
 use nexus_node_core::Context;
 
 use crate::checks::Checks;
-use crate::log::wait_for_event;
+use crate::jobs::run_due;
 use crate::origins::Origins;
 use crate::replicas::Replicas;
 
@@ -55,25 +53,15 @@ impl MergeQueue {
 
     async fn follow_queues(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
-        loop {
+        let due = || {
             let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
+            let mut due = Vec::new();
             for job in jobs.unwrap_or_default() {
-                let key = (job.task, job.epoch);
-                if known.insert(key) {
-                    running.push(async move {
-                        Box::pin(job.run(self)).await;
-                        key
-                    });
-                }
+                due.push(((job.task, job.epoch), async move { Box::pin(job.run(self)).await }));
             }
-            let is_relevant =
-                |event: &Event| matches!(event, Event::Repo { .. } | Event::Task { .. });
-            tokio::select! {
-                Some(key) = running.next() => drop(known.remove(&key)),
-                () = wait_for_event(&mut hints, is_relevant) => {}
-            }
-        }
+            due
+        };
+        let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Task { .. });
+        run_due(cluster.hints(), is_relevant, due).await;
     }
 }

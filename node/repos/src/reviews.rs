@@ -3,12 +3,9 @@
 //! The log names the machine for each check. This machine keeps nothing of its own, so a check that
 //! was cut off starts again, here or elsewhere.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{RepoCommand, Report, Stored};
 use nexus_domain::limits::team::SCAN_MAX;
@@ -20,8 +17,9 @@ use nexus_rt::Backoff;
 
 use crate::checks::Checks;
 use crate::error::RepoError;
+use crate::jobs::run_due;
 use crate::lease::hold_lease;
-use crate::log::{on_this_machine, propose, wait_for_event};
+use crate::log::{on_this_machine, propose};
 use crate::replicas::Replicas;
 
 /// The first and the longest delay before a failed step is repeated.
@@ -80,31 +78,23 @@ impl ReviewChecks<'_> {
     /// Runs this machine's checks. Never returns.
     pub(crate) async fn run(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
-        loop {
+        let due = || {
             let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
+            let mut due = Vec::new();
             for job in jobs.unwrap_or_default() {
                 let key = (job.task, job.epoch);
-                if known.insert(key) {
-                    running.push(async move {
-                        Box::pin(self.run_job(&job)).await;
-                        key
-                    });
-                }
+                due.push((key, async move { Box::pin(self.run_job(&job)).await }));
             }
-            // A machine's state, offers and problems decide which one checks.
-            let is_relevant = |event: &Event| {
-                matches!(
-                    event,
-                    Event::Task { .. } | Event::Repo { .. } | Event::Members { .. } | Event::Team
-                )
-            };
-            tokio::select! {
-                Some(key) = running.next() => drop(known.remove(&key)),
-                () = wait_for_event(&mut hints, is_relevant) => {}
-            }
-        }
+            due
+        };
+        // A machine's state, offers and problems decide which one checks.
+        let is_relevant = |event: &Event| {
+            matches!(
+                event,
+                Event::Task { .. } | Event::Repo { .. } | Event::Members { .. } | Event::Team
+            )
+        };
+        run_due(cluster.hints(), is_relevant, due).await;
     }
 
     /// Works until the log has the outcome, or the check is not needed from this machine. The work

@@ -3,11 +3,8 @@
 //! With `--land push`, the log moves first. A push is due whenever origin's recorded tip is not the
 //! head, so any worker completes the push of one that crashed. If nothing is due, no git runs.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Repository, Target};
@@ -17,7 +14,8 @@ use nexus_rt::Backoff;
 
 use super::Origins;
 use crate::error::{RepoError, blocking};
-use crate::log::{mergers, read_confirmed, target, wait_for_event, wait_for_new_target};
+use crate::jobs::run_due;
+use crate::log::{mergers, read_confirmed, target, wait_for_new_target};
 
 /// The timeout for a fetch that nobody waits for.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
@@ -30,22 +28,17 @@ impl Origins {
     /// Pushes and retries while that is due. Never returns.
     pub(crate) async fn run(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
-        loop {
+        let due = || {
+            let mut due = Vec::new();
             for repo in cluster.read_local(|view| repos::all(view)).unwrap_or_default() {
-                if self.turn(&repo.id).is_some() && known.insert(repo.id.clone()) {
-                    running.push(async move {
-                        Box::pin(self.settle(&repo.id)).await;
-                        repo.id
-                    });
+                let id = repo.id;
+                if self.turn(&id).is_some() {
+                    due.push((id.clone(), async move { Box::pin(self.settle(&id)).await }));
                 }
             }
-            tokio::select! {
-                Some(repo) = running.next() => drop(known.remove(&repo)),
-                () = wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. })) => {}
-            }
-        }
+            due
+        };
+        run_due(cluster.hints(), |event| matches!(event, Event::Repo { .. }), due).await;
     }
 
     /// Returns this machine's turn among the workers, if anything is due.
