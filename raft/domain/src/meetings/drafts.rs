@@ -221,7 +221,7 @@ fn after_stance(
     if stance.opinion == Opinion::Object {
         let by = &named(caller);
         let note = stance.note.as_deref().unwrap_or_default();
-        if meeting.is_in_seat(&caller.id) && meeting.draft_number() == proposal.id {
+        if seat::may_veto(context.state, &meeting, proposal, &caller.id)? {
             return seat::veto(context, &mut meeting, by, note).map(|()| 0);
         }
         let text = context.render(&RoomText::Objection { by, proposal: proposal.id, note });

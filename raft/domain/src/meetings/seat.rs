@@ -7,12 +7,14 @@
 //!
 //! Any agent can claim to speak for its user, so the seat is a role and not a permission. An agent
 //! in the seat never overrules a person: it cannot take the seat from one, and its endorsement
-//! waits for the people who are required approvers, and for those who object.
+//! waits for the people who are required approvers, and for those who object. Its objection does
+//! not drop a draft that a person wrote or endorses.
 
 use alloc::format;
 
 use super::approvals::{self, Approvals};
 use super::{Meeting, Phase, active_with_capacity, announce, drafts, lifecycle, members};
+use crate::chat::Message;
 use crate::command::meetings::Opinion;
 use crate::command::{Category, Client};
 use crate::context::{CommandError, Context};
@@ -20,7 +22,7 @@ use crate::conversations::CallerRow;
 use crate::event::Event;
 use crate::people::{self, is_person};
 use crate::rejection::Rejection;
-use crate::store::Store;
+use crate::store::{Fault, Read, Store};
 use crate::wording::{Named, RoomText, SeatNews};
 use crate::{rooms, tables};
 
@@ -113,6 +115,22 @@ pub(super) fn settle(
 fn needs_person(found: &Approvals) -> bool {
     found.waiting.iter().any(|id| is_person(id))
         || found.objections.iter().any(|objection| is_person(&objection.id))
+}
+
+/// Returns whether a caller's objection drops a proposal.
+pub(super) fn may_veto(
+    state: &impl Read,
+    meeting: &Meeting,
+    proposal: &Message,
+    caller: &str,
+) -> Result<bool, Fault> {
+    if !meeting.is_in_seat(caller) || meeting.draft_number() != proposal.id {
+        return Ok(false);
+    }
+    let stances = approvals::stances_on(state, &meeting.id, proposal.id)?;
+    let is_backed_by_person = is_person(&proposal.from)
+        || stances.iter().any(|stance| stance.opinion == Opinion::Endorse && is_person(&stance.id));
+    Ok(is_person(caller) || !is_backed_by_person)
 }
 
 /// Drops the current draft because the holder objects, and writes the meeting.

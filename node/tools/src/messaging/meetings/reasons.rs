@@ -76,6 +76,12 @@ pub(crate) fn undecided(
                 "Not decided: {holder} endorses it in the user's seat, but a person objects, or is \
                  a required approver and has not answered."
             )
+        } else if seat.opinion == Some(Opinion::Object) {
+            format!(
+                "Not decided: {holder} objects in the user's seat, but an agent cannot drop a \
+                 draft that a person wrote or endorsed. Resolve the objection, or let a person \
+                 take the seat."
+            )
         } else {
             format!("Not decided: it waits for {holder}, who holds the user's seat.")
         });

@@ -57,7 +57,8 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         apply_stance(&mut found, &caller.id, opinion, &note);
     }
     let is_in_seat = found.seat.as_ref().is_some_and(|seat| seat.id == caller.id);
-    let is_open = decision == 0 && !(is_in_seat && opinion == command::Opinion::Object);
+    let is_dropped = is_in_seat && opinion == command::Opinion::Object && draft != message_id;
+    let is_open = decision == 0 && !is_dropped;
     let name_of = |id: &str| display_name(context, id);
     let undecided =
         is_open.then(|| reasons::undecided(&found, draft == message_id, name_of)).flatten();
