@@ -172,8 +172,10 @@ fn register(
     {
         return Err(Rejection::full("agents: the bus has 200, which is the limit; stop one").into());
     }
-    let is_taken =
-        |name: &str| Ok(tables::NAMES.get(context.state, name)?.is_some_and(|it| it != *id));
+    let is_taken = |name: &str| {
+        let is_held = tables::NAMES.get(context.state, name)?.is_some_and(|it| it != *id);
+        Ok(is_held || crate::tokens::withholds_name(context.state, name, id)?)
+    };
     let name = names::free(name, name, '#', limits::NAME_CHARS_MAX, is_taken)?;
     conversations::run(
         context,

@@ -108,7 +108,7 @@ pub fn next_name(state: &impl Read, client: Client, id: &str, cwd: &str) -> Resu
     if first.is_empty() {
         return Ok(first);
     }
-    match presence::free_name(state, &first) {
+    match presence::free_name(state, id, &first) {
         Ok(free) => Ok(free),
         Err(CommandError::Refused(_all_are_taken)) => Ok(first),
         Err(CommandError::Fault(fault)) => Err(fault),

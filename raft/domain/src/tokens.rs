@@ -26,7 +26,7 @@ use crate::limits::tokens as limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::tables::{CALLERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
+use crate::tables::{CALLERS, NAMES, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
 pub use crate::tokens::callers::{caller_id, conversation_of_process, online_agents, token_of};
 pub(crate) use crate::tokens::callers::{
     count_caller, forget_caller, is_counted, may_be_online, refuse_actor, token_at_version,
@@ -108,6 +108,12 @@ pub(crate) fn has_name(state: &impl Read, name: &str) -> Result<bool, Fault> {
     TOKEN_NAMES.has(state, name)
 }
 
+/// Returns whether a token holds a name, and the caller `id` does not belong to that token. Before
+/// state version 11, there are no tokens.
+pub(crate) fn withholds_name(state: &impl Read, name: &str, id: &str) -> Result<bool, Fault> {
+    Ok(token_of(id) != Some(name) && has_name(state, name)?)
+}
+
 /// Returns the tokens that hold a name.
 pub(crate) fn open(state: &impl Read) -> Result<Vec<Token>, Fault> {
     let rows = TOKEN_NAMES.rows(state, TOKEN_NAMES.all(), Direction::Forward);
@@ -162,6 +168,11 @@ fn check_spec(context: &Context<'_, impl Store>, spec: &TokenSpec) -> Result<(),
         || profiles::profile(context.state, name)?.is_some()
     {
         let what = format!("name: {name} is taken by a person or a profile; choose another name");
+        return Err(Rejection::conflict(what).into());
+    }
+    // An offline agent holds no name. It returns with a numeric suffix.
+    if NAMES.get(context.state, name)?.is_some_and(|id| token_of(&id) != Some(name.as_str())) {
+        let what = format!("name: {name} is taken by an agent; choose another name");
         return Err(Rejection::conflict(what).into());
     }
     Ok(())

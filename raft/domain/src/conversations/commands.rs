@@ -14,7 +14,7 @@ use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::Store;
+use crate::store::{Read, Store};
 use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts, tokens};
 
 pub(crate) fn run(
@@ -138,7 +138,7 @@ fn new_row(
     let token = tokens::token_at_version(context.version, id);
     let name = match default_name(registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
-        name => free_name(context.state, token.unwrap_or(&name))?,
+        name => free_name(context.state, id, token.unwrap_or(&name))?,
     };
     token.map_or(Ok(()), |token| tokens::count_caller(context.state, token))?;
     tables::TOTALS.put(context.state, (), &totals)?;
@@ -253,6 +253,21 @@ impl Profile<'_> {
     }
 }
 
+/// Checks that the caller `id` may take a name.
+fn check_name_is_free(state: &impl Read, name: &str, id: &str) -> Result<(), CommandError> {
+    let holder = if crate::profiles::profile(state, name)?.is_some() {
+        "a profile"
+    } else if tokens::withholds_name(state, name, id)? {
+        "an agent token"
+    } else if tables::NAMES.get(state, name)?.is_some_and(|holder| holder != id) {
+        "another agent"
+    } else {
+        return Ok(());
+    };
+    let what = format!("name: {name} is taken by {holder}; choose another name");
+    Err(Rejection::conflict(what).into())
+}
+
 fn set_profile(
     context: &mut Context<'_, impl Store>,
     wanted: &Profile<'_>,
@@ -270,12 +285,7 @@ fn set_profile(
             let what = "name: cannot change, because it is that of the agent token; leave it out";
             return Err(Rejection::forbidden(what).into());
         }
-        let holder = tables::NAMES.get(context.state, name)?;
-        let is_of_profile = crate::profiles::profile(context.state, name)?.is_some();
-        if is_of_profile || holder.is_some_and(|holder| holder != before.id) {
-            let what = format!("name: {name} is taken by another agent; choose another name");
-            return Err(Rejection::conflict(what).into());
-        }
+        check_name_is_free(context.state, name, &before.id)?;
         name.clone_into(&mut after.name);
     }
     if let Some(note) = wanted.note {

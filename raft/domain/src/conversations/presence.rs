@@ -12,7 +12,7 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, mail, names, tables};
+use crate::{limits, mail, names, tables, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
@@ -125,16 +125,16 @@ pub(super) fn bring_online(
 ) -> Result<(), CommandError> {
     conversation.status = status;
     if conversation.client != Client::Instance {
-        conversation.name = free_name(state, &conversation.name)?;
+        conversation.name = free_name(state, &conversation.id, &conversation.name)?;
     }
     Ok(())
 }
 
-/// Returns the wanted name, with a number appended if it is taken.
-pub(super) fn free_name(state: &impl Read, wanted: &str) -> Result<String, CommandError> {
+/// Returns the name that the caller `id` wants, with a number appended if it is taken.
+pub(super) fn free_name(state: &impl Read, id: &str, wanted: &str) -> Result<String, CommandError> {
     let base = names::base(wanted, '#');
     let free = names::free(wanted, base, '#', limits::NAME_CHARS_MAX, |name| {
-        tables::NAMES.has(state, name)
+        Ok(tables::NAMES.has(state, name)? || tokens::withholds_name(state, name, id)?)
     })?;
     Ok(free.ok_or_else(|| {
         Rejection::conflict("name: is taken, as are its variants up to #1000; choose another")
