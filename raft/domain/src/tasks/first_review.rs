@@ -82,7 +82,12 @@ pub(crate) fn report_first_review(
         return card.save(context);
     }
     card.by = profiles::id_of(&name);
-    add_comments(context, &mut card, &result.comments)?;
+    let has_comments = add_comments(context, &mut card, &result.comments)?;
+    if result.verdict == Verdict::ChangesRequested && text.is_empty() && !has_comments {
+        record_failure(context, &mut card, &name, "it requested changes without naming any")?;
+        ask_approver(context, &mut card)?;
+        return card.save(context);
+    }
     let returns = card.work.first_review_returns.unwrap_or_default();
     let may_return =
         returns < limits::REVIEW_RETURNS_MAX && leases::over_limit(&card.work).is_none();
@@ -111,19 +116,21 @@ pub(super) fn expire(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
     ask_approver(context, card)
 }
 
-/// Adds the valid comments for which the history has room.
+/// Adds the valid comments for which the history has room. Returns whether it added any.
 fn add_comments(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     comments: &[Comment],
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
     let room = edits::comments_left(context.state, card.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
+    let mut has_added = false;
     for comment in comments.iter().filter(|it| edits::check_comment(it).is_ok()).take(room) {
         let step = card.step(context.now.at, StepKind::Commented, &comment.text);
         let step = Step { file: comment.file.clone(), line: comment.line, ..step };
         card.push_step(context.state, &step)?;
+        has_added = true;
     }
-    Ok(())
+    Ok(has_added)
 }
 
 fn record_failure(
