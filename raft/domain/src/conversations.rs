@@ -245,6 +245,11 @@ fn recently_active(
 
 /// Checks the format of an id, which becomes part of keys: printable, without `/` and spaces.
 pub(crate) fn check_id(id: &str) -> Result<(), Rejection> {
+    check_id_in("caller", id)
+}
+
+/// Checks that a field has the format of a caller's id.
+pub(crate) fn check_id_in(field: &str, id: &str) -> Result<(), Rejection> {
     let allowed = |byte: u8| {
         byte.is_ascii_alphanumeric()
             || matches!(byte, b'.' | b'_' | b':' | b'@' | b'#' | b'+' | b'=' | b'~' | b'-')
@@ -254,6 +259,6 @@ pub(crate) fn check_id(id: &str) -> Result<(), Rejection> {
         Ok(())
     } else {
         let rule = "must have 1 to 200 characters of A-Z a-z 0-9 . _ : @ # + = ~ -";
-        Err(Rejection::invalid("caller", rule))
+        Err(Rejection::invalid(field, rule))
     }
 }

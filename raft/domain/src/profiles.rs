@@ -161,7 +161,9 @@ fn add(
         return Err(Rejection::conflict(what).into());
     }
     if people::find(context.state, name)?.is_some() || tokens::has_name(context.state, name)? {
-        let what = format!("name: {name} is taken by an agent or a person; choose another name");
+        let what = format!(
+            "name: {name} is taken by an agent, an agent token or a person; choose another name"
+        );
         return Err(Rejection::conflict(what).into());
     }
     if PROFILES.count(context.state, PROFILES.all(), limits::PROFILES_MAX)? >= limits::PROFILES_MAX
@@ -232,8 +234,8 @@ fn remove(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), Comma
     check_reviews_nothing(context.state, &name)?;
     if let Some(task) = tasks::with_profile(context.state, &name, 1)?.first() {
         return Err(Rejection::conflict(format!(
-            "profile: {name} is used by task {task}; finish or cancel that task, or run `nexus \
-             task edit {task} --profile \"\"`"
+            "profile: {name} is used by task {task}; finish or cancel that task, or, if it has not \
+             started, run `nexus task edit {task} --profile \"\"`"
         ))
         .into());
     }

@@ -235,6 +235,9 @@ pub enum EntityKind {
     /// A repository, by its id. State version 9.
     #[n(18)]
     Repository,
+    /// An agent token, by its name. State version 11.
+    #[n(19)]
+    Token,
 }
 
 impl fmt::Display for EntityKind {
@@ -259,6 +262,7 @@ impl fmt::Display for EntityKind {
             Self::Approver => "approver",
             Self::Dependency => "dependency",
             Self::Repository => "repository",
+            Self::Token => "token",
         })
     }
 }

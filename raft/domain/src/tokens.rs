@@ -23,7 +23,7 @@ use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::tokens as limits;
-use crate::rejection::Rejection;
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{CALLERS, NAMES, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
@@ -224,7 +224,7 @@ fn make_room(state: &mut impl Store) -> Result<(), Fault> {
 
 fn revoke(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), CommandError> {
     check_name(name)?;
-    let missing = || Rejection::NotFound { id: name.into(), thing: None };
+    let missing = || Rejection::not_found(EntityKind::Token, name);
     let before = by_name(context.state, name)?.ok_or_else(missing)?;
     let revoked_at = before.revoked_at.or(Some(context.now.at));
     let token = Token { revoked_at, ..before.clone() };

@@ -70,8 +70,8 @@ pub(super) fn bind_process(
     process: &str,
     conversation: &str,
 ) -> Result<(), CommandError> {
-    conversations::check_id(process)?;
-    conversations::check_id(conversation)?;
+    conversations::check_id_in("process", process)?;
+    conversations::check_id_in("conversation", conversation)?;
     let no_token = || Rejection::invalid("conversation", "must belong to an agent token");
     let token = token_of(conversation).ok_or_else(no_token)?;
     if !is_valid(context, token)? {
