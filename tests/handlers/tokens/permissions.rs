@@ -146,7 +146,7 @@ async fn agent_token_works_on_tasks_but_cannot_start_steer_or_review_them() {
     // Its own task waits for a person, even if it names an owner.
     let plan = json!({"title": "Mine", "criteria": ["it works"], "owner": "host"});
     let own = call(&ci, &agent, "create_task", plan).await;
-    assert_eq!((&own["taskId"], &own["task"]["stage"]), (&json!("1"), &json!("pending_approval")));
+    assert_eq!((&own["task_id"], &own["task"]["stage"]), (&json!("1"), &json!("pending_approval")));
     refused("create_task", json!({"title": "A", "criteria": ["b"], "approver": "host"})).await;
     refused("update_task", json!({"taskId": "1", "text": "and this too"})).await;
     refused("board", json!({"action": "confirm", "taskId": "1"})).await;

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
+use nexus_contract::agents::AgentKind;
 use nexus_tests::call::Caller;
 use nexus_tests::command::{self, Output, Running};
 use nexus_tests::process::{Node, TIMEOUT};
@@ -148,7 +149,7 @@ async fn install_and_uninstall_detect_clients() {
     assert!(again.stdout.contains("is already connected"), "{again}");
     assert_eq!(nexus(home, &["uninstall"]).await.code(), 0);
     let again = nexus(home, &["uninstall", "all"]).await.success();
-    assert_eq!(again.stdout.matches("is not connected").count(), 3, "{again}");
+    assert_eq!(again.stdout.matches("is not connected").count(), AgentKind::ALL.len(), "{again}");
     assert!(home.join(".cursor").read_dir().unwrap().next().is_none());
 }
 
@@ -219,7 +220,7 @@ async fn discover_means_the_default() {
     let _installed = nexus(home, &["install", "all"]).await.success();
     let plain = written(all(home));
     let told = nexus(home, &["install", "all", "--endpoint", "discover"]).await.success();
-    assert_eq!(told.stdout.matches("is already connected").count(), 3, "{told}");
+    assert_eq!(told.stdout.matches("is already connected").count(), AgentKind::ALL.len(), "{told}");
     assert_eq!(written(all(home)), plain);
 }
 

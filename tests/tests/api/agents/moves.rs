@@ -134,9 +134,9 @@ async fn session_moves_to_another_machine_and_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn session_of_a_container_stays_on_its_machine_and_in_its_folder() {
     let team = Team::start().await;
-    let (desk, home) = (&team.desk, team.desk_home.path());
+    let desk = &team.desk;
     let record = desk.data().join(format!("coding/containers/sessions/claude:{SESSION}"));
-    write_file(&record, &home.display().to_string());
+    write_file(&record, &desk.data().display().to_string());
     for option in ["--keep-copy", "--to"] {
         let refused = desk.nexus(&["move", "5f0c", option, "sofa"]).await;
         assert!(refused.stderr.contains("cannot move or copy"), "{refused}");

@@ -224,7 +224,11 @@ impl TerminalClient {
     /// Checks that its model was given a message once, and returns it.
     pub(crate) fn assert_read_once(&self, message: &str) -> Value {
         let steps = self.model.steps();
-        let results = steps.iter().filter_map(|(_, result)| result.as_str());
+        // Each request logs the last result, also if the step before it called no tool.
+        let pairs = steps.iter().zip(steps.iter().skip(1));
+        let is_call = |answer: &Value| answer.get("tool").or(answer.get("calls")).is_some();
+        let calls = pairs.filter(|((answer, _), _)| is_call(answer));
+        let results = calls.filter_map(|(_, (_, result))| result.as_str());
         // Codex puts text before the JSON result.
         let read = results.filter_map(|text| Some(&text[text.find('{')?..]));
         let read = read.filter_map(|text| serde_json::from_str::<Value>(text).ok());
