@@ -16,8 +16,8 @@ x-node: &node
   environment:
     # Containers hear no multicast, so the nodes find each other by name.
     NEXUS_SEEDS: one,two,three
-    # A new code, for a node that has lost its volume. Members ignore it.
-    NEXUS_JOIN: ${NEXUS_JOIN:-}
+    # From the shell: a new code, for a node that has lost its volume. Members ignore it.
+    NEXUS_JOIN:
 
 services:
   one:
