@@ -190,25 +190,27 @@ impl Lan {
         advertised(*self.place.borrow(), self.cluster.address(), &self.advertise)
     }
 
-    /// Returns the LAN address to which the user has restricted this node, if any.
+    /// Returns the address to which the user has restricted this node, if any. It may be loopback.
     pub fn only_address(&self) -> Option<IpAddr> {
-        let ip = self.place.borrow().bind().ip();
-        (!ip.is_unspecified() && !ip.is_loopback()).then_some(ip)
+        match *self.place.borrow() {
+            ClusterBind::Explicit(address) => Some(address.ip()).filter(|ip| !ip.is_unspecified()),
+            ClusterBind::Lan | ClusterBind::Loopback => None,
+        }
     }
 
     /// Returns the addresses of a TCP port that is bound on [`Self::only_address`], or else on all
     /// interfaces.
     pub fn addresses_at(&self, port: u16) -> Vec<SocketAddr> {
-        let place = *self.place.borrow();
+        if let Some(ip) = self.only_address().filter(IpAddr::is_loopback) {
+            return vec![SocketAddr::new(ip, port)];
+        }
         let mut ips: Vec<IpAddr> = self.advertise.iter().map(|given| given.ip).collect();
         if ips.is_empty() {
             let found = || interfaces::advertised().unwrap_or_default();
             ips = self.only_address().map_or_else(found, |ip| vec![ip]);
         }
-        // The members of a cluster on loopback are all on this machine, and so are most clients.
-        let is_local = place != ClusterBind::Loopback && !place.is_open();
-        if ips.is_empty() || (is_local && !ips.iter().any(IpAddr::is_loopback)) {
-            ips.insert(0, Ipv4Addr::LOCALHOST.into());
+        if ips.is_empty() {
+            ips.push(Ipv4Addr::LOCALHOST.into());
         }
         ips.into_iter().take(limits::ADDRESSES_MAX).map(|ip| SocketAddr::new(ip, port)).collect()
     }

@@ -59,6 +59,7 @@ async fn nodes_listen_on_the_lan_only_while_a_token_for_it_is_valid() {
     let url = url_of(&made);
     let listed = lap.nexus(&["token", "list", "--json"]).await.success().json();
     assert_eq!(url.authority, Some(text(&listed["ca"])));
+    assert!(url.addresses.iter().all(|it| it.starts_with("127.0.0.1:")), "{:?}", url.addresses);
     let at_desk = url.addresses[0].clone();
     let at_lap = wait::until("the other node's listener", TIMEOUT, async || {
         let nodes = get_over_tls(&at_desk, &url.token, "/api/nodes").await.unwrap();

@@ -216,8 +216,12 @@ impl AgentServer {
         cluster.read_local(|view| tokens::listener(view, cluster.node())).ok().flatten()
     }
 
-    /// Announces the listener by multicast DNS, unless that is off, until `ends` is cancelled.
+    /// Announces the listener by multicast DNS until `ends` is cancelled, unless that is off or the
+    /// listener is on loopback.
     fn announce(&self, port: u16, pin: &str, ends: CancellationToken) {
+        if self.shared.node.lan.only_address().is_some_and(|ip| ip.is_loopback()) {
+            return;
+        }
         let Some(host) = self.shared.node.lan.host_name() else { return };
         let property = ("ca", pin.chars().take(MDNS_AUTHORITY_DIGITS).collect());
         let service = mdns::HostService { kind: MDNS_SERVICE, host, port, property };
