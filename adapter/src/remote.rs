@@ -110,7 +110,7 @@ pub(crate) struct Unanswered {
 impl Unanswered {
     /// Returns whether every route was refused in a way that a retry does not change.
     pub(crate) fn is_permanent(&self) -> bool {
-        !self.failures.is_empty() && self.failures.iter().all(|it| it.kind != FailureKind::Absent)
+        !self.failures.is_empty() && self.failures.iter().all(|it| it.kind.is_permanent())
     }
 
     /// Returns the error for users, with the failure of each route.

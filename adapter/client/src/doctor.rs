@@ -1,5 +1,7 @@
 //! The command `doctor`: checks the connection of an agent token, and prints findings.
 
+use std::collections::BTreeSet;
+
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::remote::Remote;
 use nexus_contract::http::{Health, PATH_HEALTH};
@@ -48,7 +50,7 @@ fn failure(error: &ApiError) -> Finding {
     Finding::bad(error.describe_call(), error.hint().map_or_else(new_token, ToString::to_string))
 }
 
-/// Prints findings with their fixes.
+/// Prints findings with their fixes. The text shows each fix once.
 pub fn show(found: &[Finding], out: &mut dyn Output) {
     if out.is_json() {
         let all: Vec<Value> = found
@@ -61,11 +63,12 @@ pub fn show(found: &[Finding], out: &mut dyn Output) {
         out.json(&json!({"ok": ok, "findings": all}));
         return;
     }
+    let mut shown = BTreeSet::new();
     for finding in found {
         let label =
             if finding.severity == Severity::Bad { "error" } else { word(finding.severity) };
         out.paragraph(&format!("{label:<LABEL_WIDTH$}{}", finding.text), LABEL_WIDTH);
-        if let Some(fix) = &finding.fix {
+        if let Some(fix) = finding.fix.as_deref().filter(|fix| shown.insert(*fix)) {
             // Not wrapped: a fix may be a command to copy.
             out.line(&format!("{:<LABEL_WIDTH$}-> {fix}", ""));
         }

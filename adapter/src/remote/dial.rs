@@ -44,11 +44,23 @@ pub(super) enum FailureKind {
     Certificate,
     Proxy,
     SocketPermission,
+    /// A TLS port refuses connections.
+    PortClosed,
+    /// The socket's file does not exist.
+    SocketMissing,
     /// No node answers there at the moment.
     Absent,
 }
 
 impl FailureKind {
+    /// Returns whether a retry cannot succeed.
+    pub(super) fn is_permanent(self) -> bool {
+        match self {
+            Self::Certificate | Self::Proxy | Self::SocketPermission => true,
+            Self::PortClosed | Self::SocketMissing | Self::Absent => false,
+        }
+    }
+
     pub(super) fn fix(self) -> &'static str {
         match self {
             Self::Certificate => {
@@ -58,6 +70,14 @@ impl FailureKind {
             Self::Proxy => "check HTTPS_PROXY, allow the address there, or add it to NO_PROXY",
             Self::SocketPermission => {
                 "make the socket's folder accessible, or use a token with --lan"
+            }
+            Self::PortClosed => {
+                "the port closes when the last --lan token is revoked or expires: check with \
+                 `nexus token list` that nexus is running and that the token is valid"
+            }
+            Self::SocketMissing => {
+                "in a container, mount the socket's folder as `nexus token create` shows; \
+                 otherwise check with `nexus token list` that nexus is running"
             }
             Self::Absent => {
                 "on a machine of the cluster, check with `nexus token list` that nexus is running \
@@ -86,6 +106,10 @@ impl Failure {
             Self { kind: FailureKind::Certificate, ..Self::absent(route, reason) }
         } else if is_socket && error.kind() == ErrorKind::PermissionDenied {
             Self { kind: FailureKind::SocketPermission, ..Self::absent(route, "permission denied") }
+        } else if is_socket && error.kind() == ErrorKind::NotFound {
+            Self { kind: FailureKind::SocketMissing, ..Self::absent(route, &describe(error)) }
+        } else if !is_socket && error.kind() == ErrorKind::ConnectionRefused {
+            Self { kind: FailureKind::PortClosed, ..Self::absent(route, &describe(error)) }
         } else {
             Self::absent(route, &describe(error))
         }
