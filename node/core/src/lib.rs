@@ -3,7 +3,7 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: context → `agent_tokens` → hook, errors, machines, names, peer, `recent_callers` →
+//! Layers: context → `agent_tokens` → machines → hook, errors, names, peer, `recent_callers` →
 //! caller → presence, outbox → clients.
 
 pub mod agent_tokens;

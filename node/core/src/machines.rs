@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use nexus_contract::conversations::Status;
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::{Fault, NodeId, Read, cluster, command};
-use nexus_raft::{MemberState, MemberStatus};
+use nexus_raft::{Cluster, MemberState, MemberStatus};
+
+use crate::errors;
 
 /// The names and states of the machines, which are part of a conversation's profile.
 #[derive(Debug, Default)]
@@ -66,4 +69,18 @@ impl Machines {
             Some(NodeState::Up | NodeState::Asleep) | None => own,
         }
     }
+}
+
+/// Refuses an action on a temporary member, because its effect would outlast the membership.
+///
+/// # Errors
+/// If this node is a temporary member, or the local state cannot be read.
+pub fn require_permanent(handle: &Cluster, action: &str) -> Result<(), ApiError> {
+    let node = handle.node();
+    let own = handle.read_local(|view| cluster::member(view, node)).map_err(errors::read_failed)?;
+    if own.is_some_and(|own| own.temporary.is_some()) {
+        let text = format!("this machine is temporary, so it cannot {action}: use a permanent one");
+        return Err(ApiError::because(Reason::NotAllowed, text));
+    }
+    Ok(())
 }

@@ -51,6 +51,8 @@ async fn workers_join_with_one_code_expire_and_rejoin() {
     assert_eq!(desk.status().await["signers"], json!(["desk"]));
     let refused = first.nexus(&["invite", "--voter"]).await;
     assert!(refused.stderr.contains("cannot invite others"), "{refused}");
+    let refused = first.nexus(&["token", "create", "box"]).await;
+    assert!(refused.stderr.contains("cannot create agent tokens"), "{refused}");
     let http = first.http();
     let request = http.client().delete(format!("{}/api/members/desk?force=true", http.url()));
     let refused = http.send(request.bearer_auth(http.token())).await.unwrap_err();
