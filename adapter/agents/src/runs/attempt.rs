@@ -243,8 +243,8 @@ impl Runner<'_> {
             let able = nexus_vendors::names_with(can_confine, ", ");
             let name = request.acp_agent.as_ref().map_or(agent.name(), |added| added.name.as_str());
             return Err(format!(
-                "this version of {name} cannot be restricted, which read-only runs and runs for \
-                 others require: use a current version of one of {able}"
+                "{name} cannot be restricted, which read-only runs and runs for others require: \
+                 use one of {able}"
             ));
         }
         let jobs = &self.shared.jobs;

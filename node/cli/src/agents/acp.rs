@@ -26,7 +26,13 @@ pub(super) async fn add(
     if out.is_json() {
         out.value(&added);
     } else {
-        out.line(&format!("Added {}: {}", added.name, added.program));
+        let quoted = |word: &String| {
+            let is_plain = !word.is_empty() && !word.contains(char::is_whitespace);
+            if is_plain { word.clone() } else { format!("{word:?}") }
+        };
+        let words: Vec<String> =
+            std::iter::once(&added.program).chain(&added.arguments).map(quoted).collect();
+        out.line(&format!("Added {}: {}", added.name, words.join(" ")));
         out.hint(&format!("nexus runs start {} \"run the tests\"", added.name));
     }
     Ok(Exit::Done)

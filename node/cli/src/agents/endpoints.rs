@@ -15,6 +15,8 @@ const KEY_BYTES_MAX: u64 = 10_000;
 
 /// Arguments of `nexus agents add`. None is the key itself: other users can read arguments.
 #[derive(Debug, clap::Args)]
+#[command(override_usage = "nexus agents add [OPTIONS] <NAME> --url <URL> --model <MODEL>
+       nexus agents add [OPTIONS] <NAME> --acp <COMMAND>")]
 pub(super) struct AddArgs {
     /// A name for the agent; replaces an added one with the same name
     name: String,
