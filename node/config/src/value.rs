@@ -41,7 +41,8 @@ pub fn seconds(text: &str) -> Result<u64, String> {
         _ => return Err(EXPECTED.to_owned()),
     };
     let number = text.strip_suffix(unit).and_then(|number| number.parse::<u64>().ok());
-    match number.and_then(|number| number.checked_mul(factor)).filter(|seconds| *seconds > 0) {
+    match number.and_then(|number| number.checked_mul(factor)) {
+        Some(0) => Err("give 1s or more".to_owned()),
         Some(seconds) if seconds > nexus_domain::limits::INVITE_TICKS_MAX / 1_000 => {
             Err("give 30d or less".to_owned())
         }

@@ -138,10 +138,13 @@ impl Containers {
         }
         id.ok_or_else(|| {
             let (program, name) = (engine.program().display(), &image.reference);
-            RepoError::Unavailable(format!(
-                "{} is missing on this machine: run `{program} pull {name}`, or build it",
-                image.description
-            ))
+            let fix = if name.starts_with("localhost/") {
+                format!("build it with `{program} build -t {name} DIR`")
+            } else {
+                format!("run `{program} pull {name}`, or build it")
+            };
+            let description = &image.description;
+            RepoError::Unavailable(format!("{description} is missing on this machine: {fix}"))
         })
     }
 

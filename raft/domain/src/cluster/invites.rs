@@ -276,6 +276,13 @@ fn expired_refusal(invite: &Invite) -> CommandError {
 }
 
 fn state_refusal(invite: &Invite) -> CommandError {
+    if invite.state == InviteState::Used
+        && let Some(limit) = invite.reusable.and_then(|it| it.limits.uses_max)
+    {
+        let id = &invite.id;
+        let text = format!("invite {id}: has reached its limit (--uses {limit}); ask for a new one");
+        return Rejection::conflict(text).into();
+    }
     let why = match invite.state {
         InviteState::Open => "is open",
         InviteState::Used => "was used",

@@ -143,7 +143,7 @@ async fn container_failures_are_explained_and_leave_nothing_behind() {
     let Some(mut shop) = Box::pin(Shop::start()).await else { return };
     let (team, desk) = (&shop.team, &shop.team.machines[DESK]);
     let missing = ["--image", "localhost/nexus-missing", "--agent", "claude", "--full"];
-    assert_problem(desk, &missing, "run `podman pull localhost/nexus-missing`").await;
+    assert_problem(desk, &missing, "`podman build -t localhost/nexus-missing DIR`").await;
     assert_problem(desk, &["--image", BASE_IMAGE], "has no `claude`").await;
     assert_problem(desk, &["--devcontainer"], "--allow-builds").await;
     assert_eq!(desk.repository().await["container"]["ignored"], json!(["mounts"]));
