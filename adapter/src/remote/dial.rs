@@ -46,10 +46,10 @@ pub(super) enum FailureKind {
     SocketPermission,
     /// A TLS port refuses connections.
     PortClosed,
-    /// The socket's file does not exist.
-    SocketMissing,
     /// No node answers there at the moment.
     Absent,
+    /// The socket's file does not exist. A token for the LAN does not need it.
+    SocketMissing,
 }
 
 impl FailureKind {
