@@ -6,7 +6,7 @@ use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::PATH_PEERS;
 use nexus_contract::{ApiError, ErrorCode, spelling};
 
-use crate::person::PersonArgs;
+use crate::person::{CallerArgs, PersonArgs};
 use crate::{Failure, LocalArgs, percent_encoded};
 
 /// The length of a complete run id.
@@ -25,6 +25,17 @@ pub(super) struct MachineArgs {
 }
 
 impl MachineArgs {
+    /// Returns the options for this machine, with the person and the node of `caller`.
+    pub(super) fn here(caller: &CallerArgs) -> Self {
+        Self { on: None, person: caller.person.clone(), local: caller.local.clone() }
+    }
+
+    /// Returns the agents of the local node, without asking other machines.
+    pub(super) async fn local_agents(&self) -> Result<AgentMachine, Failure> {
+        let view: AgentsView = self.local.node()?.get(&self.path(PATH_CODING, &[])).await?;
+        Ok(AgentMachine::of(String::new(), view))
+    }
+
     /// Returns a path with the caller and the non-empty parameters in its query.
     pub(super) fn path(&self, path: &str, query: &[(&str, &str)]) -> String {
         let mut path = format!("{path}?by={}", percent_encoded(&self.person.id()));

@@ -13,6 +13,7 @@ use nexus_rt::terminal::revealed;
 
 use super::container::ContainerArgs;
 use super::{show_problems, transfer};
+use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, hint_restart_if_outdated};
@@ -108,6 +109,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     };
     let added = send(&caller.local.node()?, &request, out).await?;
     warn_of_missing_submodules(Path::new(&request.folder), out);
+    Box::pin(warn_of_acp_agent_in_container(&added.repository, caller, out)).await;
     if out.is_json() {
         out.value(&added);
         return Ok(());
@@ -116,6 +118,22 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     out.line(&format!("Added {name}. Its branch {branch} is at {}.", short_commit(head)));
     show(&added, out);
     Ok(())
+}
+
+/// Warns if the repository has a container, and this machine's agent was added with `--acp`.
+async fn warn_of_acp_agent_in_container(repository: &RepoView, caller: &CallerArgs, out: &mut Out) {
+    let own = repository.machines.iter().find(|machine| machine.is_local);
+    let Some(agent) = own.and_then(|own| own.agent.as_deref()) else { return };
+    if repository.container.is_none() {
+        return;
+    }
+    let Ok(here) = MachineArgs::here(caller).local_agents().await else { return };
+    if here.acp_agents.iter().any(|name| name.eq_ignore_ascii_case(agent)) {
+        out.warning(&format!(
+            "{agent} was added with `--acp`, so it cannot run in a container: choose a built-in \
+             agent with --agent, or use --no-container"
+        ));
+    }
 }
 
 /// Sends the request, and shows its progress.
