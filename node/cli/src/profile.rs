@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::AgentMachine;
 use nexus_contract::http::Done;
 use nexus_contract::profiles::{
     PATH_PROFILES, ProfileList, ProfileRequest, ProfileView, TrustRequest,
@@ -9,6 +11,7 @@ use nexus_contract::profiles::{
 use nexus_node_format::time::stale_notice;
 use nexus_rt::terminal::revealed;
 
+use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
@@ -127,7 +130,19 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
             }
             return Ok(Exit::Done);
         }
-        Verb::Add(settings) => node.put(&settings.target.path(), &request(*settings, by)?).await,
+        Verb::Add(settings) => {
+            let (path, request) = (settings.target.path(), request(*settings, by)?);
+            let has_folder = request.folder.as_ref().is_some_and(|folder| !folder.is_empty());
+            if request.answers_agents == Some(true) && !has_folder {
+                let text = "--answer-agents needs a folder to answer in: add --folder DIR";
+                return Err(Failure::Usage(text.to_owned()));
+            }
+            let added: ProfileView =
+                node.put(&path, &request).await.map_err(hint_restart_if_outdated)?;
+            warn_of_missing_folder(&request, out);
+            Box::pin(warn_of_missing_agent(&added, &caller, out)).await;
+            Ok(added)
+        }
         Verb::Set(settings) => node.post(&settings.target.path(), &request(*settings, by)?).await,
         Verb::Show(target) => node.get(&target.path()).await,
         Verb::Trust(target) => {
@@ -160,6 +175,35 @@ fn request(args: SettingsArgs, by: String) -> Result<ProfileRequest, Failure> {
         folder,
         answers_agents: args.answer_agents,
     })
+}
+
+fn warn_of_missing_folder(request: &ProfileRequest, out: &mut Out) {
+    if let Some(folder) = request.folder.as_deref().map(Path::new)
+        && request.machine.is_none()
+        && folder.is_absolute()
+        && !folder.is_dir()
+    {
+        let folder = folder.display();
+        out.warning(&format!("the folder {folder} does not exist: create it, or change --folder"));
+    }
+}
+
+/// Warns if no machine lists the profile's agent. An image brings its own built-in agent.
+async fn warn_of_missing_agent(profile: &ProfileView, caller: &CallerArgs, out: &mut Out) {
+    let (name, kind) = (&profile.agent, profile.agent.parse::<AgentKind>().ok());
+    let has_it = |host: &AgentMachine| {
+        let mut added = host.endpoints.iter().map(|model| &model.name).chain(&host.acp_agents);
+        added.any(|added| added.eq_ignore_ascii_case(name))
+            || host.agents.iter().any(|agent| agent.installed && Some(agent.id) == kind)
+    };
+    let here = MachineArgs::here(caller);
+    let is_in_image = kind.is_some() && profile.image.is_some();
+    if is_in_image || here.local_agents().await.is_ok_and(|host| has_it(&host)) {
+        return;
+    }
+    if here.machines().await.is_ok_and(|all| !all.iter().any(has_it)) {
+        out.warning(&format!("no machine is known to have the agent {name}: see `nexus agents`"));
+    }
 }
 
 fn list(list: &ProfileList, out: &mut Out) {
