@@ -133,7 +133,8 @@ pub async fn retention(context: &Context) -> Result<RetentionView, ApiError> {
 /// Sets the retention periods, or previews them.
 ///
 /// # Errors
-/// If the request names no person, this machine is temporary, the log refuses it, or no quorum answers.
+/// If the request names no person, this machine is temporary, the log refuses it, or no quorum
+/// answers.
 pub async fn set_retention(
     context: &Context,
     request: &RetentionRequest,

@@ -280,7 +280,8 @@ fn state_refusal(invite: &Invite) -> CommandError {
         && let Some(limit) = invite.reusable.and_then(|it| it.limits.uses_max)
     {
         let id = &invite.id;
-        let text = format!("invite {id}: has reached its limit (--uses {limit}); ask for a new one");
+        let text =
+            format!("invite {id}: has reached its limit (--uses {limit}); ask for a new one");
         return Rejection::conflict(text).into();
     }
     let why = match invite.state {
