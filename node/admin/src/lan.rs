@@ -192,7 +192,8 @@ impl Lan {
 
     /// Returns the address to which the user has restricted this node, if any. It may be loopback.
     pub fn only_address(&self) -> Option<IpAddr> {
-        match *self.place.borrow() {
+        let place = *self.place.borrow();
+        match place {
             ClusterBind::Explicit(address) => Some(address.ip()).filter(|ip| !ip.is_unspecified()),
             ClusterBind::Lan | ClusterBind::Loopback => None,
         }
