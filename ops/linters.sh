@@ -46,6 +46,19 @@ check_shell_scripts() {
   step shellcheck shellcheck --external-sources "${SHELL_SCRIPTS[@]}"
 }
 
+readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py) RUFF=ruff==0.17.8
+check_python_scripts() {
+  local folder="$LINTERS_FOLDER/python"
+  if [[ ! -x "$folder/bin/ruff" ]]; then
+    if [[ -z "${clients:-}" ]] || ! python3 -m venv "$folder" >&2 \
+      || ! timeout 300 "$folder/bin/pip" install --quiet "$RUFF" >&2; then
+      skip_linter ruff
+      return 0
+    fi
+  fi
+  step ruff "$folder/bin/ruff" check --no-cache "${PYTHON_SCRIPTS[@]}"
+}
+
 readonly DENY_VERSION=0.19.0 DENY_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/cargo-deny"
 install_cargo_deny() {
   say "Installing cargo-deny $DENY_VERSION into $DENY_FOLDER"

@@ -8,6 +8,7 @@ import math
 import re
 import struct
 import zlib
+from itertools import pairwise
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -36,7 +37,7 @@ def strokes(svg):
         else:
             raise SystemExit(f"unknown path command {command}")
         points.append(complex(x, y))
-    found = [(a, b, float(path.get("stroke-width")) / 2) for a, b in zip(points, points[1:])]
+    found = [(a, b, float(path.get("stroke-width")) / 2) for a, b in pairwise(points)]
     for circle in svg.iterfind(".//{*}circle"):
         centre = complex(float(circle.get("cx")), float(circle.get("cy")))
         found.append((centre, centre, float(circle.get("r"))))
