@@ -53,7 +53,11 @@ impl ToolCall {
             self.locations = locations.iter().map(|it| text_at(it, "/path").to_owned()).collect();
         }
         if let Some(content) = update.get("content").and_then(Value::as_array) {
-            self.content.clone_from(content);
+            let earlier = std::mem::replace(&mut self.content, content.clone());
+            // OpenCode shows a change only when it asks for permission, and not in the result.
+            if self.status == "completed" && self.diffs().next().is_none() {
+                self.content.extend(earlier.into_iter().filter(is_diff));
+            }
         }
     }
 
@@ -208,8 +212,12 @@ impl ToolCall {
     }
 
     fn diffs(&self) -> impl Iterator<Item = &Value> {
-        self.content.iter().filter(|block| text_at(block, "/type") == "diff")
+        self.content.iter().filter(|block| is_diff(block))
     }
+}
+
+fn is_diff(block: &Value) -> bool {
+    text_at(block, "/type") == "diff"
 }
 
 /// Returns the name of the tool in an update. Only OpenCode uses the protocol's own field.
