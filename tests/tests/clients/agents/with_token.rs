@@ -176,7 +176,7 @@ async fn claude_code_in_a_container_is_woken_by_codex_also_after_its_node_stops(
     // The host reads the container's session, and does not resume it.
     let listed = desk.nexus(&["sessions", "--on", "desk", "--json"]).await.success().json();
     let session = &listed["sessions"][0];
-    assert_eq!(session["otherHome"], json!(home.path()), "{listed}");
+    assert_eq!(session["other_home"], json!(home.path()), "{listed}");
     let request = json!({"agent": "claude", "session_id": session["id"], "text": "continue"});
     let refused = desk.http().post(PATH_SEND, &request).await.unwrap_err();
     assert!(refused.to_string().contains("agentHomes"), "{refused}");
