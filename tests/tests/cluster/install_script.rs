@@ -51,7 +51,8 @@ async fn copies_are_signed_on_macos() {
         . ../ops/needs.sh; . ../ops/install.sh; install_binaries "$@""#;
     let mut bash = Command::new("bash");
     bash.args(["-c", script, "-"]).arg(binary().parent().unwrap()).arg(folder.path());
-    assert_eq!(run(bash).await.success().stdout, "lan.nexus.hook\nlan.nexus.node\n");
+    let signed = run(bash).await.success().stdout;
+    assert_eq!(signed, "lan.nexus.client\nlan.nexus.hook\nlan.nexus.node\n");
     let plist = fs::read_to_string("../node/Info.plist").unwrap();
     assert!(plist.contains("<string>lan.nexus.node</string>"), "{plist}");
 }
