@@ -43,8 +43,8 @@ pub(crate) struct Channel<'a> {
     id: TargetId,
     person: &'a str,
     schedule: Schedule,
-    /// The cluster's time at the start, until the Inbox has been loaded once.
-    started_at: Option<u64>,
+    /// The cluster's time up to which items are old, until the Inbox has been loaded once.
+    backlog_end: Option<u64>,
     /// True if this node sends the items that all machines have.
     is_sender: bool,
 }
@@ -65,11 +65,14 @@ struct Facts {
 
 impl<'a> Channel<'a> {
     /// Creates the channel of a person's target.
-    pub(crate) fn new(notifier: &'a Notifier, id: TargetId, person: &'a str) -> Self {
-        let context = &notifier.context;
-        let now = context.clock.wall_millis().saturating_add(context.cluster.time_ahead_millis());
+    pub(crate) fn new(
+        notifier: &'a Notifier,
+        id: TargetId,
+        person: &'a str,
+        backlog_end: u64,
+    ) -> Self {
         let schedule = Schedule::new(Instant::now());
-        Self { notifier, id, person, schedule, started_at: Some(now), is_sender: true }
+        Self { notifier, id, person, schedule, backlog_end: Some(backlog_end), is_sender: true }
     }
 
     /// Sends notifications until the future is dropped.
@@ -136,7 +139,7 @@ impl<'a> Channel<'a> {
                 self.schedule.dismiss(&item.key);
             }
         }
-        self.started_at = None;
+        self.backlog_end = None;
         let has_requests = items.iter().any(is_request);
         items.retain(|item| self.schedule.is_waiting(&item.key) && facts.sends(item));
         let (node, tick, count) = (context.cluster.node(), context.cluster.tick(), items.len());
@@ -183,9 +186,9 @@ impl<'a> Channel<'a> {
     fn is_needless(&self, item: &Item, facts: &Facts) -> bool {
         let since = time::millis(&item.at);
         // The log knows the backlog of a webhook, as far as its items have a time.
-        let is_backlog = self.started_at.is_some_and(|start| match self.id {
+        let is_backlog = self.backlog_end.is_some_and(|end| match self.id {
             TargetId::Webhook(_) => since.is_none(),
-            TargetId::Command(_) | TargetId::Desktop => since.is_none_or(|since| since < start),
+            TargetId::Command(_) | TargetId::Desktop => since.is_none_or(|since| since <= end),
         });
         let is_known = self.notifier.local.seen.includes(self.person, &item.key)
             || facts.seen.includes(&item.key, since)

@@ -1,13 +1,14 @@
 //! The handle of a node's notifications, and the job that runs a channel for each target.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::notifications::AttemptView;
 use nexus_domain::command::NotificationCommand;
-use nexus_domain::{Actor, Command, Event, notifications};
+use nexus_domain::{Actor, Command, Event, clock, notifications};
 use nexus_node_coding::Agents;
 use nexus_node_config::{Config, Desktop};
 use nexus_node_core::Context;
@@ -26,6 +27,8 @@ use crate::targets::{Target, TargetId};
 
 /// The interval between attempts to connect to the desktop, which may start after the node.
 const DESKTOP_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The most that the cluster's clock lags after a restart, before it is set forward.
+const CLOCK_LAG_MILLIS_MAX: u64 = 10_000;
 
 /// Sends notifications, and manages their targets. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -52,6 +55,8 @@ pub(crate) struct Local {
     browsers: Mutex<BTreeMap<String, usize>>,
     /// The URL of the node's web UI.
     url: OnceLock<String>,
+    /// The end of the backlog for channels that are about to start.
+    backlog_end: AtomicU64,
 }
 
 /// A guard for a browser that shows notifications, so that the desktop does not repeat them.
@@ -82,6 +87,7 @@ impl Notifier {
             attempts: Mutex::default(),
             browsers: Mutex::default(),
             url: OnceLock::new(),
+            backlog_end: AtomicU64::new(0),
         };
         Self { context: context.clone(), agents: Arc::clone(agents), local: Arc::new(local) }
     }
@@ -89,12 +95,27 @@ impl Notifier {
     /// Starts the jobs. `url` is that of the node's web UI.
     pub fn start(&self, url: &str) {
         self.local.url.get_or_init(|| url.to_owned());
+        self.close_backlog();
         let (notifier, token) = (self.clone(), self.context.jobs.token());
         self.context.jobs.spawn("notifications", async move {
             let replicate = notifier.local.seen.replicate(&notifier.context.cluster);
             let work = futures::future::join(replicate, notifier.follow_targets());
             token.run_until_cancelled(Box::pin(work)).await;
         });
+    }
+
+    /// Makes the present items the backlog of the channels that start next. A channel's own start
+    /// would be too late, because a new item may arrive before its job runs.
+    pub(crate) fn close_backlog(&self) {
+        let Context { cluster, clock, .. } = &self.context;
+        let applied = cluster.read_local(|view| clock::clock(view)).map_or(0, |clock| clock.at);
+        // The local state may be far behind, and its time with it.
+        let recent = clock.wall_millis().saturating_sub(CLOCK_LAG_MILLIS_MAX);
+        self.local.backlog_end.store(applied.max(recent), Ordering::Relaxed);
+    }
+
+    fn channel<'a>(&'a self, id: TargetId, person: &'a str) -> Channel<'a> {
+        Channel::new(self, id, person, self.local.backlog_end.load(Ordering::Relaxed))
     }
 
     /// Records that a person sees Inbox items, so that no machine notifies them of those.
@@ -186,7 +207,7 @@ impl Notifier {
                 match id {
                     TargetId::Desktop => notifier.serve_desktop(&person).await,
                     TargetId::Webhook(_) | TargetId::Command(_) => {
-                        Channel::new(&notifier, id, &person).run().await;
+                        notifier.channel(id, &person).run().await;
                     }
                 }
             };
@@ -202,7 +223,7 @@ impl Notifier {
             match self.connect_desktop().await {
                 Ok(connection) => {
                     tokio::select! {
-                        () = Box::pin(Channel::new(self, TargetId::Desktop, person).run()) => {}
+                        () = Box::pin(self.channel(TargetId::Desktop, person).run()) => {}
                         () = Box::pin(connection.follow_clicks(&self.context.jobs)) => {}
                     }
                     *nexus_rt::lock(&self.local.connection) = None;
@@ -211,7 +232,9 @@ impl Notifier {
                     tracing::debug!("desktop notifications are unavailable: {reason}");
                 }
             }
-            tokio::time::timeout(DESKTOP_RETRY_DELAY, settings.changed()).await.ok();
+            if tokio::time::timeout(DESKTOP_RETRY_DELAY, settings.changed()).await.is_err() {
+                self.close_backlog();
+            }
         }
     }
 

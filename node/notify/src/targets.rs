@@ -127,6 +127,7 @@ impl Notifier {
             (None, Some(command)) if format.is_none() => {
                 let target = CommandTarget { number: 0, person, command, link, no_text };
                 let add = |settings: &mut Settings| add_command(settings, target);
+                self.close_backlog();
                 Target::Command(self.local.settings.change(&self.context.jobs, add).await?)
             }
             _ => return Err(ApiError::invalid("give either a URL, or a command without a format")),
@@ -184,6 +185,7 @@ impl Notifier {
             }
             Ok(())
         };
+        self.close_backlog();
         self.local.settings.change(&self.context.jobs, set).await?;
         Ok(self.desktop_view())
     }
