@@ -31,8 +31,8 @@ use super::{Limits, Runs};
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest wait for a suspension. A run that has no process yet never reports one.
 const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
-/// The number of renewals after a lapse that undo a `SIGSTOP` of the watchdog. One is not enough,
-/// because the watchdog may fire just before it reads the first.
+/// The number of renewals after a lapse that undo a `SIGSTOP` of the watchdog. One is not enough if
+/// the watchdog could not be replaced, and fires just before it reads the first.
 const CONTINUES_AFTER_LAPSE: u8 = 3;
 
 /// The deadline of one run, or of commands that run one after another.
@@ -187,10 +187,12 @@ impl Fence {
         loop {
             let deadline = *deadlines.borrow_and_update();
             let left = deadline.map(|deadline| deadline.saturating_sub(self.clock.boot_millis()));
-            watchdog.set(left.map(Duration::from_millis)).await;
             if !self.allows(previous) {
+                // The old watchdog may be in the middle of a scan, and would suspend the run again.
+                watchdog = Watchdog::start(tree).unwrap_or(watchdog);
                 continues = CONTINUES_AFTER_LAPSE;
             }
+            watchdog.set(left.map(Duration::from_millis)).await;
             if continues > 0 && !self.is_closed() {
                 let found = tree.find().await;
                 // The fence may have closed during the scan.
