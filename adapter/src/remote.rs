@@ -85,7 +85,7 @@ pub(crate) struct Request<'a> {
     pub(crate) body: Option<&'a [u8]>,
     /// The timeout, including all failovers.
     pub(crate) timeout: Duration,
-    /// True if the request may go to a second node after the first has received it.
+    /// True if the request can be retried on another node after one has received it.
     pub(crate) is_repeatable: bool,
     /// Returns true once nobody waits for the response.
     pub(crate) is_abandoned: &'a dyn Fn() -> bool,

@@ -21,7 +21,7 @@ const PAT: &str = "person:pat";
 /// The failure of a profile that was allowed to start.
 const ALLOWED: &str = "unknown agent \"nonesuch\"";
 
-/// Sends a request about a profile, as pat unless the body names somebody else.
+/// Sends a request about a profile, as pat unless the body names another person.
 async fn send(
     node: &Node,
     method: Method,

@@ -100,7 +100,7 @@ impl Profiles {
         self.show(name).await
     }
 
-    /// Lets this machine run one revision of a profile, whoever wrote it.
+    /// Lets this machine run one revision of a profile, regardless of its author.
     ///
     /// # Errors
     /// If there is none of this name, it has changed since, or no quorum answers.

@@ -131,7 +131,7 @@ impl TaskRunner {
                 attempt.assignment.task.id
             )));
         };
-        // Whoever adds a repository lets people choose its image. An offer has no such consent.
+        // Adding a repository permits people to choose its image. An offer does not.
         if profile.settings.image.is_some() && attempt.assignment.work.repo().is_none() {
             let node = self.context.cluster.node();
             let owner = Requester { node, by: &attempt.by, requests_access: false };

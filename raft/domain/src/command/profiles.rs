@@ -102,7 +102,7 @@ pub enum ProfileCommand {
         #[n(2)]
         settings: Box<ProfileSettings>,
     },
-    /// Lets the proposing machine use one revision of a profile, whoever wrote it.
+    /// Lets the proposing machine use one revision of a profile, regardless of its author.
     #[n(2)]
     Trust {
         /// The profile's name.

@@ -173,12 +173,12 @@ fn snapshot_of_a_session_that_cannot_move_has_its_summary() {
         snapshot(&fixture.replica, &sessions, (AgentKind::Opencode, ID), previous)
     };
     let file = folder.join(format!("opencode/{ID}.jsonl"));
-    let first = json!({"type": "prompt", "cwd": "/task", "agent_session": ID, "text": "mend it"});
+    let first = json!({"type": "prompt", "cwd": "/task", "agent_session": ID, "text": "fix it"});
     write(&file, format!("{first}\n"));
     assert!(matches!(save(None), Err(MoveError::Agent(_))), "the agent has done nothing");
     append(&file, &format!("{}\n", json!({"type": "message", "text": "The lid is loose."})));
     let commit = save(None).unwrap();
     assert_eq!(save(Some(&commit)).unwrap(), commit);
     let summary = summarize_snapshot(&fixture.replica, &commit).unwrap();
-    assert_eq!(summary.as_deref(), Some("Prompt: mend it\nAgent: The lid is loose."));
+    assert_eq!(summary.as_deref(), Some("Prompt: fix it\nAgent: The lid is loose."));
 }
