@@ -46,7 +46,23 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("nexus-bench", &["nexus-rt"]),
     ("nexus-xtask", &["nexus-contract"]),
-    ("nexus-tests", &["nexus-discovery", "nexus-contract", "nexus-domain", "nexus-rt"]),
+    ("nexus-history", &[]),
+    (
+        "nexus-simulation",
+        &[
+            "nexus-history",
+            "nexus-node-repos",
+            "nexus-node-core",
+            "nexus-raft",
+            "nexus-contract",
+            "nexus-domain",
+            "nexus-rt",
+        ],
+    ),
+    (
+        "nexus-tests",
+        &["nexus-history", "nexus-discovery", "nexus-contract", "nexus-domain", "nexus-rt"],
+    ),
     (
         "nexus-handler-tests",
         &["nexus-node", "nexus-tests", "nexus-contract", "nexus-domain", "nexus-rt"],
