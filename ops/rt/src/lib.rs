@@ -10,6 +10,7 @@
 //! - [`Backoff`]: exponential backoff with jitter.
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
+//! - [`KnownBug`]: bugs that a test can put back.
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: non-blocking standard error and standard output.
@@ -34,6 +35,7 @@ mod error;
 pub mod http;
 mod jobs;
 mod json_file;
+mod known_bug;
 mod mutex;
 pub mod no_follow;
 pub mod platform;
@@ -49,6 +51,7 @@ pub use clock::{Clock, ManualClock, SystemClock};
 pub use error::error_chain;
 pub use jobs::{JobError, Jobs};
 pub use json_file::JsonFile;
+pub use known_bug::KnownBug;
 pub use mutex::lock;
 pub use random::unique_bytes;
 pub use tokio_util::sync::CancellationToken;
