@@ -3,19 +3,21 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: context → `agent_tokens` → machines → hook, errors, names, peer, `recent_callers` →
-//! caller → presence, outbox → clients.
+//! Layers: posting → context → `agent_tokens` → machines → hook, errors, gates, names, peer,
+//! `recent_callers` → caller → presence, outbox → clients.
 
 pub mod agent_tokens;
 pub mod caller;
 pub mod clients;
 mod context;
 pub mod errors;
+pub mod gates;
 pub mod hook;
 pub mod machines;
 pub mod names;
 pub mod outbox;
 pub mod peer;
+pub mod posting;
 pub mod presence;
 mod recent_callers;
 

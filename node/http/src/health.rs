@@ -11,7 +11,7 @@ use nexus_contract::http::{Done, Health};
 use nexus_contract::stop::StopAnswer;
 use nexus_contract::{ApiError, CONTRACT_VERSION};
 use nexus_node_config::VERSION;
-use nexus_node_tools::messaging::posting;
+use nexus_node_core::posting;
 
 use crate::Shared;
 use crate::query::{Query, QueryParams, bad_query};

@@ -8,7 +8,6 @@ pub mod gates;
 pub(crate) mod mail;
 pub mod maintenance;
 pub mod meetings;
-pub mod posting;
 pub mod receipts;
 pub(crate) mod rooms;
 pub mod transcripts;

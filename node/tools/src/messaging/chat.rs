@@ -25,12 +25,12 @@ use nexus_domain::{
 use nexus_node_core::caller::{Caller, display_name};
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
+use nexus_node_core::posting::{self, Posted, when_sent};
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
 use super::meetings::{LISTING, reasons};
-use super::posting::{self, Posted, when_sent};
 use super::{gates, rooms, unread};
 use crate::pagination;
 
@@ -496,16 +496,6 @@ fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<Str
     let holder = conversations::by_name(view, &name)?;
     let is_taken = holder.is_some_and(|holder| holder.id != author);
     Ok(if is_taken { author.to_owned() } else { name })
-}
-
-pub(crate) fn into_command(category: Category) -> command::Category {
-    match category {
-        Category::Proposal => command::Category::Proposal,
-        Category::Decision => command::Category::Decision,
-        Category::Update => command::Category::Update,
-        Category::Chat => command::Category::Chat,
-        Category::MeetingStart => command::Category::MeetingStart,
-    }
 }
 
 /// Converts a message's category.

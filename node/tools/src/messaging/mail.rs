@@ -20,12 +20,12 @@ use nexus_domain::{Command, Fault, Reply, command, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
+use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
 use super::conversations::require_conversation;
-use super::posting::{self, Posted, when_sent};
 use super::receipts::{self, from_state};
 use super::unread;
 use crate::pagination;
@@ -320,12 +320,6 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
         state: Receipt::Queued,
         delivery: when_sent(queued),
     })
-}
-
-/// Returns the conversation with this name, else the one with this id.
-pub(crate) fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
-    let named = conversations::by_name(view, to)?;
-    if named.is_some() { Ok(named) } else { caller_row(view, to) }
 }
 
 /// Returns the output of a `send` or `reply` that was committed.

@@ -8,13 +8,13 @@ use nexus_domain::mail::{self, ReceiptState};
 use nexus_domain::{Fault, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
+use nexus_node_core::posting::when_sent;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
 
 use super::conversations::require_conversation;
 use super::mail::{message_id, parse_message_id};
-use super::posting::when_sent;
 
 /// The default number of receipts to list.
 const LIMIT_DEFAULT: usize = 20;

@@ -7,22 +7,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use nexus_contract::chat::Category;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand};
+use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
-use nexus_node_core::caller::{Caller, CallerState};
-use nexus_node_core::errors::WriteError;
-use nexus_node_core::outbox::{
-    Address, End, GeneratedId, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender,
-};
-use nexus_node_core::{Call, Context, clients};
 use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError, View};
 use tokio_util::sync::CancellationToken;
 
-use super::mail::named_or_id;
-use super::{chat, gates};
+use crate::caller::{Caller, CallerState};
+use crate::context::{Call, Context};
+use crate::errors::{self, WriteError};
+use crate::outbox::{Address, End, GeneratedId, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender};
+use crate::{clients, gates};
 
 /// The time that a message waits for earlier queued messages of the same sender.
 const ORDERING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,7 +33,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The result of posting a message.
-pub(crate) enum Posted {
+#[derive(Debug)]
+pub enum Posted {
     /// It is in the log.
     Sent(Committed),
     /// It is queued on this machine.
@@ -57,11 +57,10 @@ pub fn queued_count(context: &Context) -> usize {
 }
 
 /// Sends a message, or queues it if no majority answers.
-pub(crate) async fn post(
-    context: &Context,
-    call: &Call<'_>,
-    post: Post,
-) -> Result<Posted, WriteError> {
+///
+/// # Errors
+/// If the log refuses the message, or it can be neither sent nor queued.
+pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Posted, WriteError> {
     let caller = call.require_caller()?;
     let earlier = call.request_id.and_then(|id| context.outbox.find_by_request_id(&caller.id, id));
     if let Some(queued) = earlier {
@@ -167,7 +166,7 @@ async fn queue(
         let is_member = cluster::member(view, own)?.is_some();
         if is_member { recipient(view, &caller.id, &post.to) } else { Ok(None) }
     });
-    let Some(known) = known.map_err(nexus_node_core::errors::read_failed)? else { return Ok(None) };
+    let Some(known) = known.map_err(errors::read_failed)? else { return Ok(None) };
     let queued_at = context.clock.wall_millis();
     let new_id = || {
         let unique: [u8; 8] = nexus_rt::unique_bytes();
@@ -406,7 +405,7 @@ fn number_of(reply: &Reply) -> u64 {
 /// Returns the command that posts a message to an address.
 fn command(post: &Post, to: &Address) -> Command {
     let Post { text, category, expects_reply, wake, notify_when_idle, .. } = post.clone();
-    let category = category.map_or(command::Category::None, chat::into_command);
+    let category = category.map_or(command::Category::None, into_command);
     let in_room = |room| Command::Chat(ChatCommand::Send { room, text: text.clone(), category });
     match to.clone() {
         Address::Conversation(to) => {
@@ -418,6 +417,16 @@ fn command(post: &Post, to: &Address) -> Command {
         Address::Global => in_room(command::Room::Global),
         Address::Meeting(id) => in_room(command::Room::Meeting(id)),
         Address::Default => Command::Meeting(MeetingCommand::Post { text, category }),
+    }
+}
+
+fn into_command(category: Category) -> command::Category {
+    match category {
+        Category::Proposal => command::Category::Proposal,
+        Category::Decision => command::Category::Decision,
+        Category::Update => command::Category::Update,
+        Category::Chat => command::Category::Chat,
+        Category::MeetingStart => command::Category::MeetingStart,
     }
 }
 
@@ -436,8 +445,17 @@ fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Addre
     })
 }
 
+/// Returns the conversation with this name, else the one with this id.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
+    let named = conversations::by_name(view, to)?;
+    if named.is_some() { Ok(named) } else { caller_row(view, to) }
+}
+
 /// Describes when a queued message will be sent.
-pub(crate) fn when_sent(queued: &QueuedMessage) -> String {
+pub fn when_sent(queued: &QueuedMessage) -> String {
     let last = time::text(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
     format!(
         "as soon as a majority of the machines is reachable. It is queued on this machine until \
