@@ -21,6 +21,10 @@ pub fn init_aligned_ticks() {
 
 fn origin(begin: Option<Instant>) -> Instant {
     static ORIGIN: OnceLock<Instant> = OnceLock::new();
+    #[cfg(feature = "testing")]
+    if let Some(host) = crate::simulation::Host::current() {
+        return host.started;
+    }
     *ORIGIN.get_or_init(|| begin.unwrap_or_else(Instant::now))
 }
 

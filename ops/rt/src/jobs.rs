@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -46,6 +47,9 @@ pub struct Jobs {
     tracker: TaskTracker,
     token: CancellationToken,
     running: Running,
+    /// The runtime of a simulated machine. Without one, jobs run on the caller's runtime.
+    #[cfg(feature = "testing")]
+    simulated: Option<tokio::runtime::Handle>,
 }
 
 impl Jobs {
@@ -53,6 +57,12 @@ impl Jobs {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Creates the jobs of a simulated machine. They all run on its runtime, blocking ones too.
+    #[cfg(feature = "testing")]
+    pub(crate) fn simulated(runtime: tokio::runtime::Handle) -> Self {
+        Self { simulated: Some(runtime), ..Self::default() }
     }
 
     /// Starts a job whose panic is logged, and harms no other job.
@@ -63,7 +73,7 @@ impl Jobs {
         F: Future<Output = ()> + Send + 'static,
     {
         let guard = self.running.enter(name);
-        self.tracker.spawn(async move {
+        self.start(async move {
             let _guard = guard;
             if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
                 tracing::error!(job = name, "job panicked: {}", panic_message(&*panic));
@@ -80,7 +90,7 @@ impl Jobs {
         F: Future<Output = ()> + Send + 'static,
     {
         let guard = self.running.enter(name);
-        self.tracker.spawn(async move {
+        self.start(async move {
             let _guard = guard;
             if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
                 stop_process(name, &panic_message(&*panic));
@@ -105,7 +115,7 @@ impl Jobs {
         W: FnOnce() -> T + Send + 'static,
     {
         let guard = self.running.enter(name);
-        let handle = self.tracker.spawn_blocking(move || {
+        let handle = self.start_blocking(move || {
             let _guard = guard;
             work()
         });
@@ -115,6 +125,32 @@ impl Jobs {
                 Err(_cancelled) => JobError::Cancelled { name },
             })
         }
+    }
+
+    fn start(&self, job: impl Future<Output = ()> + Send + 'static) {
+        #[cfg(feature = "testing")]
+        if let Some(runtime) = &self.simulated {
+            self.tracker.spawn_on(job, runtime);
+            return;
+        }
+        self.tracker.spawn(job);
+    }
+
+    fn start_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        #[cfg(feature = "testing")]
+        if let Some(runtime) = &self.simulated {
+            // The work itself takes no simulated time, so a delay lets other jobs run meanwhile.
+            let [random] = crate::unique_bytes();
+            let job = async move {
+                tokio::time::sleep(Duration::from_millis(u64::from(random % 16))).await;
+                work()
+            };
+            return self.tracker.spawn_on(job, runtime);
+        }
+        self.tracker.spawn_blocking(work)
     }
 
     /// Returns the token that is cancelled when the process stops.

@@ -11,6 +11,7 @@
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
 //! - [`KnownBug`]: bugs that a test can put back.
+//! - `simulation` (feature `testing`): the jobs and the disk of a simulated machine.
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: non-blocking standard error and standard output.
@@ -41,6 +42,8 @@ pub mod no_follow;
 pub mod platform;
 pub mod process_table;
 mod random;
+#[cfg(feature = "testing")]
+pub mod simulation;
 pub mod state_file;
 pub mod terminal;
 
