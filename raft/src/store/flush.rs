@@ -14,13 +14,13 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::Path;
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nexus_rt::lock;
+use nexus_rt::{KnownBug, lock};
 use openraft::storage::IOFlushed;
 use rocksdb::DB;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -90,7 +90,7 @@ impl Disk {
 #[derive(Debug)]
 struct Order {
     /// `None` once the store is closed.
-    jobs: Option<Sender<Job>>,
+    jobs: Option<UnboundedSender<Job>>,
     number: u64,
     /// Last index and number of appends that may not be on disk yet, oldest first.
     unflushed: VecDeque<(u64, u64)>,
@@ -116,19 +116,22 @@ impl Flusher {
         guard: Arc<DatabaseGuard>,
         mark: &Path,
     ) -> Result<Self, StoreError> {
-        let (mark_file, waker, mark_thread) = MarkFile::start(mark)?;
-        let (jobs, inbox) = channel();
+        let mark_file = Arc::new(MarkFile::open(mark)?);
+        let (jobs, inbox) = unbounded_channel();
         let (flushed_to, flushed) = watch::channel(Flushed::default());
         let disk = Arc::new(Disk::default());
-        let (marked, shown) = (mark_file.clone(), disk.clone());
-        let flush_thread = Worker::start("nexus-flush", move || {
-            run(&db, &inbox, &flushed_to, &(marked, waker), &shown);
-            drop(db);
-            drop(guard);
-        })
-        .map_err(StoreError::io(mark))?;
+        let groups = Groups {
+            db,
+            _guard: guard,
+            inbox,
+            flushed: flushed_to,
+            mark: mark_file.clone(),
+            disk: disk.clone(),
+            group: Vec::new(),
+            failed: None,
+        };
+        let threads = groups.start().map_err(StoreError::io(mark))?;
         let order = Order { jobs: Some(jobs), number: 0, unflushed: VecDeque::new() };
-        let threads = vec![flush_thread, mark_thread];
         Ok(Self { order: Mutex::new(order), flushed, mark: mark_file, disk, threads })
     }
 
@@ -169,6 +172,10 @@ impl Flusher {
         let mut order = lock(&self.order);
         write()?;
         let update = MarkUpdate { last: Some(last.index), vote: None };
+        if KnownBug::AnswerBeforeSync.is_on() {
+            callback.io_completed(Ok(()));
+            return order.submit(update, Waiter::Own(oneshot::channel().0)).map(drop);
+        }
         let number = order.submit(update, Waiter::Append(last, callback))?;
         let done = self.flushed.borrow().number;
         while order.unflushed.front().is_some_and(|(_, number)| *number <= done) {
@@ -282,38 +289,109 @@ fn gone() -> io::Error {
     io::Error::other("log flush thread: has ended")
 }
 
-/// The flush thread; it ends when the last sender is gone.
-fn run(
-    db: &DB,
-    inbox: &Receiver<Job>,
-    flushed: &watch::Sender<Flushed>,
-    (mark, waker): &(Arc<MarkFile>, MarkWaker),
-    disk: &Disk,
-) {
-    let mut failed: Option<String> = None;
-    let mut group = Vec::new();
-    while let Ok(first) = inbox.recv() {
-        group.push(first);
-        group.extend(inbox.try_iter());
-        if failed.is_none() {
-            failed = flush(db, group.len(), disk);
+/// Gathers writes into groups, and releases each group's waiters after its sync.
+struct Groups {
+    db: Arc<DB>,
+    /// Released after the database.
+    _guard: Arc<DatabaseGuard>,
+    inbox: UnboundedReceiver<Job>,
+    flushed: watch::Sender<Flushed>,
+    mark: Arc<MarkFile>,
+    disk: Arc<Disk>,
+    group: Vec<Job>,
+    /// The first error of a sync; nothing is synced after it.
+    failed: Option<String>,
+}
+
+impl Groups {
+    /// Starts the flush thread and the thread that writes the mark, and returns them in that order.
+    fn start(self) -> io::Result<Vec<Worker>> {
+        #[cfg(feature = "testing")]
+        if let Some(host) = nexus_rt::simulation::Host::current() {
+            host.jobs.spawn("flush", self.run_simulated(host.disk.clone()));
+            return Ok(Vec::new());
         }
-        let number = group.last().map_or(0, |job| job.number);
-        flushed.send_modify(|flushed| match &failed {
+        let (waker, mark_thread) = self.mark.start_thread()?;
+        Ok(vec![Worker::start("nexus-flush", move || self.run(&waker))?, mark_thread])
+    }
+
+    /// The flush thread; it ends when the last sender is gone.
+    fn run(mut self, waker: &MarkWaker) {
+        while let Some(first) = self.inbox.blocking_recv() {
+            if self.begin(first) {
+                let result = self.disk.sync(&self.db);
+                self.synced(result);
+            }
+            self.release();
+            waker.wake();
+        }
+    }
+
+    /// Replaces both threads on a simulated machine. The mark follows each group at once, which is
+    /// the furthest that it can be.
+    #[cfg(feature = "testing")]
+    async fn run_simulated(mut self, disk: Arc<dyn nexus_rt::simulation::Disk>) {
+        while let Some(first) = self.inbox.recv().await {
+            if self.begin(first) {
+                let result = match self.db.flush_wal(false) {
+                    Ok(()) => disk.sync().await,
+                    Err(error) => Err(error.into_string()),
+                };
+                self.synced(result);
+            }
+            self.release();
+            self.mark.write_newest();
+        }
+    }
+
+    /// Begins a group with all waiting writes, and returns whether it is to be synced.
+    fn begin(&mut self, first: Job) -> bool {
+        self.group.push(first);
+        while let Ok(job) = self.inbox.try_recv() {
+            self.group.push(job);
+        }
+        if self.failed.is_some() {
+            return false;
+        }
+        failpoint("flush.before");
+        *lock(&self.disk.busy_since) = Some(Instant::now());
+        true
+    }
+
+    /// Records the result of the group's sync.
+    fn synced(&mut self, result: Result<(), String>) {
+        let begun = lock(&self.disk.busy_since).take();
+        let took = begun.map(|begun| begun.elapsed()).unwrap_or_default();
+        metrics::histogram!("nexus_fsync_seconds").record(took);
+        let size = u32::try_from(self.group.len()).unwrap_or(u32::MAX);
+        metrics::histogram!("nexus_fsync_group").record(size);
+        failpoint("flush.after");
+        if let Err(error) = result {
+            let text = format!("log: flush to disk failed: {error}");
+            tracing::error!("{text}");
+            self.failed = Some(text);
+        }
+    }
+
+    /// Ends the group: answers all its waiters.
+    fn release(&mut self) {
+        let failed = &self.failed;
+        let number = self.group.last().map_or(0, |job| job.number);
+        self.flushed.send_modify(|flushed| match failed {
             Some(text) => flushed.failed = Some(text.clone()),
             None => flushed.number = number,
         });
         failpoint("flush.numbered");
-        for job in group.drain(..) {
+        for job in self.group.drain(..) {
             if failed.is_none() {
-                mark.record(job.number, job.update);
+                self.mark.record(job.number, job.update);
             }
             let result = failed.clone().map_or(Ok(()), |text| Err(io::Error::other(text)));
             match job.waiter {
                 Waiter::Append(last, callback) => {
                     // Record this before the acknowledgement, which the leader remembers.
                     if result.is_ok() {
-                        disk.record_on_disk(last);
+                        self.disk.record_on_disk(last);
                     }
                     callback.io_completed(result);
                 }
@@ -322,21 +400,5 @@ fn run(
             }
         }
         failpoint("flush.released");
-        waker.wake();
     }
-}
-
-/// Syncs all writes, and returns the error, if any.
-fn flush(db: &DB, group: usize, disk: &Disk) -> Option<String> {
-    failpoint("flush.before");
-    let begun = Instant::now();
-    *lock(&disk.busy_since) = Some(begun);
-    let result = disk.sync(db);
-    *lock(&disk.busy_since) = None;
-    metrics::histogram!("nexus_fsync_seconds").record(begun.elapsed());
-    metrics::histogram!("nexus_fsync_group").record(u32::try_from(group).unwrap_or(u32::MAX));
-    failpoint("flush.after");
-    let text = format!("log: flush to disk failed: {}", result.err()?);
-    tracing::error!("{text}");
-    Some(text)
 }

@@ -106,11 +106,11 @@ struct Newest {
 }
 
 impl MarkFile {
-    /// Opens the file and starts the thread that writes it; it ends when the waker is dropped.
+    /// Opens the file, or creates it.
     ///
     /// # Errors
-    /// Fails if the file or the thread cannot be made.
-    pub(super) fn start(path: &Path) -> Result<(Arc<Self>, MarkWaker, Worker), StoreError> {
+    /// Fails if the file cannot be read or made.
+    pub(super) fn open(path: &Path) -> Result<Self, StoreError> {
         let mark = Mark::read(path)?;
         let file = File::options()
             .create(true)
@@ -120,13 +120,19 @@ impl MarkFile {
             .map_err(StoreError::io(path))?;
         let newest = Mutex::new(Newest { mark, barrier: 0 });
         let written = Mutex::new(mark);
-        let shared = Arc::new(Self { path: path.to_owned(), file, newest, written });
+        Ok(Self { path: path.to_owned(), file, newest, written })
+    }
+
+    /// Starts the thread that writes the file; it ends when the waker is dropped.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be made.
+    pub(super) fn start_thread(self: &Arc<Self>) -> io::Result<(MarkWaker, Worker)> {
         let (wake, wakeups) = sync_channel(1);
         let (open, closed) = sync_channel(0);
-        let writer = shared.clone();
-        let thread = Worker::start("nexus-mark", move || writer.run(&wakeups, &closed))
-            .map_err(StoreError::io(path))?;
-        Ok((shared, MarkWaker { wake, _open: open }, thread))
+        let writer = self.clone();
+        let thread = Worker::start("nexus-mark", move || writer.run(&wakeups, &closed))?;
+        Ok((MarkWaker { wake, _open: open }, thread))
     }
 
     fn run(&self, wakeups: &Receiver<()>, closed: &Receiver<Infallible>) {
@@ -139,7 +145,8 @@ impl MarkFile {
         }
     }
 
-    fn write_newest(&self) {
+    /// Writes the newest mark, unless the file has it.
+    pub(super) fn write_newest(&self) {
         #[cfg(test)]
         if !tests::WRITING.load(std::sync::atomic::Ordering::Relaxed) {
             return;

@@ -43,6 +43,9 @@ fn common(cache: &Cache) -> Options {
     options.set_max_log_file_size(1 << 20);
     options.set_paranoid_checks(true);
     options.set_track_and_verify_wals_in_manifest(true);
+    // The files of a simulated machine must not depend on the speed of a background thread.
+    #[cfg(feature = "testing")]
+    options.set_disable_auto_compactions(nexus_rt::simulation::Host::current().is_some());
     options
 }
 
