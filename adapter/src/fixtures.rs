@@ -1,8 +1,10 @@
 //! Tools, resources and prompts with fixed results, which the conformance suite of MCP expects.
 //!
-//! Only a test build has them (feature `conformance`). Everything around them, from the socket to
-//! rmcp, is what users run.
+//! Only a test build has them (feature `testing`), and only `nexus-conformance` turns them on.
+//! Everything around them, from the socket to rmcp, is what users run.
 #![expect(deprecated, reason = "the suite tests features of older versions too")]
+
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_contract::catalog::ToolSet;
 use rmcp::model::{
@@ -28,6 +30,17 @@ const IMAGE: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP
 const AUDIO: &str = "UklGRiQAAABXQVZFZm10IBAAAAABAAEAQB8AAIA+AAACABAAZGF0YQAAAAA=";
 /// The key that signs the states of unfinished requests. It protects nothing of value.
 const STATE_KEY: &[u8] = b"the seal of fixtures";
+
+static ARE_ON: AtomicBool = AtomicBool::new(false);
+
+/// Adds the fixtures to every server of `/mcp` that this process creates.
+pub fn turn_on() {
+    ARE_ON.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn are_on() -> bool {
+    ARE_ON.load(Ordering::Relaxed)
+}
 
 /// A server that also has the fixtures.
 #[derive(Debug, Clone)]

@@ -29,8 +29,8 @@ pub mod client;
 pub mod doctor;
 pub mod endpoint;
 pub mod environment;
-#[cfg(feature = "conformance")]
-mod fixtures;
+#[cfg(feature = "testing")]
+pub mod fixtures;
 pub mod hook;
 mod lost_responses;
 pub mod process;

@@ -17,14 +17,16 @@ use http_body_util::{BodyExt as _, Full};
 use nexus_contract::catalog::{self, ToolSet};
 use nexus_contract::http::ToolCall;
 use nexus_contract::{ApiError, ids, limits};
-use rmcp::RoleServer;
 use rmcp::model::{ClientJsonRpcMessage, ErrorCode, JsonRpcMessage, ProtocolVersion};
 use rmcp::service::RequestContext;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
+use rmcp::{RoleServer, ServerHandler};
 use serde_json::{Map, Value, json};
 
 use crate::caller::{self, Process};
+#[cfg(feature = "testing")]
+use crate::fixtures::{self, WithFixtures};
 pub use crate::lost_responses::DeliveryGuard;
 use crate::lost_responses::{self, DeliveryTracker, LostResponses};
 use crate::server::{self, Backend, Purpose, Server};
@@ -62,16 +64,15 @@ pub struct Sender {
     pub instance: Option<String>,
 }
 
-/// The request handler.
-#[cfg(not(feature = "conformance"))]
-type Handler<N> = Server<InProcessBackend<N>>;
-/// The request handler, with the fixtures of the conformance suite.
-#[cfg(feature = "conformance")]
-type Handler<N> = crate::fixtures::WithFixtures<Server<InProcessBackend<N>>>;
+/// rmcp's service for a request handler.
+type Service<H> = StreamableHttpService<H, NeverSessionManager>;
 
 /// The MCP server of a node.
 pub struct McpHttpServer<N: Node> {
-    service: StreamableHttpService<Handler<N>, NeverSessionManager>,
+    service: Service<Server<InProcessBackend<N>>>,
+    /// Replaces `service` in the node that the conformance suite tests.
+    #[cfg(feature = "testing")]
+    with_fixtures: Option<Service<WithFixtures<Server<InProcessBackend<N>>>>>,
     lost_responses: Arc<LostResponses>,
     tool_set: ToolSet,
 }
@@ -88,22 +89,14 @@ impl<N: Node> McpHttpServer<N> {
         let node = Arc::new(node);
         let backend = InProcessBackend { node: Arc::clone(&node), process: Process::random() };
         let server = Server::new(backend, tool_set);
-        #[cfg(feature = "conformance")]
-        let server = crate::fixtures::WithFixtures(server);
-        // rmcp's own checks of Host and Origin know only fixed names. The node's guard knows every
-        // address, and checks the token too.
-        let config = StreamableHttpServerConfig::default()
-            .with_legacy_session_mode(false)
-            .with_json_response(true)
-            .with_sse_retry(None)
-            .with_max_request_body_bytes(limits::CALL_BYTES_MAX)
-            .disable_allowed_hosts()
-            .disable_allowed_origins();
-        let new_handler = move || Ok(server.clone());
-        let sessions = Arc::new(NeverSessionManager::default());
-        let service = StreamableHttpService::new(new_handler, sessions, config);
         let lost_responses = LostResponses::new(move |call| node.note_undelivered(&call));
-        Self { service, lost_responses: Arc::new(lost_responses), tool_set }
+        Self {
+            #[cfg(feature = "testing")]
+            with_fixtures: fixtures::are_on().then(|| service(WithFixtures(server.clone()))),
+            service: service(server),
+            lost_responses: Arc::new(lost_responses),
+            tool_set,
+        }
     }
 
     /// Handles a `POST`.
@@ -141,9 +134,32 @@ impl<N: Node> McpHttpServer<N> {
         // Serialized again, so that rmcp handles exactly what was checked.
         let body = serde_json::to_vec::<ClientJsonRpcMessage>(&message).unwrap_or_default();
         let request = http::Request::from_parts(parts, Full::new(Bytes::from(body)));
-        let response = self.service.handle(request).await;
+        let response = self.respond(request).await;
         (into_format(accepted_format, with_our_errors(response, &id).await).await, guard)
     }
+
+    async fn respond(&self, request: http::Request<Full<Bytes>>) -> Response<Body> {
+        #[cfg(feature = "testing")]
+        if let Some(service) = &self.with_fixtures {
+            return Box::pin(service.handle(request)).await;
+        }
+        self.service.handle(request).await
+    }
+}
+
+/// Creates a service without sessions.
+fn service<H: ServerHandler + Clone>(handler: H) -> Service<H> {
+    // rmcp's own checks of Host and Origin know only fixed names. The node's guard knows every
+    // address, and checks the token too.
+    let config = StreamableHttpServerConfig::default()
+        .with_legacy_session_mode(false)
+        .with_json_response(true)
+        .with_sse_retry(None)
+        .with_max_request_body_bytes(limits::CALL_BYTES_MAX)
+        .disable_allowed_hosts()
+        .disable_allowed_origins();
+    let sessions = Arc::new(NeverSessionManager::default());
+    StreamableHttpService::new(move || Ok(handler.clone()), sessions, config)
 }
 
 /// Returns the response to a body over the limit.

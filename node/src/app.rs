@@ -27,8 +27,8 @@ mod expiry;
 pub(crate) mod in_memory;
 mod invite_files;
 mod port;
-#[cfg(feature = "conformance")]
-mod shifted_clock;
+#[cfg(feature = "testing")]
+pub(crate) mod shifted_clock;
 mod signals;
 
 use std::sync::Arc;
@@ -136,11 +136,9 @@ impl Prepared {
     /// Locks the folder and binds the ports. The lock is returned apart, because a join may replace
     /// it.
     async fn new(config: Config) -> Result<(Self, Lock), StartError> {
-        #[cfg(not(feature = "conformance"))]
         let clock: Arc<dyn Clock> = Arc::new(nexus_rt::SystemClock);
-        #[cfg(feature = "conformance")]
-        let clock: Arc<dyn Clock> =
-            Arc::new(shifted_clock::ShiftedClock::new(config.folder.path()));
+        #[cfg(feature = "testing")]
+        let clock = shifted_clock::if_on(config.folder.path()).unwrap_or(clock);
         let jobs = Jobs::new();
         let started_at = clock.wall_millis();
         config.folder.create()?;

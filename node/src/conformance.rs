@@ -1,8 +1,7 @@
-//! The node of a test build: `nexus` with the conformance suite's fixtures at `/mcp`, and with a
-//! clock that tests can set forward.
+//! A node for tests: see `conformance_main`.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    nexus_node::main()
+    nexus_node::conformance_main()
 }

@@ -16,3 +16,13 @@ mod telemetry;
 #[cfg(feature = "testing")]
 pub use app::in_memory::InMemoryNode;
 pub use cli::main;
+
+/// Runs `nexus` with the conformance suite's fixtures at `/mcp`, and with a clock that tests can
+/// set forward.
+#[cfg(feature = "testing")]
+#[must_use]
+pub fn conformance_main() -> std::process::ExitCode {
+    nexus_adapter::fixtures::turn_on();
+    app::shifted_clock::turn_on();
+    main()
+}

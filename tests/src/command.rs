@@ -39,11 +39,7 @@ pub fn conformance_binary() -> Result<PathBuf, String> {
     if binary.exists() {
         return Ok(binary);
     }
-    Err(format!(
-        "{} is not there: build it with `cargo build --features nexus-node/conformance --bin \
-         nexus-conformance`",
-        binary.display()
-    ))
+    Err(format!("{} is not there: build it with `cargo build --all-targets`", binary.display()))
 }
 
 /// Returns the folder for temporary test files. It is not under `/tmp`, where Codex refuses to
