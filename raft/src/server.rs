@@ -17,6 +17,7 @@ use crate::messages::{
     Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, KIND_APPLICATION, WireAppend,
     WireStreamAnswer, failed, failed_permanently,
 };
+use crate::snapshot::SnapshotFolder;
 use crate::snapshot::manifest::Manifest;
 use crate::transport::{
     ChannelBinding, Duplex, FrameReceiver, FrameSender, Handler, Lane, Peer, Refusal, code,
@@ -226,15 +227,29 @@ impl Core {
         if let Err(text) = self.snapshot_fits(folder.manifest(), vote.into()) {
             return failed_permanently(text);
         }
-        let meta = match folder.manifest().meta() {
-            Ok(meta) => meta,
-            Err(error) => return failed(error),
-        };
-        let snapshot = openraft::Snapshot { meta, snapshot: folder };
-        match self.raft().install_full_snapshot(vote, snapshot).await {
-            Ok(answer) => Answer::Installed { vote: answer.vote.into() },
+        match self.accept_snapshot(folder, vote).await {
+            Ok(vote) => Answer::Installed { vote: vote.into() },
             Err(error) => failed(error),
         }
+    }
+
+    /// Gives a snapshot to openraft, and returns this node's vote once the snapshot's entries are
+    /// on this disk.
+    ///
+    /// # Errors
+    /// Fails if Raft has stopped, or the log cannot be synced.
+    pub(crate) async fn accept_snapshot(
+        &self,
+        folder: SnapshotFolder,
+        vote: Vote,
+    ) -> io::Result<Vote> {
+        let snapshot = openraft::Snapshot { meta: folder.manifest().meta()?, snapshot: folder };
+        let answer = self.raft().install_full_snapshot(vote, snapshot).await;
+        let answer = answer.map_err(io::Error::other)?;
+        // openraft skips a snapshot of entries that it knows to be committed, and answers even if
+        // they are not synced yet. The leader would count them as stored.
+        self.log.flusher().all_on_disk().await?;
+        Ok(answer.vote)
     }
 
     /// Rejects snapshots that would make openraft panic: one from beyond its sender's leadership,

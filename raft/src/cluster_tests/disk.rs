@@ -1,6 +1,9 @@
-//! Calls while the leader's disk hangs or fails.
+//! Calls while a disk hangs or fails.
+
+use std::time::Duration;
 
 use futures::future::join;
+use openraft::async_runtime::WatchReceiver as _;
 
 use super::wait_for;
 use super::world::{Node, World};
@@ -47,4 +50,26 @@ async fn write_on_failing_disk_has_unknown_outcome_and_names_its_request() {
     for words in ["has stopped working", "the disk of this test fails", request] {
         assert!(missing.contains(words), "{words}: {missing}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skipped_snapshot_is_acknowledged_only_after_the_log_is_synced() {
+    let (world, two, _three) = World::of_three().await;
+    let one = &world.one;
+    one.register("mcp-one").await.unwrap();
+    world.wait_until_applied(&two).await;
+    two.core.log.flusher().set_fault(DiskFault::Hangs);
+    one.post("mcp-one", "committed without the second disk").await.unwrap();
+    one.core.snapshot().await;
+    let newest = || one.core.snapshots.newest_folder();
+    let folder = wait_for("a snapshot", newest, Option::is_some).await.unwrap();
+    let metrics = || two.core.raft().metrics().borrow_watched().clone();
+    let committed = || metrics().local_committed.map_or(0, |id| id.index);
+    wait_for("the commit index", committed, |index| *index >= folder.manifest().index()).await;
+
+    let mut accepted = Box::pin(two.core.accept_snapshot(folder, metrics().vote));
+    let early = tokio::time::timeout(Duration::from_millis(300), &mut accepted).await;
+    two.core.log.flusher().set_fault(DiskFault::None);
+    assert!(early.is_err(), "acknowledged while the disk hangs");
+    accepted.await.unwrap();
 }
