@@ -3,8 +3,8 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: posting → context → `agent_tokens` → machines → hook, errors, gates, names, peer,
-//! `recent_callers` → caller → presence, outbox → clients.
+//! Layers: posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors, gates,
+//! names, peer, `recent_callers` → caller → presence, outbox → clients.
 
 pub mod agent_tokens;
 pub mod caller;
@@ -20,6 +20,7 @@ pub mod peer;
 pub mod posting;
 pub mod presence;
 mod recent_callers;
+pub mod replica_peers;
 
 pub use context::{
     AfterWrite, Call, Context, ToolOutput, ToolResult, as_of, with_note, write_marks,

@@ -1,6 +1,6 @@
 //! The names and states of the cluster's machines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::conversations::Status;
 use nexus_contract::{ApiError, Reason};
@@ -83,4 +83,13 @@ pub fn require_permanent(handle: &Cluster, action: &str) -> Result<(), ApiError>
         return Err(ApiError::because(Reason::NotAllowed, text));
     }
     Ok(())
+}
+
+/// Returns the members that joined with a reusable invite, and so may leave at any time.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn temporary_members(state: &impl Read) -> Result<BTreeSet<NodeId>, Fault> {
+    let members = cluster::members(state)?.into_iter();
+    Ok(members.filter(|member| member.temporary.is_some()).map(|member| member.id).collect())
 }

@@ -1,7 +1,5 @@
 //! Reads and writes of the replicated log that the components of this crate share.
 
-use std::collections::BTreeSet;
-
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
@@ -95,10 +93,4 @@ pub(crate) fn mergers(state: &impl Read, repo: &str) -> Result<Vec<NodeId>, Faul
     }
     let holders = repos::repository(state, repo)?.map(|repo| repo.holders).unwrap_or_default();
     Ok(holders.iter().filter(|holder| holder.is_added).map(|holder| holder.node).collect())
-}
-
-/// Returns the members that joined with a reusable invite, and so may leave at any time.
-pub(crate) fn temporary_members(state: &impl Read) -> Result<BTreeSet<NodeId>, Fault> {
-    let members = nexus_domain::cluster::members(state)?.into_iter();
-    Ok(members.filter(|member| member.temporary.is_some()).map(|member| member.id).collect())
 }

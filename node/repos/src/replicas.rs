@@ -2,13 +2,13 @@
 //!
 //! A transfer is one stream between two nodes (`channel`). The opening node asks the other to send
 //! commits, to take a copy, or to send a diff (`protocol`). `server` answers by the rules in
-//! `access`, and `peers` chooses whom to ask. `sync` keeps the replicas up to date with the log,
+//! `access`, and [`Peers`] chooses whom to ask. `sync` keeps the replicas up to date with the log,
 //! whose refs `plan` reads.
 
 mod access;
 mod channel;
 mod diffs;
-mod peers;
+mod failures;
 mod plan;
 mod protocol;
 mod server;
@@ -20,13 +20,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use channel::{BlockingChannel, Channel, Pacer, WORK_TIMEOUT};
+use failures::{OFFLINE, all_failed};
 use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
 use nexus_domain::NodeId;
 use nexus_domain::command::repos::Stored;
 use nexus_node_core::Context;
+use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::lock;
-use peers::{Peer, Peers};
 use protocol::Request;
 use server::Server;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, Semaphore};
@@ -174,7 +175,7 @@ impl Replicas {
             failures.push((peer, received.err().unwrap_or_else(lacks)));
         }
         let Some(commit) = wanted.commits.first() else { return Ok(()) };
-        Err(peers::all_failed(&format!("cannot fetch commit {}", short_commit(commit)), &failures))
+        Err(all_failed(&format!("cannot fetch commit {}", short_commit(commit)), &failures))
     }
 
     /// Copies a commit of this machine's replica to a second machine, and returns the machines that
@@ -220,7 +221,7 @@ impl Replicas {
             return Ok(stored);
         }
         let action = format!("cannot copy commit {} to a second machine", short_commit(commit));
-        Err(peers::all_failed(&action, &failures))
+        Err(all_failed(&action, &failures))
     }
 
     fn peers(&self, repo: &str, first: &[NodeId]) -> Result<Peers, RepoError> {
@@ -264,11 +265,7 @@ impl Replicas {
             lock(&self.unresponsive).insert(peer.node);
         }
         let stream = opened.map_err(|error| {
-            RepoError::Unavailable(if peer.is_up {
-                error.to_string()
-            } else {
-                peers::OFFLINE.into()
-            })
+            RepoError::Unavailable(if peer.is_up { error.to_string() } else { OFFLINE.into() })
         })?;
         let mut channel = Channel::new(stream, Arc::clone(&self.pacer));
         channel.send(request).await?;

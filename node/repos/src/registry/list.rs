@@ -11,13 +11,13 @@ use nexus_domain::repos::{self, Holder, Target};
 use nexus_domain::tasks::{self, Stage, Work};
 use nexus_domain::{Fault, NodeId, Read};
 use nexus_node_core::caller::CallerState;
-use nexus_node_core::machines::Machines;
+use nexus_node_core::machines::{Machines, temporary_members};
 use nexus_node_core::{Call, errors};
 
 use super::{COMMAND, Entry, Registry, container};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
-use crate::log::{mergers, temporary_members};
+use crate::log::mergers;
 
 impl Registry {
     /// Returns the cluster's repositories.

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
+use nexus_node_core::replica_peers::Peer;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::error_chain;
 use tokio::sync::mpsc;
 
 use super::channel::{CHUNK_BYTES, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
-use super::peers::{self, Peer};
+use super::failures::all_failed;
 use super::protocol::Request;
 use super::{Replicas, server};
 use crate::error::{RepoError, blocking};
@@ -49,7 +50,7 @@ impl Replicas {
             }
         }
         let action = format!("cannot get the diff of commit {}", short_commit(&result.commit));
-        Err(peers::all_failed(&action, &failures))
+        Err(all_failed(&action, &failures))
     }
 
     /// Returns those of `paths` that a commit's `.gitattributes` mark as generated. Without a

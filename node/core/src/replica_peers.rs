@@ -1,41 +1,44 @@
-//! Chooses the machines that a transfer tries, and explains why none of them helped.
+//! Chooses the machines from which a repository's commits are fetched, and to which they are
+//! copied.
 
 use std::collections::BTreeSet;
 
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
 
-use crate::error::RepoError;
-use crate::log::temporary_members;
-
-/// The reason why a machine that is recorded as asleep or down did not help.
-pub(super) const OFFLINE: &str = "it is offline";
+use crate::machines::temporary_members;
 
 /// Another member that has or takes a repository's commits.
 #[derive(Debug, Clone)]
-pub(super) struct Peer {
-    pub(super) node: NodeId,
-    name: String,
+pub struct Peer {
+    /// The member's id.
+    pub node: NodeId,
+    /// The member's name.
+    pub name: String,
     /// True unless the log records it as asleep or down.
-    pub(super) is_up: bool,
+    pub is_up: bool,
     /// True if it runs the repository's tasks, and so gets their sessions.
-    pub(super) is_worker: bool,
-    is_unresponsive: bool,
+    pub is_worker: bool,
+    /// True if it did not accept the last stream.
+    pub is_unresponsive: bool,
 }
 
 /// The members to try for a repository.
 #[derive(Debug)]
-pub(super) struct Peers {
+pub struct Peers {
     list: Vec<Peer>,
     /// The temporary members, which may include this node.
     temporary: BTreeSet<NodeId>,
     /// True if the log refuses a commit with one copy while another holder is up.
-    pub(super) needs_second_copy: bool,
+    pub needs_second_copy: bool,
 }
 
 impl Peers {
     /// Lists `first` and then the holders, without this node and without former members.
-    pub(super) fn read(
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn read(
         state: &impl Read,
         repo: &str,
         own: NodeId,
@@ -66,19 +69,19 @@ impl Peers {
     }
 
     /// Returns the machines to fetch from. Offline ones come last: the log may be behind.
-    pub(super) fn all(&self) -> Vec<Peer> {
+    pub fn all(&self) -> Vec<Peer> {
         let mut list = self.list.clone();
         list.sort_by_key(|peer| (!peer.is_up, peer.is_unresponsive));
         list
     }
 
     /// Like [`Self::all`], without the offline machines.
-    pub(super) fn online(&self) -> Vec<Peer> {
+    pub fn online(&self) -> Vec<Peer> {
         self.all().into_iter().filter(|peer| peer.is_up).collect()
     }
 
     /// Returns the machines to copy to, workers first: they can resume a task at once.
-    pub(super) fn receivers(&self) -> Vec<Peer> {
+    pub fn receivers(&self) -> Vec<Peer> {
         let mut list = self.online();
         list.sort_by_key(|peer| (peer.is_unresponsive, !peer.is_worker));
         list
@@ -86,26 +89,10 @@ impl Peers {
 
     /// Returns whether a receiver should get a commit that already has these copies. Temporary
     /// members often leave together, so a permanent machine gets a third copy after two of theirs.
-    pub(super) fn needs_copy(&self, peer: &Peer, copies: &[NodeId]) -> bool {
+    pub fn needs_copy(&self, peer: &Peer, copies: &[NodeId]) -> bool {
         let is_at_risk = copies.iter().all(|node| self.temporary.contains(node));
         let can_keep = !self.temporary.contains(&peer.node) && !peer.is_unresponsive;
         copies.len() < 2 || (is_at_risk && can_keep)
-    }
-}
-
-/// Combines the failures of all machines. A retry may succeed unless all of them are permanent.
-pub(super) fn all_failed(action: &str, failures: &[(&Peer, RepoError)]) -> RepoError {
-    if failures.is_empty() {
-        return RepoError::Unavailable(format!(
-            "{action}: no other machine with this repository is online; see `nexus status`"
-        ));
-    }
-    let reasons = failures.iter().map(|(peer, error)| format!("{}: {error}", peer.name));
-    let text = format!("{action} ({})", reasons.collect::<Vec<_>>().join("; "));
-    if failures.iter().any(|(_, error)| error.is_transient()) {
-        RepoError::Unavailable(text)
-    } else {
-        RepoError::Invalid(text)
     }
 }
 
@@ -140,16 +127,5 @@ mod tests {
         assert!(peers.needs_copy(&permanent, &[7, 8]) && !peers.needs_copy(&worker, &[7, 8]));
         assert!(!peers.needs_copy(&permanent, &[7, 2]) && !peers.needs_copy(&permanent, &[2, 3]));
         assert!(!peers.needs_copy(&peer(1, true, false, true), &[7, 8]));
-    }
-
-    #[test]
-    fn error_names_each_machine_and_is_transient_if_one_may_still_help() {
-        let (one, two) = (peer(1, true, true, false), peer(2, false, true, false));
-        let mut failures = vec![(&one, RepoError::Invalid("it refused".to_owned()))];
-        assert!(!all_failed("cannot fetch", &failures).is_transient());
-        failures.push((&two, RepoError::Unavailable(OFFLINE.to_owned())));
-        let error = all_failed("cannot fetch", &failures);
-        assert_eq!(error.to_string(), "cannot fetch (m1: it refused; m2: it is offline)");
-        assert!(error.is_transient() && all_failed("cannot fetch", &[]).is_transient());
     }
 }
