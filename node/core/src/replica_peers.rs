@@ -30,7 +30,7 @@ pub struct Peers {
     /// The temporary members, which may include this node.
     temporary: BTreeSet<NodeId>,
     /// True if the log refuses a commit with one copy while another holder is up.
-    pub needs_second_copy: bool,
+    needs_second_copy: bool,
 }
 
 impl Peers {
@@ -80,8 +80,35 @@ impl Peers {
         self.all().into_iter().filter(|peer| peer.is_up).collect()
     }
 
+    /// Copies a commit from the node `own` with `send`, until a ref may move to the commit. Returns
+    /// the machines that have it on disk: only `own` if no other holder is up.
+    ///
+    /// # Errors
+    /// The failure of each receiver, if the commit needs a second copy and none has taken it.
+    pub async fn copy<E, F: Future<Output = Result<(), E>>>(
+        &self,
+        own: NodeId,
+        send: impl Fn(Peer) -> F,
+    ) -> Result<Vec<NodeId>, Vec<(Peer, E)>> {
+        let (mut copies, mut failures) = (vec![own], Vec::new());
+        for peer in self.receivers() {
+            if !self.needs_copy(&peer, &copies) {
+                continue;
+            }
+            let sent = send(peer.clone()).await;
+            match sent {
+                Ok(()) => copies.push(peer.node),
+                Err(error) => failures.push((peer, error)),
+            }
+        }
+        if copies.len() > 1 || failures.is_empty() || !self.needs_second_copy {
+            return Ok(copies);
+        }
+        Err(failures)
+    }
+
     /// Returns the machines to copy to, workers first: they can resume a task at once.
-    pub fn receivers(&self) -> Vec<Peer> {
+    fn receivers(&self) -> Vec<Peer> {
         let mut list = self.online();
         list.sort_by_key(|peer| (peer.is_unresponsive, !peer.is_worker));
         list
@@ -89,7 +116,7 @@ impl Peers {
 
     /// Returns whether a receiver should get a commit that already has these copies. Temporary
     /// members often leave together, so a permanent machine gets a third copy after two of theirs.
-    pub fn needs_copy(&self, peer: &Peer, copies: &[NodeId]) -> bool {
+    fn needs_copy(&self, peer: &Peer, copies: &[NodeId]) -> bool {
         let is_at_risk = copies.iter().all(|node| self.temporary.contains(node));
         let can_keep = !self.temporary.contains(&peer.node) && !peer.is_unresponsive;
         copies.len() < 2 || (is_at_risk && can_keep)

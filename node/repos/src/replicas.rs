@@ -201,27 +201,19 @@ impl Replicas {
         {
             return Err(RepoError::Invalid(format!("commit {missing} is not on this machine")));
         }
-        let mut stored =
-            Stored { commit: commit.to_owned(), copies: vec![self.context.cluster.node()] };
-        let peers = self.peers(repo, &[])?;
-        let receivers = peers.receivers();
-        let mut failures = Vec::new();
-        for peer in &receivers {
-            if !peers.needs_copy(peer, &stored.copies) {
-                continue;
-            }
+        let send = |peer: Peer| {
             let commits = if peer.is_worker { both.clone() } else { files.clone() };
-            let request = Request::Copy { repo: repo.to_owned(), commits };
-            match self.call(peer, &replica, request, protocol::send_copy).await {
-                Ok(()) => stored.copies.push(peer.node),
-                Err(error) => failures.push((peer, error)),
-            }
-        }
-        if stored.copies.len() > 1 || failures.is_empty() || !peers.needs_second_copy {
-            return Ok(stored);
-        }
+            let (request, replica) = (Request::Copy { repo: repo.to_owned(), commits }, &replica);
+            async move { self.call(&peer, replica, request, protocol::send_copy).await }
+        };
+        let peers = self.peers(repo, &[])?;
+        let (asked, errors): (Vec<Peer>, Vec<RepoError>) =
+            match peers.copy(self.context.cluster.node(), send).await {
+                Ok(copies) => return Ok(Stored { commit: commit.to_owned(), copies }),
+                Err(failures) => failures.into_iter().unzip(),
+            };
         let action = format!("cannot copy commit {} to a second machine", short_commit(commit));
-        Err(all_failed(&action, &failures))
+        Err(all_failed(&action, &asked.iter().zip(errors).collect::<Vec<_>>()))
     }
 
     fn peers(&self, repo: &str, first: &[NodeId]) -> Result<Peers, RepoError> {
