@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
+use nexus_rt::KnownBug;
 
 use crate::machines::temporary_members;
 
@@ -95,7 +96,8 @@ impl Peers {
             if !self.needs_copy(&peer, &copies) {
                 continue;
             }
-            let sent = send(peer.clone()).await;
+            let sent =
+                if KnownBug::RefBeforeObjects.is_on() { Ok(()) } else { send(peer.clone()).await };
             match sent {
                 Ok(()) => copies.push(peer.node),
                 Err(error) => failures.push((peer, error)),
