@@ -74,8 +74,9 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
         return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
     }
+    let began_at = context.clock.boot_millis();
     if context.outbox.is_on() && !wait_for_earlier(context, &caller.id).await {
-        let queued = queue(context, call, caller, &post, FirstAttempt::NotSent).await?;
+        let queued = queue(context, call, caller, &post, FirstAttempt::NotSent, began_at).await?;
         if let Some(queued) = queued {
             return Ok(Posted::Queued(queued));
         }
@@ -88,7 +89,7 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
             Some(_) | None => return Err(error),
         },
     };
-    match (queue(context, call, caller, &post, attempt).await?, failed) {
+    match (queue(context, call, caller, &post, attempt, began_at).await?, failed) {
         (Some(queued), _) => Ok(Posted::Queued(queued)),
         (None, Some(error)) => Err(error),
         (None, None) => context.propose(call, command(&post, &post.to)).await.map(Posted::Sent),
@@ -153,12 +154,14 @@ async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
 }
 
 /// Queues a message, unless the recipient is unknown on this node or the outbox refuses it.
+/// `began_at` is the boot time before the first attempt.
 async fn queue(
     context: &Context,
     call: &Call<'_>,
     caller: &Caller,
     post: &Post,
     attempt: FirstAttempt,
+    began_at: u64,
 ) -> Result<Option<QueuedMessage>, ApiError> {
     let own = context.cluster.node();
     let known = context.cluster.read_local(|view| {
@@ -177,6 +180,9 @@ async fn queue(
         FirstAttempt::AsGiven => (true, None),
         FirstAttempt::UnderGeneratedId(id) => (true, Some(id)),
     };
+    // The machine may have slept since the first attempt, and a retry must not outlive the log's
+    // record of that attempt.
+    let age = if was_tried { context.clock.boot_millis().saturating_sub(began_at) } else { 0 };
     let message = QueuedMessage {
         number: 0,
         from: Sender { id: caller.id.clone(), cwd: caller.cwd.clone() },
@@ -185,7 +191,7 @@ async fn queue(
         to: if was_tried { post.to.clone() } else { known },
         post: post.clone(),
         queued_at,
-        last_tick: context.cluster.tick().saturating_add(QUEUE_TTL_MILLIS),
+        last_tick: context.cluster.tick().saturating_add(QUEUE_TTL_MILLIS).saturating_sub(age),
         was_tried,
         generated_id,
         end: None,
