@@ -5,6 +5,7 @@
 //! link has random numbers of its own, derived from the seed, so the same calls in the same order
 //! meet the same faults. Time is tokio's: with a paused clock, a run is fast and repeatable.
 
+mod faults;
 mod link;
 mod stream;
 
@@ -114,48 +115,6 @@ impl MemoryNet {
             entry.stop.cancel();
         }
         state.break_connections(|from, to| from == node || to == node);
-    }
-
-    /// Sets the faults of all links without a rule of their own.
-    pub fn set_rule(&self, rule: LinkRule) {
-        self.net.lock().rule = rule;
-    }
-
-    /// Sets the faults of one direction.
-    pub fn set_link_rule(&self, from: NodeId, to: NodeId, rule: LinkRule) {
-        self.net.link(&mut self.net.lock(), from, to).rule = Some(rule);
-    }
-
-    /// Cuts one direction: nothing arrives, and connections between the two nodes break.
-    pub fn cut(&self, from: NodeId, to: NodeId) {
-        let mut state = self.net.lock();
-        state.cuts.insert((from, to));
-        state.break_connections(|a, b| (a, b) == (from, to) || (b, a) == (from, to));
-    }
-
-    /// Cuts both directions between each of `left` and each of `right`.
-    pub fn partition(&self, left: &[NodeId], right: &[NodeId]) {
-        for &a in left {
-            for &b in right {
-                self.cut(a, b);
-                self.cut(b, a);
-            }
-        }
-    }
-
-    /// Blocks dialling, as a firewall does: `from` cannot dial `to` any more, while connections
-    /// that `to` dials carry both ways.
-    pub fn firewall(&self, from: NodeId, to: NodeId) {
-        let mut state = self.net.lock();
-        state.firewalls.insert((from, to));
-        state.break_connections(|a, b| (a, b) == (from, to));
-    }
-
-    /// Removes all cuts and firewalls; broken connections stay broken, and are dialled again.
-    pub fn heal(&self) {
-        let mut state = self.net.lock();
-        state.cuts.clear();
-        state.firewalls.clear();
     }
 
     /// Returns the synthetic address of a node.
