@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use nexus_rt::{CancellationToken, Jobs, lock};
+use nexus_rt::{CancellationToken, Clock, Jobs, lock};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -36,7 +36,16 @@ pub struct MemoryNet {
 
 struct Net {
     seed: u64,
+    time: SharedTime,
     state: Mutex<State>,
+}
+
+/// The time on which the sender and the receiver of a stream agree.
+enum SharedTime {
+    /// All nodes share one runtime, whose time counts from this instant.
+    Runtime(Instant),
+    /// Each node has a runtime of its own.
+    Clock(Arc<dyn Clock>),
 }
 
 #[derive(Default)]
@@ -46,6 +55,9 @@ struct State {
     rule: LinkRule,
     cuts: BTreeSet<(NodeId, NodeId)>,
     firewalls: BTreeSet<(NodeId, NodeId)>,
+    frozen: BTreeSet<NodeId>,
+    /// The addresses of the nodes that have left their first one.
+    moved: BTreeMap<NodeId, SocketAddr>,
     connections: BTreeMap<(NodeId, NodeId, Lane), Arc<Connection>>,
 }
 
@@ -78,7 +90,15 @@ impl MemoryNet {
     /// Creates a network without nodes and without faults.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { net: Arc::new(Net { seed, state: Mutex::default() }) }
+        let time = SharedTime::Runtime(Instant::now());
+        Self { net: Arc::new(Net { seed, time, state: Mutex::default() }) }
+    }
+
+    /// Creates a network for nodes on different runtimes, whose monotonic clocks differ.
+    #[must_use]
+    pub fn with_clock(seed: u64, clock: Arc<dyn Clock>) -> Self {
+        let time = SharedTime::Clock(clock);
+        Self { net: Arc::new(Net { seed, time, state: Mutex::default() }) }
     }
 
     /// Adds a node; one that already has this id is removed, with its connections.
@@ -117,7 +137,7 @@ impl MemoryNet {
         state.break_connections(|from, to| from == node || to == node);
     }
 
-    /// Returns the synthetic address of a node.
+    /// Returns the synthetic address at which a node starts.
     #[must_use]
     pub fn address(node: NodeId) -> SocketAddr {
         let [a, b, c, d] = [node >> 48, node >> 32, node >> 16, node]
@@ -135,6 +155,17 @@ impl MemoryNet {
 impl Net {
     fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
+    }
+
+    fn now(&self) -> Duration {
+        match &self.time {
+            SharedTime::Runtime(origin) => origin.elapsed(),
+            SharedTime::Clock(clock) => Duration::from_millis(clock.boot_millis()),
+        }
+    }
+
+    fn address(&self, node: NodeId) -> SocketAddr {
+        self.lock().moved.get(&node).copied().unwrap_or_else(|| MemoryNet::address(node))
     }
 
     fn link<'a>(&self, state: &'a mut State, from: NodeId, to: NodeId) -> &'a mut Link {
@@ -158,9 +189,13 @@ impl Net {
         self.lock().cuts.contains(&(from, to))
     }
 
-    fn cannot_dial(&self, from: NodeId, to: NodeId) -> bool {
-        let blocked = self.lock().firewalls.contains(&(from, to));
-        blocked || self.is_cut(from, to) || self.is_cut(to, from)
+    fn cannot_dial(&self, from: NodeId, dialler: &Node, to: NodeId) -> bool {
+        let state = self.lock();
+        let blocked = state.firewalls.contains(&(from, to)) || state.frozen.contains(&to);
+        let moved = state.moved.get(&to).copied();
+        drop(state);
+        let is_lost = moved.is_some_and(|at| !dialler.directory.addresses(to).contains(&at));
+        blocked || is_lost || self.is_cut(from, to) || self.is_cut(to, from)
     }
 }
 
@@ -242,19 +277,22 @@ impl MemoryTransport {
         let there = self.net.draw(self.node, to);
         let back = self.net.draw(to, self.node);
         // A lost packet of a handshake is sent again, but a cut lets none through.
-        let silent = self.net.cannot_dial(self.node, to);
+        let silent = self.net.cannot_dial(self.node, &ours, to);
         let arrives = Instant::now() + there.delay + back.delay;
         if silent || arrives > deadline {
             tokio::time::sleep_until(deadline).await;
             return Err(CallError::TimedOut { node: to, sent: false });
         }
         tokio::time::sleep_until(arrives).await;
+        if theirs.stop.is_cancelled() {
+            return Err(Self::unreachable(to, "it stopped during the handshake"));
+        }
         let connection = self.greet(to, lane, &ours, &theirs).map_err(|refusal| {
             tracing::warn!(from = self.node, to, %lane, "connection refused: {refusal}");
             let Refusal { code, text } = refusal;
             CallError::Refused { node: to, code, text, sent: false }
         })?;
-        if self.net.cannot_dial(self.node, to) {
+        if self.net.cannot_dial(self.node, &ours, to) {
             self.redial(to);
             return Err(Self::unreachable(to, "the link was cut during the handshake"));
         }
@@ -276,8 +314,8 @@ impl MemoryTransport {
         theirs.directory.check_hello(&hello)?;
         hello::check(&hello, &answer, to)?;
         ours.directory.check_hello(&answer)?;
-        ours.directory.reached(to, MemoryNet::address(to));
-        let address = MemoryNet::address(self.node);
+        ours.directory.reached(to, self.net.address(to));
+        let address = self.net.address(self.node);
         theirs.directory.connected_from(self.node, address);
         let dialler = Peer { node: self.node, hello, address };
         let connection = Arc::new(Connection { over: CancellationToken::new(), dialler });
@@ -459,7 +497,7 @@ impl Transport for MemoryTransport {
     }
 
     fn local_address(&self) -> Option<SocketAddr> {
-        Some(MemoryNet::address(self.node))
+        Some(self.net.address(self.node))
     }
 
     fn close(&self, _code: u32, _reason: &str) -> BoxFuture<'static, ()> {

@@ -1,5 +1,7 @@
 //! The faults that a test sets on the in-process network.
 
+use std::net::SocketAddr;
+
 use super::{LinkRule, MemoryNet};
 use crate::NodeId;
 
@@ -19,6 +21,34 @@ impl MemoryNet {
         let mut state = self.net.lock();
         state.cuts.insert((from, to));
         state.break_connections(|a, b| (a, b) == (from, to) || (b, a) == (from, to));
+    }
+
+    /// Cuts one direction without telling anybody: connections stay open, and their streams wait
+    /// until the link heals. [`Self::cut`] ends them later, as the idle timeout does.
+    pub fn mute(&self, from: NodeId, to: NodeId) {
+        self.net.lock().cuts.insert((from, to));
+    }
+
+    /// Sets whether a node's process is frozen. Dials to a frozen node get no answer.
+    pub fn set_frozen(&self, node: NodeId, is_frozen: bool) {
+        let mut state = self.net.lock();
+        if is_frozen {
+            state.frozen.insert(node);
+        } else {
+            state.frozen.remove(&node);
+        }
+    }
+
+    /// Breaks all connections of a node.
+    pub fn disconnect(&self, node: NodeId) {
+        self.net.lock().break_connections(|from, to| from == node || to == node);
+    }
+
+    /// Gives a node another address, and breaks its connections. From then on, only nodes whose
+    /// directory has that address can dial it.
+    pub fn move_to(&self, node: NodeId, address: SocketAddr) {
+        self.net.lock().moved.insert(node, address);
+        self.disconnect(node);
     }
 
     /// Cuts both directions between each of `left` and each of `right`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_rt::CancellationToken;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep;
 
 use super::Net;
 use crate::frame::{Duplex, FrameReceiver, FrameSender, StreamError};
@@ -20,7 +20,7 @@ const RESEND_DELAY: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 enum Item {
-    Frame(Instant, Bytes),
+    Frame(Duration, Bytes),
     Abort,
 }
 
@@ -57,10 +57,17 @@ fn direction(
         net: Arc::clone(net),
         way: (from, to),
         items: Some(items),
-        last: Instant::now(),
+        last: Duration::ZERO,
         over: over.clone(),
     };
-    let receiver = MemoryReceiver { items: receiver, next: None, over: over.clone(), ended: false };
+    let receiver = MemoryReceiver {
+        net: Arc::clone(net),
+        way: (from, to),
+        items: receiver,
+        next: None,
+        over: over.clone(),
+        ended: false,
+    };
     (sender, receiver)
 }
 
@@ -71,7 +78,7 @@ pub(crate) struct MemorySender {
     /// `None` once the stream is finished.
     items: Option<mpsc::Sender<Item>>,
     /// The arrival time of the last frame. Later frames do not overtake it.
-    last: Instant,
+    last: Duration,
     over: CancellationToken,
 }
 
@@ -87,7 +94,7 @@ impl MemorySender {
             let Some(items) = &self.items else { return Err(broken("it was finished")) };
             let faults = self.net.draw(self.way.0, self.way.1);
             let resend = if faults.lost { RESEND_DELAY } else { Duration::ZERO };
-            self.last = self.last.max(Instant::now() + faults.delay + resend);
+            self.last = self.last.max(self.net.now() + faults.delay + resend);
             let item = Item::Frame(self.last, frame.clone());
             tokio::select! {
                 biased;
@@ -115,13 +122,20 @@ impl MemorySender {
 }
 
 /// The receiving half.
-#[derive(Debug)]
 pub(crate) struct MemoryReceiver {
+    net: Arc<Net>,
+    way: (NodeId, NodeId),
     items: mpsc::Receiver<Item>,
     /// A frame that has not arrived yet; kept here so that a dropped call loses nothing.
-    next: Option<(Instant, Bytes)>,
+    next: Option<(Duration, Bytes)>,
     over: CancellationToken,
     ended: bool,
+}
+
+impl std::fmt::Debug for MemoryReceiver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemoryReceiver").field("way", &self.way).finish_non_exhaustive()
+    }
 }
 
 impl MemoryReceiver {
@@ -148,7 +162,10 @@ impl MemoryReceiver {
             }
         }
         if let Some((at, _)) = &self.next {
-            sleep_until(*at).await;
+            sleep(at.saturating_sub(self.net.now())).await;
+        }
+        while self.net.is_cut(self.way.0, self.way.1) {
+            sleep(RESEND_DELAY).await;
         }
         Ok(self.next.take().map(|(_, frame)| frame))
     }
