@@ -65,3 +65,5 @@ pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;
+#[cfg(feature = "testing")]
+pub use testing::probe::{Ballot, EntryId, RaftProbe};

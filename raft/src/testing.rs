@@ -2,6 +2,9 @@
 //!
 //! They have real stores and a real Raft, but no UDP socket, and do not renew their certificates.
 
+#[cfg(feature = "testing")]
+pub(crate) mod probe;
+
 use std::sync::Arc;
 use std::time::Duration;
 

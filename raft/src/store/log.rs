@@ -96,6 +96,12 @@ impl LogStore {
         lock(&self.inner.memory).last
     }
 
+    /// Returns the vote that is on disk.
+    #[cfg(feature = "testing")]
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        lock(&self.inner.memory).vote
+    }
+
     /// Returns the log id up to which entries have been purged.
     pub(crate) fn purged(&self) -> Option<LogId> {
         lock(&self.inner.memory).purged

@@ -1,0 +1,102 @@
+//! Raft's internal state, for the invariants of the simulator.
+
+use std::collections::BTreeSet;
+
+use nexus_domain::NodeId;
+use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver as _;
+
+use crate::cluster::Cluster;
+use crate::types::{LeaderId, LogId};
+use crate::wire::{WireEntry, encode};
+
+/// A term and a candidate. A term can have several leaders, in the order of their node ids.
+pub type Ballot = (u64, NodeId);
+
+/// The identity of a log entry; ids are ordered as Raft compares them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EntryId {
+    /// The leader that wrote the entry.
+    pub leader: Ballot,
+    /// The entry's position in the log.
+    pub index: u64,
+}
+
+/// A node's Raft state at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RaftProbe {
+    /// The vote on disk.
+    pub vote: Ballot,
+    /// The ballot under which this node leads, if it does.
+    pub leads: Option<Ballot>,
+    /// The last entry of the log, whether it is on disk or not.
+    pub last: Option<EntryId>,
+    /// The highest entry that was on disk.
+    pub on_disk: Option<EntryId>,
+    /// The last entry that the node knows to be committed.
+    pub committed: Option<EntryId>,
+    /// The last applied entry.
+    pub applied: Option<EntryId>,
+    /// The last purged entry.
+    pub purged: Option<EntryId>,
+}
+
+fn ballot(leader: LeaderId) -> Ballot {
+    (leader.term, leader.node_id)
+}
+
+fn entry_id(id: LogId) -> EntryId {
+    EntryId { leader: ballot(id.leader_id), index: id.index }
+}
+
+impl Cluster {
+    /// Returns this node's Raft state.
+    #[must_use]
+    pub fn probe(&self) -> RaftProbe {
+        let core = &self.core;
+        let (leads, committed) = {
+            let metrics = core.raft().metrics();
+            let metrics = metrics.borrow_watched();
+            let leads = metrics.state == ServerState::Leader && metrics.vote.committed;
+            let leader = Some(metrics.vote.leader_id).filter(|id| leads && id.node_id == core.node);
+            (leader.map(ballot), metrics.local_committed)
+        };
+        RaftProbe {
+            vote: core.log.vote().map(|vote| ballot(vote.leader_id)).unwrap_or_default(),
+            leads,
+            last: core.log.last().map(entry_id),
+            on_disk: core.log.flusher().highest_on_disk().map(entry_id),
+            committed: committed.map(entry_id),
+            applied: core.progress.applied.borrow().id.map(entry_id),
+            purged: core.log.purged().map(entry_id),
+        }
+    }
+
+    /// Returns Raft's voters as this node knows them; two sets while a change is under way.
+    #[must_use]
+    pub fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
+        let metrics = self.core.raft().metrics();
+        metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
+    }
+
+    /// Returns whether this node leads as the only voter, and no other member keeps up with it.
+    #[must_use]
+    pub fn lacks_second_copy(&self) -> bool {
+        self.core.copies.is_missing()
+    }
+
+    /// Returns the id and the checksum of a log entry; `None` if it cannot be read.
+    #[must_use]
+    pub fn log_entry(&self, index: u64) -> Option<(EntryId, u32)> {
+        let entry = self.core.log.entry(index).ok()??;
+        Some((entry_id(entry.log_id), crc32c::crc32c(&encode(&WireEntry::from(&entry)))))
+    }
+
+    /// Purges the log up to the newest snapshot, as upkeep does when the log is over its size limit.
+    pub async fn purge_log(&self) {
+        let upto = self.storage().snapshot;
+        if let Err(error) = self.core.raft().trigger().purge_log(upto).await {
+            tracing::debug!("log: purge failed: {error}");
+        }
+    }
+}
