@@ -13,7 +13,7 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
-use nexus_rt::Clock;
+use nexus_rt::{Clock, KnownBug};
 
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::{Applied, Hint, Progress};
@@ -155,8 +155,11 @@ pub(crate) fn write_entries<'a>(
                 Outcome::Nothing
             }
             EntryPayload::Normal(data) => {
-                let entry = nexus_domain::codec::decode_entry(entry.log_id.index, &data.0)
+                let mut entry = nexus_domain::codec::decode_entry(entry.log_id.index, &data.0)
                     .map_err(|error| undecodable(entry.log_id, &error))?;
+                if KnownBug::ReusedNodeId.is_on() {
+                    reuse_node_id(&overlay, &mut entry);
+                }
                 let outcome = nexus_domain::apply(&mut overlay, &entry, events)
                     .map_err(|fault| fault_error(generation, &fault))?;
                 Outcome::Done(outcome)
@@ -169,6 +172,16 @@ pub(crate) fn write_entries<'a>(
         .map_err(|fault| fault_error(generation, &fault))?;
     generation.write(overlay.changes(), last, membership)?;
     Ok(outcomes)
+}
+
+/// Puts [`KnownBug::ReusedNodeId`] back: an admission takes the highest member's id plus one.
+fn reuse_node_id(state: &impl nexus_domain::Read, entry: &mut nexus_domain::Entry) {
+    use nexus_domain::command::{ClusterCommand, Command};
+    if matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Admit { .. }))
+        && let Some(highest) = nexus_domain::cluster::members(state).unwrap_or_default().last()
+    {
+        entry.index = highest.id.saturating_add(1);
+    }
 }
 
 /// Checks for states that the order of writes rules out: a state ahead of its log, or entries

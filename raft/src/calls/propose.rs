@@ -14,7 +14,7 @@ use nexus_domain::{
     Actor, Answered, Command, FIRST_VERSION, NodeId, Proposal, Rejection, Reply, RequestId,
     SUPPORTED, Stamp, clock, cluster, codec, system,
 };
-use nexus_rt::{Backoff, lock};
+use nexus_rt::{Backoff, KnownBug, lock};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -343,6 +343,8 @@ impl Core {
                 continue;
             };
             let whole = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
+            let renames = maybe_written && KnownBug::RetryWithNewId.is_on();
+            let bytes = if renames { &under_new_id(proposal) } else { bytes };
             match self.try_leader(leader, bytes, proposal, whole).await {
                 Attempt::Applied { index, outcome } => return Ok((index, outcome)),
                 // This node has just won the election, and accepts writes shortly.
@@ -500,6 +502,12 @@ impl Core {
             Attempt::Fatal(text) => failed(text),
         }
     }
+}
+
+/// Puts [`KnownBug::RetryWithNewId`] back.
+fn under_new_id(proposal: &Proposal) -> Bytes {
+    let request = RequestId::Client(format!("retry-{}", format_request_id(&proposal.request)));
+    codec::encode_proposal(&Proposal { request, ..proposal.clone() }).into()
 }
 
 fn attempt_from_write(written: Written) -> Attempt {

@@ -35,7 +35,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use nexus_domain::Fault;
-use nexus_rt::Backoff;
+use nexus_rt::{Backoff, KnownBug};
 use openraft::ReadPolicy;
 use tokio::time::Instant;
 
@@ -207,6 +207,9 @@ impl Core {
 
     /// The leader's part: confirms its leadership with a quorum and returns its read index.
     async fn leader_read_index(&self) -> Result<u64, String> {
+        if KnownBug::ReadWithoutQuorum.is_on() {
+            return Ok(self.applied());
+        }
         let linearizer = self.raft().get_read_linearizer(ReadPolicy::ReadIndex).await;
         let linearizer = linearizer.map_err(|error| error.to_string())?;
         Ok(linearizer.read_log_id().index())

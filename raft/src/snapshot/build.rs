@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use nexus_rt::KnownBug;
 use openraft::RaftSnapshotBuilder;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
@@ -64,6 +65,9 @@ impl Snapshots {
         let path = self.root.join(format!("s-{index:020}.new"));
         if path.exists() {
             fs::remove_dir_all(&path)?;
+        }
+        if KnownBug::SnapshotWithoutRequests.is_on() {
+            return Ok(SnapshotSource::Rows(path, generation));
         }
         // This always flushes the memtable (log size 0); with any other size it never would
         // (decision 4).
@@ -146,6 +150,10 @@ fn copy_rows(generation: &Generation, path: &Path) -> io::Result<SnapshotMeta> {
     let mut batch = WriteBatch::default();
     for row in view.iterator(IteratorMode::Start) {
         let (key, value) = row.map_err(io_error)?;
+        // The tables 03 and 05 hold the records of answered requests.
+        if KnownBug::SnapshotWithoutRequests.is_on() && matches!(key.first(), Some(0x03 | 0x05)) {
+            continue;
+        }
         batch.put(key, value);
         if batch.size_in_bytes() >= COPY_BYTES {
             copy.write_opt(std::mem::take(&mut batch), &unlogged).map_err(io_error)?;
