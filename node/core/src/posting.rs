@@ -297,9 +297,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
         Ok(Err(ProposeError::Rejected(rejection))) => outcome_of(&rejection),
         Ok(Err(_)) => None,
-        Err(error) => {
-            (!error.code.is_retryable()).then_some(End::Refused { why: error.to_string() })
-        }
+        Err(error) => outcome_of_error(&error),
     }
 }
 
@@ -399,6 +397,14 @@ fn outcome_of(rejection: &Rejection) -> Option<End> {
     }
 }
 
+/// Returns the outcome for an error from before the proposal; `None` if a retry may succeed. A
+/// failure of this node says nothing about the message, which is then sent after a restart.
+fn outcome_of_error(error: &ApiError) -> Option<End> {
+    let has_node_failed = matches!(error.code, ErrorCode::Internal | ErrorCode::DiskFull);
+    (!error.code.is_retryable() && !has_node_failed)
+        .then(|| End::Refused { why: error.to_string() })
+}
+
 /// Returns the message number in a reply of the log.
 #[expect(clippy::wildcard_enum_match_arm, reason = "only these answer a command that posts")]
 fn number_of(reply: &Reply) -> u64 {
@@ -479,5 +485,13 @@ mod tests {
         assert_eq!(outcome_of(&Rejection::TooManyRequests { limit: 1 }), None);
         let refused = outcome_of(&Rejection::Full { what: "the inbox is full".into() });
         assert_eq!(refused, Some(End::Refused { why: "the inbox is full".into() }));
+    }
+
+    #[test]
+    fn a_failing_node_keeps_its_queued_messages() {
+        let outcome = |code| outcome_of_error(&ApiError::new(code, "it failed"));
+        assert_eq!(outcome(ErrorCode::DiskFull), None);
+        assert_eq!(outcome(ErrorCode::Internal), None);
+        assert!(matches!(outcome(ErrorCode::Conflict), Some(End::Refused { .. })));
     }
 }
