@@ -220,12 +220,8 @@ fn run_command(
     };
     match done {
         Ok(reply) => {
-            for (key, change) in state.into_changes() {
-                match change {
-                    Some(value) => store.put(&key, value)?,
-                    None => store.delete(&key)?,
-                }
-            }
+            let changes = state.into_changes();
+            store.write_changes(changes)?;
             events.append(&mut caused);
             Ok(Ok(reply))
         }

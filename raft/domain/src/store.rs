@@ -6,9 +6,9 @@
 //!
 //! # Rationale (decision 9)
 //!
-//! Messages and documents only grow, so a state in memory would make every start slower, and a
-//! cache could drift from the disk. Each command writes to an overlay that a refusal discards. A
-//! batch of entries is one write, so results must never depend on where it ends.
+//! Messages and documents only grow, so a state in memory would make every start slower. Each
+//! command writes to an overlay that a refusal discards. A batch of entries is one write, so
+//! results must never depend on where it ends.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -131,6 +131,17 @@ pub trait Store: Read {
     /// # Errors
     /// A fault if the store cannot be written.
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault>;
+
+    /// Writes the changes of an overlay on this store; `None` deletes.
+    ///
+    /// # Errors
+    /// A fault if the store cannot be written.
+    fn write_changes(&mut self, changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Result<(), Fault> {
+        changes.into_iter().try_for_each(|(key, change)| match change {
+            Some(value) => self.put(&key, value),
+            None => self.delete(&key),
+        })
+    }
 }
 
 impl<R: Read + ?Sized> Read for &R {
@@ -240,11 +251,6 @@ impl<R: Read> Overlay<R> {
     pub fn into_changes(self) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
         self.changes
     }
-
-    /// Takes over the changes of an overlay on this one.
-    pub fn absorb(&mut self, changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) {
-        self.changes.extend(changes);
-    }
 }
 
 impl<R: Read> Read for Overlay<R> {
@@ -276,6 +282,11 @@ impl<R: Read> Store for Overlay<R> {
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         self.changes.insert(key.to_owned(), None);
+        Ok(())
+    }
+
+    fn write_changes(&mut self, changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Result<(), Fault> {
+        self.changes.extend(changes);
         Ok(())
     }
 }

@@ -73,7 +73,7 @@ proptest! {
             compare(&entry_overlay, &model, &range);
         }
         let changes = entry_overlay.into_changes();
-        batch_overlay.absorb(changes);
+        batch_overlay.write_changes(changes).unwrap();
         let changes = batch_overlay.into_changes();
         store.absorb(changes);
         compare(&store, &model, &KeyRange::prefix(&[]));
