@@ -68,9 +68,9 @@ impl Key for String {
     type Ref<'a> = &'a str;
 
     fn write(key: &str, out: &mut Vec<u8>) {
-        for byte in key.bytes() {
-            out.push(byte);
-            if byte == ESCAPE {
+        for part in key.as_bytes().split_inclusive(|byte| *byte == ESCAPE) {
+            out.extend_from_slice(part);
+            if part.last() == Some(&ESCAPE) {
                 out.push(ZERO);
             }
         }
@@ -80,13 +80,14 @@ impl Key for String {
     fn read(bytes: &mut &[u8]) -> Option<Self> {
         let mut text = Vec::new();
         loop {
+            let length = bytes.iter().position(|byte| *byte == ESCAPE)?;
+            let (part, rest) = bytes.split_at_checked(length)?;
+            text.extend_from_slice(part);
+            *bytes = rest.get(1..)?;
             match u8::read(bytes)? {
-                ESCAPE => match u8::read(bytes)? {
-                    END => return Self::from_utf8(text).ok(),
-                    ZERO => text.push(ESCAPE),
-                    _ => return None,
-                },
-                byte => text.push(byte),
+                END => return Self::from_utf8(text).ok(),
+                ZERO => text.push(ESCAPE),
+                _ => return None,
             }
         }
     }
