@@ -15,6 +15,7 @@
 mod commands;
 mod maintenance;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -31,6 +32,10 @@ use crate::{codec, conversations, limits, meetings, tables};
 /// The id of the cluster itself: it signs its messages in meetings and its changes of tasks. Nobody
 /// else can have this id or name.
 pub const CLUSTER: &str = "n2n-nexus";
+
+/// The largest page that is read by key. Opening a scan costs a seek in every level of the store,
+/// while the newest rows are usually cached.
+const POINT_READS_MAX: usize = 16;
 
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -284,15 +289,39 @@ fn read(
     if !exists(state, room)? {
         return Ok(found.messages);
     }
-    let range = ids(room, after.max(pruned(state, room)?), None);
-    for row in tables::MESSAGES.rows(state, range, direction) {
-        let (_, message) = row?;
+    let messages: Box<dyn Iterator<Item = Result<Message, Fault>> + '_> =
+        if count <= POINT_READS_MAX {
+            Box::new(read_by_key(state, room, after, direction)?)
+        } else {
+            let rows = tables::MESSAGES.rows(state, visible_after(state, room, after)?, direction);
+            Box::new(rows.map(|row| row.map(|(_, message)| message)))
+        };
+    for message in messages.take(found.count_max) {
+        let message = message?;
         if !found.has_room_for(&message.text) {
             break;
         }
         found.messages.push(message);
     }
     Ok(found.messages)
+}
+
+/// Reads the messages after a number one by one. Their numbers have no gaps.
+fn read_by_key<'a, R: Read>(
+    state: &'a R,
+    room: &'a Room,
+    after: u64,
+    direction: Direction,
+) -> Result<impl Iterator<Item = Result<Message, Fault>> + 'a, Fault> {
+    let counters = room_state(state, room)?;
+    let mut previous = after.max(counters.pruned.unwrap_or_default())..counters.last;
+    Ok(core::iter::from_fn(move || {
+        let previous = match direction {
+            Direction::Forward => previous.next(),
+            Direction::Reverse => previous.next_back(),
+        };
+        Some(tables::MESSAGES.require(state, (room_key(room), previous?.saturating_add(1))))
+    }))
 }
 
 /// The messages that one query returns.
@@ -366,9 +395,8 @@ pub(crate) fn has_news(
     after: u64,
     reader: &str,
 ) -> Result<bool, Fault> {
-    let range = ids(room, after.max(pruned(state, room)?), None);
     let mut scan = Scan::default();
-    for row in state.scan(range, Direction::Forward) {
+    for row in state.scan(visible_after(state, room, after)?, Direction::Forward) {
         let (key, value) = row?;
         let view: MessageView<'_> = codec::decode_value(&key, &value)?;
         if view.is_news_to(reader) || !scan.admit(view.text) {
@@ -415,7 +443,7 @@ pub(crate) fn news(
     let after = after.max(pruned(state, room)?);
     let mut summary = MessageSummary { upto: after, ..MessageSummary::default() };
     let mut scan = Scan::default();
-    for row in state.scan(ids(room, after, None), Direction::Forward) {
+    for row in state.scan(visible_after(state, room, after)?, Direction::Forward) {
         let (key, value) = row?;
         let view: MessageView<'_> = codec::decode_value(&key, &value)?;
         let full = scan.rows >= limits::NEWS_ROWS_MAX || scan.bytes > limits::TAKE_TEXT_BYTES_MAX;
@@ -452,6 +480,14 @@ pub(crate) fn message(state: &impl Read, room: &Room, id: u64) -> Result<Option<
         return Ok(None);
     }
     tables::MESSAGES.get(state, (room_key(room), id))
+}
+
+/// Returns the keys of the messages after a number that are not pruned. For a reader who is up to
+/// date the range is empty, and costs no scan.
+fn visible_after(state: &impl Read, room: &Room, after: u64) -> Result<KeyRange, Fault> {
+    let counters = tables::ROOMS.get(state, room_key(room))?;
+    let pruned = counters.and_then(|counters| counters.pruned).unwrap_or_default();
+    Ok(ids(room, after.max(pruned), counters.map(|counters| counters.last)))
 }
 
 /// Returns the keys of the messages after `after`, up to and including `upto`.

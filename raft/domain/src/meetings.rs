@@ -350,9 +350,18 @@ pub fn rows(state: &impl Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
-    let range = tables::MEETINGS_ACTIVE.all();
-    let newest = tables::MEETINGS_ACTIVE.rows(state, range, Direction::Reverse).next();
-    newest.transpose().map(|row| row.map(|(_, id)| id))
+    newest_active(state)?.next().transpose()
+}
+
+/// Returns the ids of the active meetings, the last started or reopened one first. Every message
+/// that names no room asks for them, so a cluster without meetings is spared the scan.
+fn newest_active<R: Read>(
+    state: &R,
+) -> Result<impl Iterator<Item = Result<String, Fault>> + '_, Fault> {
+    let kept = tables::MEETING_TOTALS.get(state, ())?.map_or(0, |totals| totals.kept);
+    let range = (kept > 0).then(|| tables::MEETINGS_ACTIVE.all());
+    let rows = range.map(|range| tables::MEETINGS_ACTIVE.rows(state, range, Direction::Reverse));
+    Ok(rows.into_iter().flatten().map(|row| row.map(|(_, id)| id)))
 }
 
 /// Returns the meeting for a message that names none: the most recently started or reopened active
@@ -362,10 +371,8 @@ pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn own_meeting(state: &impl Read, caller: &str) -> Result<Option<String>, Fault> {
-    let range = tables::MEETINGS_ACTIVE.all();
-    let newest = tables::MEETINGS_ACTIVE.rows(state, range, Direction::Reverse);
-    for row in newest.take(limits::OWN_MEETING_ROWS_MAX) {
-        let (_, id) = row?;
+    for id in newest_active(state)?.take(limits::OWN_MEETING_ROWS_MAX) {
+        let id = id?;
         if tables::MEETING_MEMBERS.has(state, (&id, caller))? {
             return Ok(Some(id));
         }

@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 
 use super::{
-    CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, ids, last_id, last_pruning,
-    maintenance, pruned, room_key, room_state,
+    CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, last_id, last_pruning,
+    maintenance, pruned, room_key, room_state, visible_after,
 };
 use crate::command::{Category, ChatCommand, Client, Room};
 use crate::context::{CommandError, Context};
@@ -223,7 +223,7 @@ pub(super) fn last_to_take(
 ) -> Result<u64, Fault> {
     let (mut upto, mut count, mut bytes) = (from, 0u32, 0usize);
     let mut scan = Scan::default();
-    for row in state.scan(ids(room, from, None), Direction::Forward) {
+    for row in state.scan(visible_after(state, room, from)?, Direction::Forward) {
         let (key, value) = row?;
         let view: MessageView<'_> = codec::decode_value(&key, &value)?;
         if !scan.admit(view.text) {

@@ -122,3 +122,24 @@ fn mentions_notify_exactly_the_named_callers() {
         assert_eq!(names.map(|name| unread(&cluster, name)), wanted, "seed {seed}: {text:?}");
     }
 }
+
+#[test]
+fn short_and_long_pages_agree_at_every_position() {
+    let mut cluster = Cluster::of_team();
+    let room = Room::Global;
+    for number in 1..=40 {
+        cluster.run(PIA, send(&room, &format!("message {number}")));
+    }
+    cluster.run(PIA, Command::Chat(ChatCommand::Prune { count: 5 }));
+    let ids = |page: Vec<chat::Message>| -> Vec<u64> { page.iter().map(|one| one.id).collect() };
+    for count in [0, 1, 2, 16, 17, 35, 36, usize::MAX] {
+        let mut newest: Vec<u64> = (6..=40).rev().take(count).collect();
+        newest.reverse();
+        assert_eq!(ids(chat::latest(&cluster.store, &room, count).unwrap()), newest, "{count}");
+        for after in (0..=41).chain([u64::MAX]) {
+            let expected: Vec<u64> = (6..=40).filter(|id| *id > after).take(count).collect();
+            let found = chat::after(&cluster.store, &room, after, count).unwrap();
+            assert_eq!(ids(found), expected, "{count} after {after}");
+        }
+    }
+}
