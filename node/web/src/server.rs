@@ -3,15 +3,16 @@
 //! Every error leaves as JSON in the form of [`ApiError`]. If a handler panics, the answer is a 500
 //! and the node keeps running.
 
-use std::any::Any;
+use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, Uri};
-use axum::middleware::{Next, from_fn, from_fn_with_state, map_request};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post};
+use futures::FutureExt as _;
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::board::PATH_TASKS;
@@ -34,7 +35,7 @@ use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::socket::ClientConnection;
-use tower_http::catch_panic::CatchPanicLayer;
+use tower::{ServiceExt as _, service_fn};
 
 use crate::notifications::api as notifications;
 use crate::strings::Language;
@@ -46,7 +47,7 @@ const URI_BYTES_MAX: usize = 4_096;
 
 /// Returns the router of a listener.
 pub fn router(web: Arc<WebUi>) -> Router {
-    let routes = nexus_node_http::routes(Arc::clone(&web.api))
+    let routes: Router = nexus_node_http::routes(Arc::clone(&web.api))
         // GET: List the signed-in browsers (internal)
         // POST: Create a login link (internal)
         .route(PATH_BROWSERS, get(logins::list).post(logins::create))
@@ -64,22 +65,27 @@ pub fn router(web: Arc<WebUi>) -> Router {
         .merge(crate::routes())
         .fallback(fallback)
         .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(from_fn_with_state(Arc::clone(&web), check_request))
-        .layer(from_fn(in_language))
-        .layer(CatchPanicLayer::custom(|panic: Box<dyn Any + Send>| {
-            ErrorResponse(panicked(&*panic)).into_response()
-        }))
-        .with_state(web);
-    // A layer of the routes themselves would run after a route was chosen.
-    Router::new()
-        .fallback_service(routes)
-        .layer(map_request(without_final_slash))
-        .layer(map_request(crate::session_path::strip))
+        .with_state(Arc::clone(&web));
+    Router::new().fallback_service(service_fn(move |request: Request| {
+        serve(Arc::clone(&web), routes.clone(), request)
+    }))
+}
+
+/// Does everything that all requests share, and then routes the request.
+///
+/// These steps are not layers, because axum clones and boxes all inner layers in each layer of each
+/// request. Also, a layer of the routes would see the path only after a route was chosen.
+async fn serve(web: Arc<WebUi>, routes: Router, request: Request) -> Result<Response, Infallible> {
+    let mut request = without_final_slash(crate::session_path::strip(request));
+    // The layer of a single route overrides this limit.
+    DefaultBodyLimit::max(BODY_BYTES_MAX).apply(&mut request);
+    let served = Language::of(request.headers()).scope(check_request(web, routes, request));
+    let outcome = AssertUnwindSafe(served).catch_unwind().await;
+    Ok(outcome.unwrap_or_else(|panic| ErrorResponse(panicked(&*panic)).into_response()))
 }
 
 /// Removes slashes at the end of the path, which people add and no route has.
-async fn without_final_slash(mut request: Request) -> Request {
+fn without_final_slash(mut request: Request) -> Request {
     let path = request.uri().path().trim_end_matches('/');
     if path.is_empty() || path.len() == request.uri().path().len() {
         return request;
@@ -94,18 +100,13 @@ async fn without_final_slash(mut request: Request) -> Request {
     request
 }
 
-/// Serves a request with the web UI's texts in the browser's language.
-async fn in_language(request: Request, next: Next) -> Response {
-    Language::of(request.headers()).scope(next.run(request)).await
-}
-
-/// Authorizes a request, admits its body, and counts it in the metrics.
-async fn check_request(
-    State(web): State<Arc<WebUi>>,
-    ConnectInfo(client): ConnectInfo<ClientConnection>,
-    mut request: Request,
-    next: Next,
-) -> Response {
+/// Authorizes a request, admits its body, passes it to its route, and counts it in the metrics.
+async fn check_request(web: Arc<WebUi>, routes: Router, mut request: Request) -> Response {
+    let client = request.extensions().get::<ConnectInfo<ClientConnection>>().cloned();
+    let Some(ConnectInfo(client)) = client else {
+        let error = ApiError::internal("the listener gave no connection info");
+        return ErrorResponse(error).into_response();
+    };
     let (_active, peer) = (client.active.begin(), client.address);
     request.extensions_mut().insert(ConnectInfo(peer));
     request.extensions_mut().insert(crate::IsPhone(client.is_phone));
@@ -133,11 +134,14 @@ async fn check_request(
     let admitted = allowed
         .and_then(|()| if is_file { Ok(None) } else { web.api.bodies.admit(&body).map(Some) });
     let response = match admitted {
-        Ok(_room) => next.run(Request::from_parts(parts, body)).await,
+        Ok(_room) => {
+            let Ok(response) = routes.oneshot(Request::from_parts(parts, body)).await;
+            response
+        }
         Err(error) => {
             drop(body);
             let page = if error.code == ErrorCode::Unauthorized && parts.method == Method::GET {
-                crate::not_found(&web, &parts.headers, &parts.uri).await
+                Box::pin(crate::not_found(&web, &parts.headers, &parts.uri)).await
             } else {
                 None
             };

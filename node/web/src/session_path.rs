@@ -29,7 +29,7 @@ pub(crate) fn key(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Removes the prefix from a request's path before it is routed.
-pub(crate) async fn strip(mut request: Request) -> Request {
+pub(crate) fn strip(mut request: Request) -> Request {
     request.headers_mut().remove(HEADER);
     let Some((key, rest)) = split(request.uri().path()) else { return request };
     let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();

@@ -80,8 +80,8 @@ fn metrics_use_only_known_paths() {
     }
 }
 
-#[tokio::test]
-async fn trailing_slash_is_ignored() {
+#[test]
+fn trailing_slash_is_ignored() {
     for (given, served) in [
         ("/mcp/", "/mcp"),
         ("/api/tools/call//", "/api/tools/call"),
@@ -91,6 +91,6 @@ async fn trailing_slash_is_ignored() {
         ("//", "//"),
     ] {
         let request = Request::get(given).body(axum::body::Body::empty()).unwrap();
-        assert_eq!(without_final_slash(request).await.uri(), served, "{given}");
+        assert_eq!(without_final_slash(request).uri(), served, "{given}");
     }
 }
