@@ -197,7 +197,8 @@ impl Context {
         let propose = || {
             let actor = Actor::Caller(caller.id.clone());
             let request = Request { actor, id: id.clone(), command: command.clone() };
-            self.cluster.propose_until(request, call.last_tick)
+            // This future has several KiB, which every caller up the stack would copy.
+            Box::pin(self.cluster.propose_until(request, call.last_tick))
         };
         let mut outcome = propose().await;
         // The caller's home moved to another node after the check, so nothing was written: move it
@@ -209,7 +210,8 @@ impl Context {
                 break;
             }
             tokio::time::sleep(pause.next()).await;
-            let (registered, proposed) = tokio::join!(self.register(call, caller), propose());
+            let registration = Box::pin(self.register(call, caller));
+            let (registered, proposed) = tokio::join!(registration, propose());
             outcome = proposed;
             if is_homed_elsewhere(&outcome) {
                 registered?;
@@ -259,7 +261,7 @@ impl Context {
             });
             known.home == self.cluster.node() && same_process
         });
-        if is_here { Ok(()) } else { self.register(call, caller).await }
+        if is_here { Ok(()) } else { Box::pin(self.register(call, caller)).await }
     }
 
     /// Registers the caller on this node.

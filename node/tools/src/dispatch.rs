@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use nexus_contract::board::Board;
 use nexus_contract::chat::{ReadMessages, SendMessage};
 use nexus_contract::coding_tool::CodingAgents;
@@ -139,16 +140,20 @@ macro_rules! call_handler {
 /// brackets (by default the context), the call, and the validated input.
 macro_rules! dispatch {
     ($($tool:ty => $handler:path $([$($field:ident),+])?,)*) => {
-        /// Validates the arguments of a call and serves it.
-        async fn run(tools: &Tools, call: &Call<'_>, args: Value) -> ToolResult {
+        /// Validates the arguments of a call and serves it. Each tool has its own boxed future, so
+        /// that a call does not copy one that is as large as the largest tool needs.
+        fn run<'a>(tools: &'a Tools, call: &'a Call<'a>, args: Value) -> BoxFuture<'a, ToolResult> {
             match call.tool {
-                $(<$tool as Tool>::NAME => {
+                $(<$tool as Tool>::NAME => Box::pin(async move {
                     let Checked { input, note } = validate::input::<$tool>(args)?;
                     let output =
                         call_handler!($handler, tools, [$($($field),+)?], call, input).await?;
-                    Ok(with_note(output, note))
-                })*
-                other => Err(ApiError::internal(format!("tool {other} has no handler"))),
+                    ToolResult::Ok(with_note(output, note))
+                }),)*
+                other => {
+                    let error = ApiError::internal(format!("tool {other} has no handler"));
+                    Box::pin(std::future::ready(ToolResult::Err(error)))
+                }
             }
         }
 
