@@ -51,10 +51,10 @@ pub(crate) fn part(
     offset: usize,
     bytes_max: Option<usize>,
 ) -> Map<String, Value> {
-    let bytes_max = bytes_max.unwrap_or(usize::MAX);
-    if has_taken_several(spec, &result) {
+    if (offset == 0 && bytes_max.is_none()) || has_taken_several(spec, &result) {
         return result;
     }
+    let bytes_max = bytes_max.unwrap_or(usize::MAX);
     let size: usize = result.values().map(json_bytes).fold(0, usize::saturating_add);
     if offset > 0 || size > bytes_max {
         let movable = result.values().map(movable_bytes).fold(0, usize::saturating_add);
