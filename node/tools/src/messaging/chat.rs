@@ -213,10 +213,12 @@ pub(crate) async fn read_messages(
     call: &Call<'_>,
     input: ReadMessagesInput,
 ) -> ToolResult {
-    let source = ReadSource::find(context, call, &input).await?;
     match input.mode() {
-        ReadMode::History => history::read(context, call, &source, &input).await,
-        ReadMode::Unread => read_unread(context, call, &source, &input).await,
+        ReadMode::History => history::read(context, call, &input).await,
+        ReadMode::Unread => {
+            let source = ReadSource::find(context, call, &input).await?;
+            read_unread(context, call, &source, &input).await
+        }
     }
 }
 
@@ -226,6 +228,7 @@ struct ReadSource {
 }
 
 impl ReadSource {
+    /// Finds the room, and reads the state only if the call names none.
     async fn find(
         context: &Context,
         call: &Call<'_>,
@@ -234,16 +237,25 @@ impl ReadSource {
         if let Some(id) = &input.meeting_id {
             return Ok(Self { room: room_of(id) });
         }
-        let Some(caller) = call.known_caller() else {
+        if call.known_caller().is_none() {
             return Ok(Self { room: command::Room::Global });
-        };
-        let own = context.read(|view| {
+        }
+        Ok(context.read(|view| Self::find_in(view, call, input)).await?.value)
+    }
+
+    /// Finds the room in a state: the given one, else the caller's meeting, else the global chat.
+    fn find_in(view: &View<'_>, call: &Call<'_>, input: &ReadMessagesInput) -> Result<Self, Fault> {
+        if let Some(id) = &input.meeting_id {
+            return Ok(Self { room: room_of(id) });
+        }
+        let own = match call.known_caller() {
             // In older state versions, callers read the global chat but post to the default
             // meeting.
-            let is_new = system::state_version(view)? >= VERSION_REVISIONS;
-            if is_new { meetings::own_meeting(view, &caller.id) } else { Ok(None) }
-        });
-        let own = own.await?.value;
+            Some(caller) if system::state_version(view)? >= VERSION_REVISIONS => {
+                meetings::own_meeting(view, &caller.id)?
+            }
+            Some(_) | None => None,
+        };
         Ok(Self { room: own.map_or(command::Room::Global, command::Room::Meeting) })
     }
 

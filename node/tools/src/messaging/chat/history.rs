@@ -13,12 +13,17 @@ use super::{ReadSource, to_messages};
 pub(super) async fn read(
     context: &Context,
     call: &Call<'_>,
-    source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> ToolResult {
-    let fresh = context.read(|view| find(view, source, input)).await?;
+    let query = |view: &View<'_>| {
+        let source = ReadSource::find_in(view, call, input)?;
+        let history = find(view, &source, input)?;
+        Ok((source, history))
+    };
+    let fresh = context.read(query).await?;
     let marks = context.marks(call, &fresh);
-    let (messages, note) = fresh.value.ok_or_else(|| source.not_found(&marks))?;
+    let (source, history) = fresh.value;
+    let (messages, note) = history.ok_or_else(|| source.not_found(&marks))?;
     marks.stamp(&source.output(ReadMode::History, None, messages, note))
 }
 
