@@ -20,7 +20,6 @@ use crate::progress::{Applied, Hint, Progress};
 use crate::snapshot::{Builder, SnapshotFolder, Snapshots};
 use crate::store::StoreError;
 use crate::store::log::LogStore;
-use crate::store::rocks::Direct;
 use crate::store::state::{Generation, StateStore};
 use crate::types::{LogEntry, LogId, Outcome, SnapshotMeta, StoredMembership, TypeConfig};
 
@@ -143,7 +142,7 @@ pub(crate) fn write_entries<'a>(
     membership: &mut StoredMembership,
     events: &mut Vec<Event>,
 ) -> io::Result<Vec<Outcome>> {
-    let mut overlay = Overlay::new(Direct(generation));
+    let mut overlay = Overlay::new(generation);
     let mut outcomes = Vec::new();
     let mut last = None;
     for entry in entries {
@@ -170,7 +169,7 @@ pub(crate) fn write_entries<'a>(
     let Some(last) = last else { return Ok(outcomes) };
     nexus_domain::digest::seal(&mut overlay, last.index)
         .map_err(|fault| fault_error(generation, &fault))?;
-    generation.write(overlay.changes(), last, membership)?;
+    generation.write(overlay.into_changes(), last, membership)?;
     Ok(outcomes)
 }
 

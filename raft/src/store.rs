@@ -31,6 +31,7 @@ mod log_recovery;
 pub(crate) mod mark;
 mod milestones;
 pub(crate) mod rocks;
+mod row_cache;
 pub(crate) mod state;
 mod worker;
 

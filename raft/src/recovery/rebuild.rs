@@ -31,7 +31,7 @@ use crate::store::database_guard::wait_until_closed;
 use crate::store::folder::sync_folder;
 use crate::store::local::Local;
 use crate::store::log::LogStore;
-use crate::store::rocks::{Direct, cache};
+use crate::store::rocks::cache;
 use crate::store::state::{Generation, StateStore, first_generation};
 use crate::types::{LogEntry, LogId, Membership, StoredMembership, Vote, log_id};
 
@@ -344,7 +344,7 @@ async fn rebuild(
         at: destination.wall_millis,
         action,
     };
-    let mut overlay = Overlay::new(Direct(&generation));
+    let mut overlay = Overlay::new(&*generation);
     let rebuilt = cluster::rebuild(&mut overlay, node, &new).map_err(fault)?;
     rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
     digest::seal(&mut overlay, node).map_err(fault)?;
@@ -352,7 +352,7 @@ async fn rebuild(
         Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, EmptyNode::new())]))
             .map_err(|error| unusable(io::Error::other(error)))?;
     let membership = StoredMembership::new(Some(id), alone);
-    generation.write(overlay.changes(), id, &membership).map_err(unusable)?;
+    generation.write(overlay.into_changes(), id, &membership).map_err(unusable)?;
     let repositories = repos::all(&*generation).map_err(fault)?;
     drop(generation);
 

@@ -126,7 +126,7 @@ pub(crate) fn scan<'a>(
     Box::new(db.iterator_opt(mode(direction), bounded(range)).map(row))
 }
 
-/// Reads the database directly, as the only writer of a database may.
+/// Reads a database without a view or a cache.
 #[derive(Debug)]
 pub(crate) struct Direct<'a>(pub(crate) &'a DB);
 

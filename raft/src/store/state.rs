@@ -12,7 +12,6 @@
 //! membership are in the database itself, under a key that begins with 0x00, and are written in the
 //! same batch as the changes that they belong to.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -31,6 +30,7 @@ use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::folder::{sync_folder, write_file};
 use super::rocks::{Direct, bounded, io_error, mode, row, scan, state_options};
+use super::row_cache::{Changes, RowCache};
 use crate::types::{LogId, StoredMembership};
 use crate::wire::{WireLogId, WireStoredMembership, seal, unseal};
 
@@ -40,6 +40,8 @@ const POSITION_KEY: &[u8] = &[0x00, b'p'];
 const CURRENT: &str = "CURRENT";
 /// The maximum time that a query may read one view of the state.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The initial capacity of a write batch, which holds a few ordinary entries.
+const BATCH_CAPACITY_BYTES: usize = 4 << 10;
 /// The number of the first generation in a new folder.
 const FIRST_GENERATION: u64 = 1;
 
@@ -50,6 +52,13 @@ struct Position {
     applied: Option<WireLogId>,
     #[n(1)]
     membership: WireStoredMembership,
+}
+
+/// The first field of [`Position`], which every read decodes.
+#[derive(Decode)]
+struct AppliedPosition {
+    #[n(0)]
+    applied: Option<WireLogId>,
 }
 
 /// The state store: the current generation.
@@ -72,6 +81,8 @@ pub(crate) struct Generation {
     path: PathBuf,
     /// `None` only while it is being dropped.
     db: Option<DB>,
+    /// Every write to the database must go through this cache.
+    rows: RowCache,
     /// True if the folder is deleted when the last reader is gone.
     delete_on_drop: AtomicBool,
     /// Released after the database and the folder.
@@ -117,6 +128,7 @@ impl Generation {
             number,
             path,
             db: Some(db),
+            rows: RowCache::new(),
             delete_on_drop: AtomicBool::new(false),
             _guard: guard,
         })
@@ -141,23 +153,37 @@ impl Generation {
     /// Fails if the database rejects the write. Nothing is written then.
     pub(crate) fn write(
         &self,
-        changes: &BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+        mut changes: Changes,
         applied: LogId,
         membership: &StoredMembership,
     ) -> io::Result<()> {
-        let mut batch = WriteBatch::default();
-        for (key, change) in changes {
+        let position = Position { applied: Some(applied.into()), membership: membership.into() };
+        changes.insert(POSITION_KEY.to_vec(), Some(seal(&position)));
+        failpoint("state.before");
+        self.write_rows(changes)?;
+        failpoint("state.written");
+        Ok(())
+    }
+
+    fn write_rows(&self, changes: Changes) -> io::Result<()> {
+        let mut batch = WriteBatch::with_capacity_bytes(BATCH_CAPACITY_BYTES);
+        for (key, change) in &changes {
             match change {
                 Some(value) => batch.put(key, value),
                 None => batch.delete(key),
             }
         }
-        let position = Position { applied: Some(applied.into()), membership: membership.into() };
-        batch.put(POSITION_KEY, seal(&position));
-        failpoint("state.before");
-        self.write_opt(batch, &rocksdb::WriteOptions::default()).map_err(io_error)?;
-        failpoint("state.written");
-        Ok(())
+        self.rows.write(changes, || {
+            self.write_opt(batch, &rocksdb::WriteOptions::default()).map_err(io_error)?;
+            Ok(self.latest_sequence_number())
+        })
+    }
+
+    /// Changes a row without updating the digests or the position. Hides the database's own `put`,
+    /// which would bypass the row cache.
+    #[cfg(test)]
+    pub(crate) fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> io::Result<()> {
+        self.write_rows(Changes::from([(key.as_ref().to_vec(), Some(value.as_ref().to_vec()))]))
     }
 }
 
@@ -292,7 +318,7 @@ impl StateStore {
         let generation = self.current();
         let snapshot = generation.snapshot();
         let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
-        let view = View { snapshot: &snapshot, budget };
+        let view = View { snapshot: &snapshot, rows: &generation.rows, budget };
         query(&view)
     }
 }
@@ -343,6 +369,7 @@ fn sweep(root: &Path, keep: u64) -> io::Result<()> {
 /// One unchanging view of the state: a query on it never sees parts of two batches.
 pub struct View<'a> {
     snapshot: &'a rocksdb::Snapshot<'a>,
+    rows: &'a RowCache,
     /// The time limit. While a view exists, the disk keeps everything that was deleted or replaced
     /// since it was opened.
     budget: Option<Budget>,
@@ -371,7 +398,7 @@ impl View<'_> {
         match self.get(POSITION_KEY)? {
             None => Ok(0),
             Some(bytes) => {
-                let position: Position =
+                let position: AppliedPosition =
                     unseal(&bytes).map_err(|text| Fault::at(POSITION_KEY, text))?;
                 Ok(position.applied.map_or(0, |applied| applied.index))
             }
@@ -382,7 +409,8 @@ impl View<'_> {
 impl Read for View<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.check_time(key)?;
-        self.snapshot.get(key).map_err(|error| Fault::at(key, error.into_string()))
+        let load = || self.snapshot.get(key).map_err(|error| Fault::at(key, error.into_string()));
+        self.rows.read(key, self.snapshot.sequence_number(), load)
     }
 
     fn scan(&self, range: KeyRange, direction: Direction) -> nexus_domain::store::Rows<'_> {
@@ -400,7 +428,7 @@ impl Read for View<'_> {
 
 impl Read for Generation {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        Direct(self).get(key)
+        self.rows.read(key, self.latest_sequence_number(), || Direct(self).get(key))
     }
 
     fn scan(&self, range: KeyRange, direction: Direction) -> nexus_domain::store::Rows<'_> {
@@ -412,6 +440,22 @@ impl Read for Generation {
 mod tests {
     use super::*;
     use crate::store::rocks;
+
+    #[test]
+    fn view_ignores_later_writes_to_cached_rows() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
+        let generation = store.current();
+        generation.put(b"key", b"old").unwrap();
+        let before = store.view(|view| {
+            generation.put(b"key", b"new").unwrap();
+            generation.put(b"added", b"new").unwrap();
+            Ok((view.get(b"key")?, view.get(b"added")?))
+        });
+        assert_eq!(before, Ok((Some(b"old".to_vec()), None)));
+        let after = store.view(|view| Ok((view.get(b"key")?, view.get(b"added")?)));
+        assert_eq!(after, Ok((Some(b"new".to_vec()), Some(b"new".to_vec()))));
+    }
 
     #[test]
     fn query_stops_reading_after_its_timeout() {
