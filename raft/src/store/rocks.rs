@@ -5,8 +5,8 @@
 //! between versions (decision 4).
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options,
-    ReadOptions,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBRawIterator, DBRecoveryMode, IteratorMode,
+    Options, ReadOptions,
 };
 
 use nexus_domain::{Direction, Fault, KeyRange};
@@ -101,17 +101,29 @@ pub(crate) fn mode(direction: Direction) -> IteratorMode<'static> {
     }
 }
 
-/// An item of a RocksDB iterator.
-type Item = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
-
-/// Turns an iterator's item into a row of the domain.
-pub(crate) fn row(item: Item) -> nexus_domain::store::Row {
-    match item {
-        Ok((key, value)) => Ok((key.into_vec(), value.into_vec())),
-        Err(error) => {
-            Err(Fault { what: format!("scan failed: {}", error.into_string()), key: String::new() })
+/// Returns the rows of a bounded cursor. It moves only when a row is asked for, because a step may
+/// cross many deleted rows, and most scans stop early.
+pub(crate) fn lazy_rows(
+    mut cursor: DBRawIterator<'_>,
+    direction: Direction,
+) -> impl Iterator<Item = nexus_domain::store::Row> + '_ {
+    let mut is_first = true;
+    let rows = std::iter::from_fn(move || {
+        match (std::mem::take(&mut is_first), direction) {
+            (true, Direction::Forward) => cursor.seek_to_first(),
+            (true, Direction::Reverse) => cursor.seek_to_last(),
+            // A cursor that has ended or failed must not be moved.
+            (false, _) if !cursor.valid() => return None,
+            (false, Direction::Forward) => cursor.next(),
+            (false, Direction::Reverse) => cursor.prev(),
         }
-    }
+        if let Some((key, value)) = cursor.item() {
+            return Some(Ok((key.to_vec(), value.to_vec())));
+        }
+        let what = format!("scan failed: {}", cursor.status().err()?.into_string());
+        Some(Err(Fault { what, key: String::new() }))
+    });
+    rows.fuse()
 }
 
 /// Scans a range of a database.
@@ -123,7 +135,7 @@ pub(crate) fn scan<'a>(
     if range.is_empty() {
         return Box::new(std::iter::empty());
     }
-    Box::new(db.iterator_opt(mode(direction), bounded(range)).map(row))
+    Box::new(lazy_rows(db.raw_iterator_opt(bounded(range)), direction))
 }
 
 /// Reads a database without a view or a cache.

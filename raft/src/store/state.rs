@@ -29,7 +29,7 @@ use super::budget::Budget;
 use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::folder::{sync_folder, write_file};
-use super::rocks::{Direct, bounded, io_error, mode, row, scan, state_options};
+use super::rocks::{Direct, bounded, io_error, lazy_rows, scan, state_options};
 use super::row_cache::{Changes, RowCache};
 use crate::types::{LogId, StoredMembership};
 use crate::wire::{WireLogId, WireStoredMembership, seal, unseal};
@@ -417,7 +417,7 @@ impl Read for View<'_> {
         if range.is_empty() {
             return Box::new(std::iter::empty());
         }
-        let rows = self.snapshot.iterator_opt(mode(direction), bounded(&range)).map(row);
+        let rows = lazy_rows(self.snapshot.raw_iterator_opt(bounded(&range)), direction);
         Box::new(rows.map(move |row| {
             let row = row?;
             self.check_time(&row.0)?;
