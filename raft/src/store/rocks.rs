@@ -1,8 +1,9 @@
 //! Options of the two databases, in one place.
 //!
 //! Memory: one block cache of 8 MiB for both, and two write buffers of 4 MiB each; the log takes
-//! more of them while its disk is slow. Table options are fixed, because snapshot files travel
-//! between versions (decision 4).
+//! more of them while its disk is slow. Open files keep their index and filter, a few bytes for
+//! each row. The format of tables is fixed, because snapshot files travel between versions
+//! (decision 4).
 
 use rocksdb::{
     BlockBasedOptions, Cache, DB, DBCompressionType, DBRawIterator, DBRecoveryMode, IteratorMode,
@@ -17,6 +18,13 @@ const CACHE_BYTES: usize = 8 << 20;
 const BUFFER_BYTES: usize = 4 << 20;
 /// Write buffers of one database: one fills while the other is flushed.
 const BUFFERS: i32 = 2;
+/// Bytes of a table file after a compaction.
+const FILE_BYTES: u64 = 16 << 20;
+/// The maximum bytes of the level that flushed files are merged into. A flushed file of the state
+/// spans all tables, so each of those merges rewrites the whole level.
+const BASE_LEVEL_BYTES: u64 = 32 << 20;
+/// The size of the bloom filter of a write buffer of the state, as a share of the buffer.
+const BUFFER_FILTER_SHARE: f64 = 0.02;
 
 /// Makes the block cache that both databases share.
 pub(crate) fn cache() -> Cache {
@@ -30,15 +38,22 @@ fn common(cache: &Cache) -> Options {
     tables.set_format_version(5);
     tables.set_block_size(8 << 10);
     tables.set_bloom_filter(10.0, false);
-    tables.set_cache_index_and_filter_blocks(true);
-    tables.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // The index or filter of a large file exceeds a shard of the cache, and would be read from disk
+    // for every lookup.
+    tables.set_cache_index_and_filter_blocks(false);
     let mut options = Options::default();
     options.set_block_based_table_factory(&tables);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_write_buffer_size(BUFFER_BYTES);
     options.set_max_write_buffer_number(BUFFERS);
     options.set_max_background_jobs(2);
+    options.set_target_file_size_base(FILE_BYTES);
+    options.set_max_bytes_for_level_base(BASE_LEVEL_BYTES);
     options.set_max_open_files(64);
+    // With the default of 64 shards, two open files in one shard would keep evicting each other.
+    options.set_table_cache_num_shard_bits(0);
+    options.set_stats_dump_period_sec(0);
+    options.set_stats_persist_period_sec(0);
     options.set_keep_log_file_num(2);
     options.set_max_log_file_size(1 << 20);
     options.set_paranoid_checks(true);
@@ -75,6 +90,9 @@ pub(crate) fn log_options(cache: &Cache, recovery: DBRecoveryMode) -> Options {
 pub(crate) fn state_options(cache: &Cache) -> Options {
     let mut options = common(cache);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    // Most lookups that miss the row cache are for keys that do not exist yet.
+    options.set_memtable_prefix_bloom_ratio(BUFFER_FILTER_SHARE);
+    options.set_memtable_whole_key_filtering(true);
     options
 }
 
