@@ -205,6 +205,13 @@ impl Cluster {
         self.core.progress.hints()
     }
 
+    /// Like [`Self::hints`], but skips batches whose only events are `Posted`, `Inbox` and `Due`.
+    /// A job that waits for none of these then sleeps while messages are sent.
+    #[must_use]
+    pub fn background_hints(&self) -> broadcast::Receiver<Hint> {
+        self.core.progress.background_hints()
+    }
+
     /// Returns a channel that signals whenever members, names, addresses or invites may have
     /// changed.
     #[must_use]

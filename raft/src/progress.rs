@@ -55,6 +55,8 @@ impl Applied {
 pub(crate) struct Progress {
     pub(crate) applied: watch::Sender<Applied>,
     hints: broadcast::Sender<Hint>,
+    /// The hints that report more than messages and timers.
+    background_hints: broadcast::Sender<Hint>,
     /// Signals that members, names, addresses, invites or the timing may have changed: few
     /// listeners need every entry.
     pub(crate) members: watch::Sender<()>,
@@ -75,6 +77,7 @@ impl Progress {
         Self {
             applied: watch::Sender::new(Applied::default()),
             hints: broadcast::Sender::new(HINTS_MAX),
+            background_hints: broadcast::Sender::new(HINTS_MAX),
             members: watch::Sender::new(()),
             duties: watch::Sender::new(()),
             fatal: watch::Sender::new(None),
@@ -88,6 +91,11 @@ impl Progress {
     /// Returns hints about changes from now on.
     pub(crate) fn hints(&self) -> broadcast::Receiver<Hint> {
         self.hints.subscribe()
+    }
+
+    /// Returns hints from now on, except those that report only messages and timers.
+    pub(crate) fn background_hints(&self) -> broadcast::Receiver<Hint> {
+        self.background_hints.subscribe()
     }
 
     /// Sends a hint to all listeners that it concerns.
@@ -109,6 +117,9 @@ impl Progress {
             self.duties.send_replace(());
         }
         // Having no listeners is not an error.
+        if concerns_background_jobs(&hint) {
+            drop(self.background_hints.send(hint.clone()));
+        }
         drop(self.hints.send(hint));
     }
 
@@ -121,6 +132,14 @@ impl Progress {
             first
         });
     }
+}
+
+/// Returns whether a hint reports more than messages and timers, which are most of the log.
+fn concerns_background_jobs(hint: &Hint) -> bool {
+    let Hint::Applied { events, .. } = hint else { return true };
+    let is_frequent =
+        |event: &Event| matches!(event, Event::Posted { .. } | Event::Inbox { .. } | Event::Due);
+    !events.iter().all(is_frequent)
 }
 
 /// Returns why the node must stop, with the remedy where it is known.
@@ -136,4 +155,29 @@ fn fatal_text(error: &str) -> String {
 /// Returns whether an error's text says that the disk is full: RocksDB gives no error code.
 pub(crate) fn is_disk_full(error: &str) -> bool {
     error.contains("No space left on device")
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_domain::command::Room;
+
+    use super::*;
+
+    #[test]
+    fn messages_and_timers_wake_no_background_job() {
+        let applied =
+            |events: Vec<Event>| Hint::Applied { first: 1, last: 1, events: events.into() };
+        let posted = || Event::Posted { room: Room::Global, id: 1 };
+        let mail = Event::Inbox { conversation: "claude:a".to_owned() };
+        let progress = Progress::new();
+        let (all, background) = (progress.hints(), progress.background_hints());
+
+        progress.publish(applied(Vec::new()));
+        progress.publish(applied(vec![posted(), mail, Event::Due]));
+        assert_eq!((all.len(), background.len()), (2, 0));
+
+        progress.publish(applied(vec![posted(), Event::Task { id: 1 }]));
+        progress.publish(Hint::Reset);
+        assert_eq!((all.len(), background.len()), (4, 2));
+    }
 }

@@ -96,7 +96,7 @@ impl Mentions {
 
     async fn follow_log(&self, trust: LocalTrust) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
             let all = cluster.read_local(|view| profiles::unanswered(view)).unwrap_or_default();
@@ -129,7 +129,7 @@ impl Mentions {
             mention: known.id,
             why: why.chars().take(limits::FAILURE_CHARS_MAX + 1).collect(),
         });
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         propose_while(&self.context.cluster, command, || self.is_current(known)).await;
         while self.is_current(known) {
             wait_for_event(&mut hints, |event| *event == Event::Team).await;

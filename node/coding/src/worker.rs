@@ -128,7 +128,7 @@ impl Worker {
 
     async fn follow_assignments(&self) {
         let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         loop {
             let here = self.context.cluster.read_local(|view| {
                 let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::SCAN_MAX);

@@ -177,7 +177,7 @@ impl Notifier {
 
     /// Keeps one channel running for each target.
     async fn follow_targets(&self) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         let mut settings = self.local.settings.changes();
         let mut running: BTreeMap<(TargetId, String), CancellationToken> = BTreeMap::new();
         loop {

@@ -220,7 +220,7 @@ impl Checks {
     /// wait for a full checkout. Deletes the workspaces of other repositories. Never returns.
     pub(crate) async fn maintain(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         let (mut kept, mut warm) = (None, BTreeSet::<String>::new());
         loop {
             if let Ok(held) = cluster.read_local(|view| held(view, cluster.node())) {

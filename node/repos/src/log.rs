@@ -65,7 +65,7 @@ pub(crate) fn target(cluster: &Cluster, repo: &str) -> Result<Target, RepoError>
 
 /// Waits until a repository's head or settings differ from `before`.
 pub(crate) async fn wait_for_new_target(cluster: &Cluster, repo: &str, before: Option<&Target>) {
-    let mut hints = cluster.hints();
+    let mut hints = cluster.background_hints();
     let before = before.map(|it| (it.head.commit.clone(), it.settings.clone()));
     while target(cluster, repo).ok().map(|it| (it.head.commit, it.settings)) == before {
         wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. })).await;

@@ -62,6 +62,6 @@ impl MergeQueue {
             due
         };
         let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Task { .. });
-        run_due(cluster.hints(), is_relevant, due).await;
+        run_due(cluster.background_hints(), is_relevant, due).await;
     }
 }

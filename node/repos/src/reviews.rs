@@ -94,7 +94,7 @@ impl ReviewChecks<'_> {
                 Event::Task { .. } | Event::Repo { .. } | Event::Members { .. } | Event::Team
             )
         };
-        run_due(cluster.hints(), is_relevant, due).await;
+        run_due(cluster.background_hints(), is_relevant, due).await;
     }
 
     /// Works until the log has the outcome, or the check is not needed from this machine. The work

@@ -54,7 +54,7 @@ impl GrantEnforcer {
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let cleanup = Notify::new();
         let enforce = async {
-            let mut hints = self.context.cluster.hints();
+            let mut hints = self.context.cluster.background_hints();
             loop {
                 let deadline = self.control.next_deadline();
                 self.grants.enforce().await;

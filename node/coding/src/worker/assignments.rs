@@ -101,7 +101,7 @@ impl Assignments {
 
     /// Waits until an assignment has ended.
     pub(crate) async fn ended(&self, assignment: &Assignment) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         let changed = Event::Task { id: assignment.task.id };
         while self.is_current(assignment) {
             nexus_node_repos::wait_for_event(&mut hints, |event| *event == changed).await;

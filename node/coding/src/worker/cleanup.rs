@@ -52,7 +52,7 @@ impl Cleanup {
 
     /// Removes folders as their tasks finish or leave this machine.
     pub(crate) async fn run(&self) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         // The time of the next try for each folder that failed; none before a restart.
         let mut failed = BTreeMap::<PathBuf, Option<Instant>>::new();
         loop {

@@ -127,7 +127,7 @@ impl FirstReviews {
     /// Runs this machine's reviews. Never returns.
     pub(crate) async fn run(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         self.delete_folders(FOLDER_PREFIX.to_owned()).await;
         let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
         loop {

@@ -51,7 +51,7 @@ impl Health {
     /// Keeps this machine's problems in the log current. Never returns.
     pub(crate) async fn report_changes(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         loop {
             let version = cluster.read_local(|view| system::state_version(view));
             let can_report = version.is_ok_and(|version| version >= VERSION_NOTIFICATIONS);

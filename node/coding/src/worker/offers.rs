@@ -20,7 +20,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keeps the log's view of this machine's offers current: their repositories, and their agents.
 pub(crate) async fn keep_current(context: &Context, settings: &WorkerSettings) {
-    let mut hints = context.cluster.hints();
+    let mut hints = context.cluster.background_hints();
     // The linked folders, and the agents that were last reported for each repository.
     let mut attached = BTreeSet::<String>::new();
     let mut reported = BTreeMap::<String, Vec<String>>::new();

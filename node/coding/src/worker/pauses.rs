@@ -55,7 +55,7 @@ impl Pauses {
     /// Ends each pause when its time has come.
     pub(crate) async fn end_on_time(&self) {
         let cluster = &self.context.cluster;
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         loop {
             let pauses = self.settings.own().pauses.unwrap_or_default();
             let changed = wait_for_event(&mut hints, |event| *event == Event::Team);

@@ -165,7 +165,7 @@ impl WorkerSettings {
 
     /// Checks the daily token limit periodically while one is set.
     pub(crate) async fn watch_daily_limit(&self) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         loop {
             if self.own().tokens_a_day.is_some() {
                 self.check_daily_limit().await;

@@ -38,7 +38,7 @@ impl Origins {
             }
             due
         };
-        run_due(cluster.hints(), |event| matches!(event, Event::Repo { .. }), due).await;
+        run_due(cluster.background_hints(), |event| matches!(event, Event::Repo { .. }), due).await;
     }
 
     /// Returns this machine's turn among the workers, if anything is due.

@@ -91,7 +91,7 @@ impl Job {
     }
 
     async fn ended(&self, cluster: &Cluster) {
-        let mut hints = cluster.hints();
+        let mut hints = cluster.background_hints();
         while cluster.read_local(|view| self.is_current(view, cluster.node())).unwrap_or(true) {
             wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. })).await;
         }

@@ -44,7 +44,7 @@ enum Wake {
 impl Replicas {
     /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
     pub async fn run(&self) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         let (mut followed, mut followers) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
             for repo in self.held() {
@@ -90,7 +90,7 @@ impl Replicas {
     }
 
     async fn follow(&self, repo: &str, changed: &Notify) {
-        let mut hints = self.context.cluster.hints();
+        let mut hints = self.context.cluster.background_hints();
         let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         let mut scope = Scope::all();
         // Failed tasks wait here, so that events of other tasks do not repeat their transfers.
