@@ -270,10 +270,8 @@ impl Checker {
         let empty = Map::new();
         let known = schema.get("properties").and_then(Value::as_object).unwrap_or(&empty);
         let others = schema.get("additionalProperties");
-        let required = |key: &str| {
-            let names = schema.get("required").and_then(Value::as_array);
-            names.is_some_and(|names| names.iter().any(|name| name == key))
-        };
+        let required_names = schema.get("required").and_then(Value::as_array);
+        let required = |key: &str| required_names.is_some_and(|all| all.iter().any(|it| it == key));
         if self.is_lenient() {
             spelling::correct_keys(known, fields);
             // For an optional field, null means the same as leaving it out. In a patch, however,
