@@ -1,21 +1,21 @@
 //! openraft's network over the transport: one object per target and lane.
 //!
-//! `commit_notice` coalesces messages that only announce a commit, and `snapshots` sends snapshots.
+//! `append_stream` replicates the log, `commit_notice` coalesces messages that only announce a
+//! commit, and `snapshots` sends snapshots.
+//!
 //! Every message that claims to come from a leader or candidate is checked where it arrives,
 //! against the certificate of its sender: openraft would let any node claim any vote.
 
+mod append_stream;
 pub(crate) mod commit_notice;
 mod snapshots;
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use nexus_domain::NodeId;
-use nexus_rt::Jobs;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -28,29 +28,29 @@ use openraft::raft::{
 use openraft::{EmptyNode, OptionalSend};
 use tokio::time::Instant;
 
-use crate::messages::{Answer, Call, KIND_APPEND, WireAppend, WireStreamAnswer};
-use crate::network::commit_notice::{Coalesced, Notices};
+use crate::messages::{Answer, Call, KIND_APPEND, WireAppend};
+use crate::network::append_stream::{ANSWER_TIMEOUT, AppendStream};
+use crate::network::commit_notice::Notices;
 use crate::peers::clocks::Clocks;
 use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
 use crate::peers::portables::Portables;
+use crate::peers::raft_view::RaftView;
 use crate::peers::reconnects::Reconnects;
 use crate::snapshot::{Snapshot, SnapshotFolder};
-use crate::transport::{CallError, Duplex, FrameReceiver, FrameSender, Lane, Transport};
+use crate::transport::{CallError, Lane, Transport};
 use crate::types::{TypeConfig, Vote};
 use crate::wire::{decode, encode};
 
 /// The timeout for opening the append stream. A dial on a LAN takes milliseconds.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for an answer on the append stream. An fsync on a slow disk takes seconds.
-const STREAM_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the network objects.
 #[derive(Clone, Debug)]
 pub(crate) struct Factory {
     pub(crate) node: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) jobs: Jobs,
+    pub(crate) raft: RaftView,
     pub(crate) notices: Arc<Notices>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) clocks: Arc<Clocks>,
@@ -180,7 +180,7 @@ impl Network {
         Ok(result.into())
     }
 
-    /// Replication: one long stream, on which requests do not wait for the answers to earlier ones.
+    /// Opens the long stream that replicates the log, and returns its answers.
     ///
     /// The first request is taken before the stream is opened: openraft's pause after an error is
     /// part of its request stream, and a call that fails without taking a request is repeated at
@@ -198,81 +198,24 @@ impl Network {
         let input = futures::stream::iter([first]).chain(input);
         let opened =
             self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_TIMEOUT).await;
-        let Duplex { sender, receiver } = opened.map_err(|error| {
+        let duplex = opened.map_err(|error| {
             self.factory.reconnects.record_unreachable(self.target);
             self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
-        let counts = Arc::new(StreamCounts::default());
-        let token = self.factory.jobs.token().child_token();
-        let (job_counts, job_token) = (counts.clone(), token.clone());
-        let input = Coalesced::new(input, self.factory.notices.signal_for(self.target));
-        self.factory.jobs.spawn("append stream", async move {
-            let pumping = pump(input, sender, &job_counts);
-            let _ended = job_token.run_until_cancelled(pumping).await;
-        });
+        let urgent = self.factory.notices.signal_for(self.target);
+        let stream = AppendStream::new(input, duplex, urgent, self.factory.raft.clone());
         let timeout = Timeout {
             action: RPCTypes::AppendEntries,
             id: self.factory.node,
             target: self.target,
-            timeout: STREAM_ANSWER_TIMEOUT,
+            timeout: ANSWER_TIMEOUT,
         };
-        let state = Some((receiver, counts, token.drop_guard(), timeout));
-        Ok(Box::pin(futures::stream::unfold(state, |state| async move {
-            let (mut receiver, counts, guard, timeout) = state?;
-            let item = next_answer(&mut receiver, &counts, &timeout).await?;
-            let goes_on = matches!(&item, Ok(Ok(_)));
-            Some((item, goes_on.then_some((receiver, counts, guard, timeout))))
+        Ok(Box::pin(futures::stream::unfold(Some((stream, timeout)), |state| async move {
+            let (mut stream, timeout) = state?;
+            let answer = stream.next(&timeout).await?;
+            let continues = matches!(&answer, Ok(Ok(_)));
+            Some((answer, continues.then_some((stream, timeout))))
         })))
-    }
-}
-
-/// The numbers of requests sent and answered on a stream.
-#[derive(Debug, Default)]
-struct StreamCounts {
-    sent: AtomicU64,
-    answered: AtomicU64,
-}
-
-/// Sends requests as they come.
-async fn pump<S>(mut input: Coalesced<S>, mut sender: FrameSender, counts: &StreamCounts)
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
-{
-    while let Some(request) = input.next().await {
-        let frame: Bytes = encode(&WireAppend::new(&request, None));
-        counts.sent.fetch_add(1, Ordering::Relaxed);
-        if let Err(error) = sender.send(frame).await {
-            tracing::debug!("append stream: {error}");
-            return;
-        }
-    }
-    sender.finish();
-}
-
-/// Waits for the next answer. Fails if a request stays unanswered for too long.
-async fn next_answer(
-    receiver: &mut FrameReceiver,
-    counts: &StreamCounts,
-    timeout: &Timeout<TypeConfig>,
-) -> Option<Result<StreamAppendResult<TypeConfig>, Rpc>> {
-    loop {
-        let owed_before =
-            counts.sent.load(Ordering::Relaxed) > counts.answered.load(Ordering::Relaxed);
-        match tokio::time::timeout(STREAM_ANSWER_TIMEOUT, receiver.recv()).await {
-            Ok(None) => return None,
-            Ok(Some(Err(error))) => return Some(Err(RPCError::Network(NetworkError::new(&error)))),
-            Ok(Some(Ok(frame))) => {
-                counts.answered.fetch_add(1, Ordering::Relaxed);
-                return Some(match decode::<WireStreamAnswer>(&frame) {
-                    Ok(answer) => Ok(answer.into()),
-                    Err(text) => Err(network_error(format!("answer: {text}"))),
-                });
-            }
-            Err(_elapsed) if owed_before => {
-                return Some(Err(RPCError::Timeout(timeout.clone())));
-            }
-            Err(_elapsed) => {}
-        }
     }
 }
 

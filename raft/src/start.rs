@@ -138,6 +138,7 @@ fn build_network(
     config: &Config,
     peers: &PeerDirectory,
     freshness: &Arc<Freshness>,
+    raft: RaftView,
     transport: Arc<dyn Transport>,
 ) -> Factory {
     let node = peers.this_node().node;
@@ -146,7 +147,7 @@ fn build_network(
     Factory {
         node,
         transport,
-        jobs: config.jobs.clone(),
+        raft,
         notices: Arc::default(),
         freshness: freshness.clone(),
         clocks: peers.clocks().clone(),
@@ -165,7 +166,7 @@ pub(crate) async fn build_core(
 ) -> Result<Arc<Core>, OpenError> {
     let Opened { peers, log, state, snapshots, progress, freshness, raft: view, timing } = opened;
     let node = identity.subject().node;
-    let network = build_network(config, &peers, &freshness, transport.clone());
+    let network = build_network(config, &peers, &freshness, view.clone(), transport.clone());
     let profile = profile(timing.get());
     let copies = Arc::new(SecondCopy::new(node, profile.heartbeat(), view.clone()));
     let machine = Machine::new(

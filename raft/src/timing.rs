@@ -103,6 +103,8 @@ impl Profile {
             quorum_loss_probe_interval: Some(self.election_max_millis.saturating_mul(2)),
             // A restarted leader is elected again, instead of continuing with an old commit index.
             enable_leader_restore: Some(false),
+            // One request is in flight at a time, so it must be able to carry every proposal.
+            max_payload_entries: waiting_max,
             // `upkeep` triggers snapshots and purging.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,

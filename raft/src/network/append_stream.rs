@@ -1,0 +1,163 @@
+//! The leader's end of an append stream, with one of openraft's requests in flight at a time.
+//!
+//! Entries that arrive while the follower syncs are sent together in the next request. The follower
+//! could not sync them any earlier, and one large request costs much less than many small ones.
+//!
+//! # Rationale
+//!
+//! Linearizable reads depend on this order too. openraft 0.10.0-alpha.37 dates an answer by the
+//! newest request that ends at the same entry, even if that request was made after the follower had
+//! answered. A delayed answer could then confirm a deposed leader. So no request is taken from
+//! openraft while an earlier one is unanswered.
+//!
+//! Requests are taken by openraft's own task, not by a job. All request streams to a follower share
+//! one position, so a job that outlived its stream could take the requests of the next stream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::Stream;
+use openraft::errors::{NetworkError, RPCError, Timeout};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use tokio::sync::Notify;
+
+use crate::messages::{WireAppend, WireStreamAnswer};
+use crate::network::commit_notice::Coalesced;
+use crate::peers::raft_view::RaftView;
+use crate::transport::{Duplex, FrameReceiver, FrameSender};
+use crate::types::TypeConfig;
+use crate::wire::{decode, encode};
+
+/// The timeout for an answer. An fsync on a slow disk takes seconds.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Request = AppendEntriesRequest<TypeConfig>;
+type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+
+/// An open append stream to one follower.
+#[derive(Debug)]
+pub(super) struct AppendStream<S> {
+    requests: Coalesced<S>,
+    sender: FrameSender,
+    answers: Answers,
+    /// Signals that a caller on the follower waits for a commit notice.
+    urgent: Arc<Notify>,
+    raft: RaftView,
+}
+
+impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
+    pub(super) fn new(requests: S, duplex: Duplex, urgent: Arc<Notify>, raft: RaftView) -> Self {
+        let Duplex { sender, receiver } = duplex;
+        let requests = Coalesced::new(requests, urgent.clone());
+        Self { requests, sender, answers: Answers { receiver, ignored: 0 }, urgent, raft }
+    }
+
+    /// Sends the next request and returns its answer; `None` if either side has ended the stream.
+    /// `timeout` describes the error for a request that stays unanswered.
+    pub(super) async fn next(&mut self, timeout: &Timeout<TypeConfig>) -> Option<Answer> {
+        let request = tokio::select! {
+            biased;
+            // No answer is due, so this is the end of the stream or an error.
+            ended = self.answers.next() => return ended.filter(Result::is_err),
+            request = self.requests.next() => request?,
+        };
+        if commits_for_later_leader(&request) {
+            return None;
+        }
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(request)).await;
+        answer.unwrap_or_else(|_elapsed| Some(Err(RPCError::Timeout(timeout.clone()))))
+    }
+
+    /// Sends a request and waits for its answer. Meanwhile it sends urgent commit notices, which
+    /// would otherwise wait for the follower's disk.
+    async fn exchange(&mut self, request: Request) -> Option<Answer> {
+        if let Err(error) = self.send(&request).await {
+            return Some(Err(error));
+        }
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let mut notice = Request { prev_log_id: last, entries: Vec::new(), ..request };
+        let mut notices = 0;
+        loop {
+            tokio::select! {
+                biased;
+                answer = self.answers.next() => {
+                    self.answers.ignored = notices;
+                    return answer;
+                }
+                () = self.urgent.notified() => {}
+            }
+            let committed = self.raft.with_metrics(|metrics| metrics.local_committed).flatten();
+            // The metrics may describe a later leader already.
+            let committed = committed.filter(|id| id.leader_id == notice.vote.leader_id);
+            if committed > notice.leader_commit {
+                notice.leader_commit = committed;
+                if let Err(error) = self.send(&notice).await {
+                    return Some(Err(error));
+                }
+                notices += 1;
+            }
+        }
+    }
+
+    async fn send(&mut self, request: &Request) -> Result<(), RPCError<TypeConfig>> {
+        let frame = encode(&WireAppend::new(request, None));
+        self.sender.send(frame).await.map_err(|error| RPCError::Network(NetworkError::new(&error)))
+    }
+}
+
+/// Returns whether a request names a commit of a later leader than its sender.
+///
+/// openraft reads the commit after it has checked that it still leads. With such a request, the
+/// follower would apply entries that the later leader has replaced.
+fn commits_for_later_leader(request: &Request) -> bool {
+    request.leader_commit.is_some_and(|commit| commit.leader_id > request.vote.leader_id)
+}
+
+/// The follower's answers to openraft's requests.
+#[derive(Debug)]
+struct Answers {
+    receiver: FrameReceiver,
+    /// The number of upcoming answers that belong to notices which openraft has not made.
+    ignored: usize,
+}
+
+impl Answers {
+    /// Returns the next answer, or `None` at the end of the stream. Cancel safe.
+    async fn next(&mut self) -> Option<Answer> {
+        loop {
+            let frame = match self.receiver.recv().await? {
+                Ok(frame) => frame,
+                Err(error) => return Some(Err(RPCError::Network(NetworkError::new(&error)))),
+            };
+            if self.ignored > 0 {
+                self.ignored -= 1;
+                continue;
+            }
+            return Some(match decode::<WireStreamAnswer>(&frame) {
+                Ok(answer) => Ok(answer.into()),
+                Err(text) => Err(super::network_error(format!("answer: {text}"))),
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{Vote, log_id};
+
+    #[test]
+    fn commit_of_a_later_leader_is_detected() {
+        let notice = |commit| Request {
+            vote: Vote::new_committed(2, 2),
+            prev_log_id: Some(log_id(2, 2, 9)),
+            entries: Vec::new(),
+            leader_commit: commit,
+        };
+        assert!(!commits_for_later_leader(&notice(None)));
+        assert!(!commits_for_later_leader(&notice(Some(log_id(1, 3, 5)))));
+        assert!(!commits_for_later_leader(&notice(Some(log_id(2, 2, 9)))));
+        assert!(commits_for_later_leader(&notice(Some(log_id(2, 3, 8)))));
+        assert!(commits_for_later_leader(&notice(Some(log_id(3, 1, 8)))));
+    }
+}
