@@ -2,7 +2,8 @@
 //!
 //! A leader that writes one entry after another would send each follower two requests per write:
 //! the entry, and then the notice that it is committed. The next entry can carry that notice, too.
-//! So a notice is delayed briefly, unless a caller on that follower is waiting for it.
+//! So while writes follow each other closely, a notice is delayed briefly, unless a caller on that
+//! follower is waiting for it. The notice of a lone write is sent at once: it may wake an agent.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -51,21 +52,37 @@ pub(crate) struct Coalesced<S> {
     urgent: Arc<Notify>,
     next: Option<Request>,
     wait: Duration,
+    /// The time since which the stream has been ready for more entries.
+    idle_since: Option<Instant>,
+    /// True if the latest entries came within `wait` of that time.
+    is_busy: bool,
 }
 
 impl<S: Stream<Item = Request> + Unpin> Coalesced<S> {
     pub(crate) fn new(input: S, urgent: Arc<Notify>) -> Self {
-        Self { input: input.fuse(), urgent, next: None, wait: NOTICE_WAIT }
+        let input = input.fuse();
+        Self { input, urgent, next: None, wait: NOTICE_WAIT, idle_since: None, is_busy: false }
     }
 
     /// Returns the next request to send. Cancel safe: a dropped call loses nothing.
     pub(crate) async fn next(&mut self) -> Option<Request> {
+        let idle_since = *self.idle_since.get_or_insert_with(Instant::now);
+        let request = self.coalesce().await?;
+        if !request.entries.is_empty() {
+            self.is_busy = idle_since.elapsed() < self.wait;
+            self.idle_since = None;
+        }
+        Some(request)
+    }
+
+    async fn coalesce(&mut self) -> Option<Request> {
         if self.next.is_none() {
             self.next = Some(self.input.next().await?);
         }
         let until = Instant::now() + self.wait;
         while let Some(request) = &self.next
             && request.entries.is_empty()
+            && self.is_busy
         {
             let following = tokio::select! {
                 biased;
@@ -119,7 +136,8 @@ mod tests {
         let notices = Notices::default();
         let count = requests.len();
         let input = futures::stream::iter(requests).chain(futures::stream::pending());
-        let mut joined = Coalesced { wait, ..Coalesced::new(input, notices.signal_for(2)) };
+        let signal = notices.signal_for(2);
+        let mut joined = Coalesced { wait, is_busy: true, ..Coalesced::new(input, signal) };
         let mut sent = Vec::new();
         if urgent {
             notices.send_now(2);
@@ -154,6 +172,20 @@ mod tests {
         assert_eq!(sent(vec![request(1, 1, 0..0)], NOTICE_WAIT, false).await, [(1, 0)]);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn notice_is_delayed_only_while_writes_follow_closely() {
+        for (pause, is_delayed) in [(Duration::ZERO, true), (2 * NOTICE_WAIT, false)] {
+            let (requests, input) = futures::channel::mpsc::unbounded();
+            let mut joined = Coalesced::new(input, Arc::default());
+            assert!(joined.next().now_or_never().is_none());
+            tokio::time::advance(pause).await;
+            requests.unbounded_send(request(1, 1, 2..3)).unwrap();
+            requests.unbounded_send(request(1, 2, 0..0)).unwrap();
+            assert_eq!(joined.next().await.unwrap().entries.len(), 1);
+            assert_eq!(joined.next().now_or_never().is_none(), is_delayed, "{pause:?}");
+        }
+    }
+
     #[tokio::test]
     async fn awaited_notice_is_sent_immediately() {
         assert_eq!(sent(vec![request(1, 1, 0..0)], FOREVER, true).await, [(1, 0)]);
@@ -168,7 +200,7 @@ mod tests {
     #[tokio::test]
     async fn end_of_stream_flushes_pending_notice() {
         let input = futures::stream::iter([request(1, 1, 0..0)]);
-        let mut joined = Coalesced { wait: FOREVER, ..Coalesced::new(input, Arc::default()) };
+        let mut joined = Coalesced { wait: FOREVER, is_busy: true, ..Coalesced::new(input, Arc::default()) };
         assert!(joined.next().await.is_some());
         assert!(joined.next().await.is_none());
     }
