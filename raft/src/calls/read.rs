@@ -171,6 +171,7 @@ impl Core {
 
     /// Runs rounds while any read waits for one.
     async fn run_rounds(&self) {
+        let _guard = self.rounds.panic_guard();
         while let Some(waiting) = self.rounds.begin() {
             let began = self.clock.boot_millis();
             let asked =

@@ -43,4 +43,46 @@ impl Rounds {
         queue.running = !queue.waiting.is_empty();
         queue.running.then(|| std::mem::take(&mut queue.waiting))
     }
+
+    /// Returns a guard for the job that runs the rounds.
+    pub(crate) fn panic_guard(&self) -> PanicGuard<'_> {
+        PanicGuard(self)
+    }
+}
+
+/// Fails the waiting reads if the job that runs the rounds panics. Their retry starts another job.
+#[derive(Debug)]
+pub(crate) struct PanicGuard<'a>(&'a Rounds);
+
+impl Drop for PanicGuard<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            *lock(&self.0.0) = Queue::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    #[test]
+    fn rounds_start_again_after_a_panic() {
+        let rounds = Rounds::default();
+        let (mut waiting, is_first) = rounds.join();
+        assert!(is_first);
+        drop(rounds.panic_guard());
+        assert!(!rounds.join().1, "the job is still running");
+        let job = AssertUnwindSafe(|| {
+            let _guard = rounds.panic_guard();
+            panic!("a bug in a round");
+        });
+        assert!(catch_unwind(job).is_err());
+        assert_eq!(waiting.try_recv().unwrap_err(), TryRecvError::Closed);
+        assert!(rounds.join().1);
+    }
 }
