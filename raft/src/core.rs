@@ -4,7 +4,7 @@ pub(crate) mod ask_handler;
 pub(crate) mod rounds;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -116,6 +116,8 @@ pub(crate) struct Requests {
     pub(crate) open: Mutex<BTreeMap<u64, Option<Instant>>>,
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) bytes: Arc<Semaphore>,
+    /// A state version that the cluster is known to have reached. The version never falls.
+    pub(crate) state_version: AtomicU32,
 }
 
 impl Requests {
@@ -128,6 +130,7 @@ impl Requests {
             open: Mutex::default(),
             slots: Arc::new(Semaphore::new(waiting)),
             bytes: Arc::new(Semaphore::new(bytes)),
+            state_version: AtomicU32::new(0),
         }
     }
 }

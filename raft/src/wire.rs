@@ -229,7 +229,8 @@ pub(crate) mod bytes_codec {
 
 /// Encodes a value, after a version byte and a CRC32C.
 pub(crate) fn seal<T: Encode<()>>(value: &T) -> Vec<u8> {
-    let mut bytes = vec![SEAL_VERSION, 0, 0, 0, 0];
+    let mut bytes = Vec::with_capacity(INITIAL_CAPACITY);
+    bytes.extend_from_slice(&[SEAL_VERSION, 0, 0, 0, 0]);
     // Writing into a `Vec` cannot fail, and none of our types refuses to be encoded.
     let _infallible = minicbor::encode(value, &mut bytes);
     let checksum = crc32c::crc32c(bytes.get(SEAL_HEAD..).unwrap_or_default()).to_be_bytes();
@@ -259,10 +260,12 @@ pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String
 
 const SEAL_VERSION: u8 = 1;
 const SEAL_HEAD: usize = 5;
+/// The initial size of a buffer for encoding: a typical entry fits without a reallocation.
+const INITIAL_CAPACITY: usize = 512;
 
 /// Encodes the value of a frame, without a checksum: the transport checks its frames.
 pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
-    let mut bytes = Vec::with_capacity(128);
+    let mut bytes = Vec::with_capacity(INITIAL_CAPACITY);
     let _infallible = minicbor::encode(value, &mut bytes);
     bytes.into()
 }

@@ -77,6 +77,21 @@ pub fn encode_entry(stamp: &Stamp, proposal: &Proposal) -> Vec<u8> {
     out
 }
 
+/// Builds an entry from bytes that [`decode_proposal`] has accepted, without encoding them again.
+///
+/// # Errors
+/// If the entry is too large with its stamp.
+pub fn stamp_proposal(stamp: &Stamp, proposal: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    const STAMP_BYTES_MAX: usize = 32;
+    let (format, body) = proposal.split_first().ok_or(DecodeError::Malformed)?;
+    let mut out = Vec::with_capacity(proposal.len().saturating_add(STAMP_BYTES_MAX));
+    out.push(*format);
+    append(stamp, &mut out);
+    out.extend_from_slice(body);
+    begin(&out)?;
+    Ok(out)
+}
+
 /// Decodes the entry at a log index strictly.
 ///
 /// # Errors

@@ -185,7 +185,9 @@ impl<'a> OpenRequest<'a> {
                     || counter.saturating_sub(counter_then) > PARKED_DISTANCE_MAX
             })
         };
-        open.retain(|counter_then, since| !late(*counter_then, since));
+        while open.first_key_value().is_some_and(|(oldest, since)| late(*oldest, since)) {
+            open.pop_first();
+        }
         Self { core, counter, parked: false }
     }
 
@@ -277,7 +279,7 @@ impl Core {
     /// version shortly after a start or an upgrade. Otherwise refuses the command, because an entry
     /// ahead of its version would stop the members that do not support it (decision 103).
     async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
-        if needs <= FIRST_VERSION {
+        if needs <= FIRST_VERSION.max(self.requests.state_version.load(Ordering::Relaxed)) {
             return Ok(());
         }
         let mut applied = self.progress.applied.subscribe();
@@ -293,6 +295,7 @@ impl Core {
             let (has, is_coming) =
                 self.state.view(probe).map_err(|fault| ProposeError::Fatal(fault.to_string()))?;
             if has >= needs {
+                self.requests.state_version.fetch_max(has, Ordering::Relaxed);
                 return Ok(());
             }
             let left = VERSION_WAIT.saturating_sub(begun.elapsed());
@@ -400,7 +403,7 @@ impl Core {
     ) -> Attempt {
         let answered = match leader {
             Leader::ThisNode => {
-                let written = self.write_as_leader(self.node, proposal.clone());
+                let written = self.write_as_leader(self.node, proposal, bytes);
                 let mut hangs = self.disk_hangs.subscribe();
                 // If the wait is dropped, the entry stays in the log and may still be applied.
                 return tokio::select! {
@@ -423,18 +426,19 @@ impl Core {
     }
 
     /// The leader's part: stamps a proposal that `from` sent, and writes it.
-    async fn write_as_leader(&self, from: NodeId, proposal: Proposal) -> Attempt {
+    ///
+    /// `bytes` must have been decoded strictly: an entry that `apply` cannot read stops every node.
+    async fn write_as_leader(&self, from: NodeId, proposal: &Proposal, bytes: &[u8]) -> Attempt {
         if from != self.node && proposal.command.origin() == Origin::Leader {
             return Attempt::Refused("command: only the leader itself may propose it".to_owned());
         }
         let (tick, at) = self.stamp();
         let stamp = Stamp { tick, at, node: from };
-        let bytes = codec::encode_entry(&stamp, &proposal);
-        // An entry that `apply` cannot read would stop every node: it must never get into the log.
-        if let Err(error) = codec::decode_entry(0, &bytes) {
-            return Attempt::Refused(error.to_string());
-        }
-        let data = LogData(bytes.into());
+        let data = match codec::stamp_proposal(&stamp, bytes) {
+            Ok(entry) => LogData(entry.into()),
+            Err(error) => return Attempt::Refused(error.to_string()),
+        };
+        debug_assert_eq!(data.0, codec::encode_entry(&stamp, proposal));
         match removed_member(&proposal.command) {
             Some(node) => self.write_removal(node, data).await,
             None => attempt_from_write(self.raft().client_write(data).await),
@@ -485,7 +489,7 @@ impl Core {
             Ok(proposal) => proposal,
             Err(error) => return failed_permanently(error.to_string()),
         };
-        match self.write_as_leader(from, proposal).await {
+        match self.write_as_leader(from, &proposal, bytes).await {
             Attempt::Applied { index, outcome } => {
                 // The forwarding node answers its caller only after it learns of the commit.
                 self.notices.send_now(from);
