@@ -2,11 +2,13 @@
 //!
 //! `leadership` transfers leadership, `compare` detects diverged states, `timing` adapts the timing
 //! profile to the links, and `catch_up` sends the log to reconnected members. `campaigns` decides
-//! when a follower may start an election, and `ticks` when openraft's timers run.
+//! when a follower may start an election, `crashes` starts one early if the leader's process has
+//! ended, and `ticks` decides when openraft's timers run.
 
 pub(crate) mod campaigns;
 pub(crate) mod catch_up;
 pub(crate) mod compare;
+mod crashes;
 pub(crate) mod leadership;
 pub(crate) mod ticks;
 pub(crate) mod timing;

@@ -3,7 +3,8 @@
 //! openraft's own numbers are fixed when its instance is made. `wired` and `wifi` share them: after
 //! the last heartbeat, a follower waits `lease (= election max) + random(election min..max)`, and
 //! in `wifi` until the leader has been silent for longer (`leader/campaigns.rs`). Then come two
-//! rounds of calls with an fsync. `failover` is the worst-case total.
+//! rounds of calls with an fsync. `failover` is the worst-case total. If only the leader's process
+//! has ended, a follower waits just for the lease (`leader/crashes.rs`).
 //!
 //! Users choose a profile instead of five related numbers. Heartbeats are at least 250 ms apart:
 //! openraft cancels a heartbeat after one interval, and Wi-Fi in power save can take 200 ms.

@@ -15,6 +15,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep_until};
 
 use crate::core::Core;
+use crate::leader::crashes::replace_if_crashed;
 
 /// The interval between checks whether the leader is heard again.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -22,22 +23,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut raft = core.raft().server_metrics();
+    let mut was_paused = false;
     loop {
-        let (leads, follows) = {
+        let (leads, followed) = {
             let now = raft.borrow_and_update();
             let mut voters = now.membership_config.voter_ids();
             let leader = now.current_leader.filter(|leader| *leader != core.node);
-            let follows = leader.is_some_and(|leader| voters.any(|voter| voter == leader));
-            (now.state == ServerState::Leader, follows)
+            let followed = leader.filter(|leader| voters.any(|voter| voter == *leader));
+            (now.state == ServerState::Leader, followed)
         };
         let profile = core.profile();
         let quiet = Duration::from_millis(profile.election_max_millis);
         let until = if leads {
             Some(next_aligned_tick(profile.heartbeat()))
         } else {
-            let rest = quiet.checked_sub(core.reach.leader_silent_for()).filter(|_| follows);
+            let rest = followed.and(quiet.checked_sub(core.reach.leader_silent_for()));
             rest.map(|rest| Instant::now() + rest)
         };
+        if let Some(leader) = followed.filter(|_| was_paused && until.is_none()) {
+            core.jobs.spawn("leader probe", replace_if_crashed(core.clone(), leader));
+        }
+        was_paused = until.is_some();
         core.raft().runtime_config().tick(until.is_none());
         if leads && core.raft().trigger().heartbeat().await.is_err() {
             return;

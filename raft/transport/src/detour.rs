@@ -461,6 +461,10 @@ impl Transport for Detours {
         self.shared.direct.redial(to);
     }
 
+    fn is_port_closed(&self, to: NodeId) -> BoxFuture<'static, bool> {
+        self.shared.direct.is_port_closed(to)
+    }
+
     fn local_address(&self) -> Option<SocketAddr> {
         self.shared.direct.local_address()
     }

@@ -296,6 +296,13 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
     /// Drops the connections that this node has dialled to another; the next use dials again.
     fn redial(&self, to: NodeId);
 
+    /// Returns whether the machine of a connected node reports that the node's port is closed.
+    ///
+    /// The report is not authenticated, and `false` does not mean that the node is running.
+    fn is_port_closed(&self, _to: NodeId) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// Returns the address at which peers can reach this node, if there is one.
     fn local_address(&self) -> Option<SocketAddr>;
 

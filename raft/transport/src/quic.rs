@@ -15,6 +15,7 @@ mod failure_log;
 mod ids;
 mod join;
 mod pool;
+mod port_probe;
 mod rate;
 mod rebind;
 mod runtime;
@@ -276,6 +277,15 @@ impl Transport for QuicTransport {
 
     fn redial(&self, to: NodeId) {
         self.shared.pool.disconnect(|node| node == to, "dialling again");
+    }
+
+    fn is_port_closed(&self, to: NodeId) -> BoxFuture<'static, bool> {
+        // Only an address that this node has dialled counts. The source address of an accepted
+        // connection may be behind a NAT or firewall that refuses probes while the node runs.
+        match self.shared.pool.connected_address(to) {
+            Some(address) => port_probe::is_closed(socket::canonical(address)).boxed(),
+            None => std::future::ready(false).boxed(),
+        }
     }
 
     fn local_address(&self) -> Option<SocketAddr> {

@@ -5,6 +5,7 @@
 //! there is a short pause in which calls fail at once; it ends early when the node is heard.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -143,6 +144,15 @@ impl Pool {
             Some(Err(cause)) => Err(cause.call_error(node)),
             None => Err(DialError::stopping().call_error(node)),
         }
+    }
+
+    /// Returns the address of an open connection to a node, on any lane.
+    pub(super) fn connected_address(&self, node: NodeId) -> Option<SocketAddr> {
+        let slots = self.lock();
+        Lane::ALL.into_iter().find_map(|lane| match &slots.get(&(node, lane))?.state {
+            State::Up(link) if link.is_usable() => Some(link.connection.remote_address()),
+            State::Up(_) | State::Idle | State::Dialling(_) | State::Pause { .. } => None,
+        })
     }
 
     /// Drops a connection that turned out to be broken, unless another one has taken its place.
