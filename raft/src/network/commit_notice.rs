@@ -4,6 +4,9 @@
 //! the entry, and then the notice that it is committed. The next entry can carry that notice, too.
 //! So while writes follow each other closely, a notice is delayed briefly, unless a caller on that
 //! follower is waiting for it. The notice of a lone write is sent at once: it may wake an agent.
+//!
+//! A quick series of single entries announces its commits only every few milliseconds. The follower
+//! then applies several entries in one batch, which costs little more than applying one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,11 +19,13 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::types::TypeConfig;
+use crate::types::{LogId, TypeConfig};
 
 /// The delay of a notice: longer than a write takes when messages cost as much as the disk, and too
 /// short for users to notice.
 const NOTICE_WAIT: Duration = Duration::from_millis(2);
+/// The time for which single entries withhold new commits, as a multiple of a notice's delay.
+const WITHHOLD_FACTOR: u32 = 4;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
@@ -56,23 +61,49 @@ pub(crate) struct Coalesced<S> {
     idle_since: Option<Instant>,
     /// True if the latest entries came within `wait` of that time.
     is_busy: bool,
+    /// The commit that was last passed on unchanged, and the time of that.
+    announced: Option<(Option<LogId>, Instant)>,
 }
 
 impl<S: Stream<Item = Request> + Unpin> Coalesced<S> {
     pub(crate) fn new(input: S, urgent: Arc<Notify>) -> Self {
-        let input = input.fuse();
-        Self { input, urgent, next: None, wait: NOTICE_WAIT, idle_since: None, is_busy: false }
+        Self {
+            input: input.fuse(),
+            urgent,
+            next: None,
+            wait: NOTICE_WAIT,
+            idle_since: None,
+            is_busy: false,
+            announced: None,
+        }
     }
 
     /// Returns the next request to send. Cancel safe: a dropped call loses nothing.
     pub(crate) async fn next(&mut self) -> Option<Request> {
         let idle_since = *self.idle_since.get_or_insert_with(Instant::now);
-        let request = self.coalesce().await?;
+        let mut request = self.coalesce().await?;
         if !request.entries.is_empty() {
             self.is_busy = idle_since.elapsed() < self.wait;
             self.idle_since = None;
         }
+        self.withhold_commit(&mut request);
         Some(request)
+    }
+
+    /// Replaces the commit of a single entry in a quick series by the one that was last announced.
+    fn withhold_commit(&mut self, request: &mut Request) {
+        // The commit of this entry causes another request, so nothing is withheld for long.
+        let is_single_uncommitted = match request.entries.as_slice() {
+            [entry] => request.leader_commit < Some(entry.log_id),
+            _ => false,
+        };
+        let limit = self.wait.saturating_mul(WITHHOLD_FACTOR);
+        match self.announced {
+            Some((commit, at)) if self.is_busy && is_single_uncommitted && at.elapsed() < limit => {
+                request.leader_commit = commit;
+            }
+            Some(_) | None => self.announced = Some((request.leader_commit, Instant::now())),
+        }
     }
 
     async fn coalesce(&mut self) -> Option<Request> {
@@ -172,18 +203,30 @@ mod tests {
         assert_eq!(sent(vec![request(1, 1, 0..0)], NOTICE_WAIT, false).await, [(1, 0)]);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn notice_is_delayed_only_while_writes_follow_closely() {
-        for (pause, is_delayed) in [(Duration::ZERO, true), (2 * NOTICE_WAIT, false)] {
-            let (requests, input) = futures::channel::mpsc::unbounded();
-            let mut joined = Coalesced::new(input, Arc::default());
-            assert!(joined.next().now_or_never().is_none());
-            tokio::time::advance(pause).await;
-            requests.unbounded_send(request(1, 1, 2..3)).unwrap();
-            requests.unbounded_send(request(1, 2, 0..0)).unwrap();
+        for (wait, is_delayed) in [(FOREVER, true), (Duration::ZERO, false)] {
+            let requests = [request(1, 1, 2..3), request(1, 2, 0..0)];
+            let input = futures::stream::iter(requests).chain(futures::stream::pending());
+            let mut joined = Coalesced { wait, ..Coalesced::new(input, Arc::default()) };
             assert_eq!(joined.next().await.unwrap().entries.len(), 1);
-            assert_eq!(joined.next().now_or_never().is_none(), is_delayed, "{pause:?}");
+            assert_eq!(joined.is_busy, is_delayed);
+            assert_eq!(joined.next().now_or_never().is_none(), is_delayed);
         }
+    }
+
+    #[tokio::test]
+    async fn single_entries_withhold_the_commit_until_a_notice_follows() {
+        let requests = vec![request(1, 1, 2..3), request(1, 2, 3..4), request(1, 3, 4..6)];
+        assert_eq!(sent(requests, FOREVER, false).await, [(1, 1), (1, 1), (3, 2)]);
+        let requests = vec![request(1, 1, 2..3), request(1, 2, 3..4), request(1, 3, 0..0)];
+        assert_eq!(sent(requests, FOREVER, true).await, [(1, 1), (1, 1), (3, 0)]);
+    }
+
+    #[tokio::test]
+    async fn committed_entry_carries_its_commit() {
+        let requests = vec![request(1, 1, 2..3), request(1, 3, 3..4)];
+        assert_eq!(sent(requests, FOREVER, false).await, [(1, 1), (3, 1)]);
     }
 
     #[tokio::test]
