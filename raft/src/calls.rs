@@ -1,9 +1,10 @@
 //! Writes and reads on behalf of callers, routed to the leader.
 //!
-//! In reading order: `propose` and `request_ids`, `removal` (a write that may have to wait),
-//! `read`, `reach` (finding and calling the leader), `outage` (explaining a lost quorum) and
-//! `status`.
+//! In reading order: `propose` and `request_ids`, `forward` (from a follower to the leader),
+//! `removal` (a write that may have to wait), `read`, `reach` (finding and calling the leader),
+//! `outage` (explaining a lost quorum) and `status`.
 
+pub(crate) mod forward;
 pub(crate) mod outage;
 pub(crate) mod propose;
 pub(crate) mod questions;

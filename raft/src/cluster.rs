@@ -18,6 +18,7 @@ use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
+use crate::calls::forward;
 use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::ask_handler::{AskError, AskHandler};
@@ -496,6 +497,7 @@ pub(crate) fn spawn_jobs(
     let signing = signers::run(core.clone(), config.data.clone());
     jobs.spawn_core("signers", until_stopped(core, signing));
     jobs.spawn_core("timers", until_stopped(core, duties::run_leader_duties(core.clone())));
+    jobs.spawn_core("forward", until_stopped(core, forward::run(core.clone())));
     jobs.spawn_core("seek", until_stopped(core, duties::seek(core.clone())));
     jobs.spawn_core("campaigns", until_stopped(core, campaigns::run(core.clone())));
     jobs.spawn_core("ticks", until_stopped(core, ticks::run(core.clone())));

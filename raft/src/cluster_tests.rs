@@ -7,6 +7,7 @@ mod compare;
 mod copied_folder;
 mod detours;
 mod disk;
+mod forwarding;
 mod joining;
 mod outage;
 mod portable;

@@ -1,6 +1,7 @@
 //! The state shared by all parts of a running node.
 
 pub(crate) mod ask_handler;
+pub(crate) mod forwards;
 pub(crate) mod rounds;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::core::ask_handler::{AskHandler, StreamHandler};
+use crate::core::forwards::Forwards;
 use crate::core::rounds::Rounds;
 use crate::identity::Authority;
 use crate::machine::Raft;
@@ -76,6 +78,7 @@ pub(crate) struct Core {
     /// The point from which this leader counts ticks.
     pub(crate) anchor: Mutex<TickAnchor>,
     pub(crate) requests: Requests,
+    pub(crate) forwards: Forwards,
     pub(crate) rounds: Rounds,
     pub(crate) notices: Arc<Notices>,
     pub(crate) freshness: Arc<Freshness>,

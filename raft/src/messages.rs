@@ -6,6 +6,7 @@ pub(crate) mod legacy;
 pub(crate) mod status;
 
 use bytes::Bytes;
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use nexus_domain::digest::Digests;
 use nexus_domain::{Rejection, Reply};
@@ -118,6 +119,9 @@ pub(crate) enum Call {
     /// An application call, which is passed to the receiver's handler.
     #[n(22)]
     Ask(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
+    /// Several proposals, for a leader that has said that it accepts batches.
+    #[n(23)]
+    ProposeBatch(#[n(0)] Vec<ByteVec>),
 }
 
 /// The answer to a [`Call`].
@@ -169,6 +173,9 @@ pub(crate) enum Answer {
         index: u64,
         #[n(1)]
         outcome: WireOutcome,
+        /// True if this node knows [`Call::ProposeBatch`]. Older nodes send `None`.
+        #[n(2)]
+        accepts_batches: Option<bool>,
     },
     /// This node does not lead; it knows of this leader (0: none).
     #[n(7)]
@@ -229,6 +236,9 @@ pub(crate) enum Answer {
     /// The answer to an application call.
     #[n(22)]
     AskReply(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
+    /// The encoded answer to each proposal of a batch, in order.
+    #[n(23)]
+    ProposedBatch(#[n(0)] Vec<ByteVec>),
 }
 
 /// The key of the cluster's authority, and its certificate. Nothing prints it.

@@ -94,6 +94,7 @@ fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
         Call::Offer { vote, .. } | Call::Install { vote, .. } => *vote,
         Call::Chunk { .. }
         | Call::Propose(_)
+        | Call::ProposeBatch(_)
         | Call::ReadIndex
         | Call::Status
         | Call::Admit(_)
@@ -292,6 +293,7 @@ impl Core {
         self.reconnects.record_contact(from);
         match call {
             Call::Propose(bytes) => self.propose_forwarded(from, &bytes).await,
+            Call::ProposeBatch(proposals) => self.propose_batch(from, &proposals).await,
             Call::ReadIndex if !self.leads() => failed("this node is not the leader"),
             // Joins this node's own rounds, so that many followers cost only one confirmation.
             Call::ReadIndex => match self.join_round().await {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 
+use crate::core::forwards::Forwards;
 use crate::core::rounds::Rounds;
 use crate::core::{Core, Requests, WAITING_MAX};
 use crate::identity::NodeIdentity;
@@ -206,6 +207,7 @@ pub(crate) async fn build_core(
         refused: Mutex::default(),
         anchor: Mutex::default(),
         requests: Requests::new(),
+        forwards: Forwards::new(),
         rounds: Rounds::default(),
         notices: network.notices,
         freshness,

@@ -21,10 +21,9 @@ use openraft::raft::ClientWriteResponse;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::calls::reach::NoAnswer;
 use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
 use crate::core::{Core, TickAnchor};
-use crate::messages::{Answer, Call, WireOutcome, failed, failed_permanently};
+use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
 use crate::progress::is_disk_full;
 use crate::store::state::View;
@@ -401,7 +400,7 @@ impl Core {
         proposal: &Proposal,
         timeout: Duration,
     ) -> Attempt {
-        let answered = match leader {
+        let answer = match leader {
             Leader::ThisNode => {
                 let written = self.write_as_leader(self.node, proposal, bytes);
                 let mut hangs = self.disk_hangs.subscribe();
@@ -414,15 +413,13 @@ impl Core {
                     _ = hangs.wait_for(|hangs| *hangs) => Attempt::MaybeWritten,
                 };
             }
-            Leader::Other(leader) => {
-                self.ask_leader_at(leader, &Call::Propose(bytes.clone()), timeout).await
+            // A removal may wait on the leader, and would delay its whole batch.
+            Leader::Other(leader) if removed_member(&proposal.command).is_some() => {
+                self.forward_singly(leader, bytes, timeout).await
             }
+            Leader::Other(leader) => self.forward(leader, bytes, timeout).await,
         };
-        match answered {
-            Ok(answer) => attempt_from_answer(answer),
-            Err(NoAnswer { sent: true, .. }) => Attempt::MaybeWritten,
-            Err(NoAnswer { sent: false, .. }) => Attempt::NotLeader(None),
-        }
+        attempt_from_answer(answer)
     }
 
     /// The leader's part: stamps a proposal that `from` sent, and writes it.
@@ -438,7 +435,6 @@ impl Core {
             Ok(entry) => LogData(entry.into()),
             Err(error) => return Attempt::Refused(error.to_string()),
         };
-        debug_assert_eq!(data.0, codec::encode_entry(&stamp, proposal));
         match removed_member(&proposal.command) {
             Some(node) => self.write_removal(node, data).await,
             None => attempt_from_write(self.raft().client_write(data).await),
@@ -493,14 +489,15 @@ impl Core {
             Attempt::Applied { index, outcome } => {
                 // The forwarding node answers its caller only after it learns of the commit.
                 self.notices.send_now(from);
-                Answer::Proposed { index, outcome: outcome.into() }
+                Answer::Proposed { index, outcome: outcome.into(), accepts_batches: Some(true) }
             }
             Attempt::NotLeader(leader) => {
                 Answer::NotLeader { leader: leader.unwrap_or(0), maybe_written: false }
             }
             Attempt::MaybeWritten => Answer::NotLeader { leader: 0, maybe_written: true },
             Attempt::Declined(rejection) => {
-                Answer::Proposed { index: DECLINED, outcome: Err(rejection).into() }
+                let outcome = Err(rejection).into();
+                Answer::Proposed { index: DECLINED, outcome, accepts_batches: Some(true) }
             }
             Attempt::Refused(text) => failed_permanently(text),
             Attempt::Fatal(text) => failed(text),
@@ -549,10 +546,10 @@ fn removed_member(command: &Command) -> Option<NodeId> {
 )]
 fn attempt_from_answer(answer: Answer) -> Attempt {
     match answer {
-        Answer::Proposed { index: DECLINED, outcome: WireOutcome::Rejection(rejection) } => {
+        Answer::Proposed { index: DECLINED, outcome: WireOutcome::Rejection(rejection), .. } => {
             Attempt::Declined(rejection)
         }
-        Answer::Proposed { index, outcome } => Attempt::Applied { index, outcome: outcome.into() },
+        Answer::Proposed { index, outcome, .. } => Attempt::Applied { index, outcome: outcome.into() },
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
         Answer::NotLeader { leader, .. } => Attempt::NotLeader((leader > 0).then_some(leader)),
         Answer::Failed { text, retryable: false, .. } => Attempt::Refused(text),

@@ -1,0 +1,131 @@
+//! Forwarding proposals to the leader: singly while there are few, and in batches under load.
+//!
+//! A batch needs one call and usually one append, however many proposals it has. A leader says in
+//! its answer to a single proposal that it accepts batches, so older nodes never get one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use minicbor::bytes::ByteVec;
+use nexus_domain::NodeId;
+use nexus_rt::lock;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::calls::propose::WRITE_TIMEOUT;
+use crate::core::Core;
+use crate::core::forwards::Queued;
+use crate::messages::{Answer, Call, failed_permanently};
+use crate::wire::{decode, encode};
+
+/// The maximum number of proposals in a batch.
+const BATCH_MAX: usize = 256;
+/// The size of the largest proposal that joins a batch, so that a full batch fits into a frame.
+const BATCHED_BYTES_MAX: usize = 8 << 10;
+/// The number of batches in flight: one can travel while the other is being committed.
+const IN_FLIGHT_MAX: usize = 2;
+
+/// Sends the queued proposals in batches, until the node stops.
+pub(crate) async fn run(core: Arc<Core>) {
+    let (queue, mut queued) = mpsc::unbounded_channel();
+    if core.forwards.queue.set(queue).is_err() {
+        return;
+    }
+    let mut in_flight = FuturesUnordered::new();
+    let mut batch = Vec::new();
+    loop {
+        let has_room = in_flight.len() < IN_FLIGHT_MAX;
+        tokio::select! {
+            biased;
+            Some(()) = in_flight.next() => {}
+            _count = queued.recv_many(&mut batch, BATCH_MAX), if has_room => {}
+        }
+        if !batch.is_empty() {
+            in_flight.push(core.forward_batch(std::mem::take(&mut batch)));
+        }
+    }
+}
+
+impl Core {
+    /// Forwards a proposal, in a batch if others are under way.
+    pub(super) async fn forward(&self, leader: NodeId, bytes: &Bytes, timeout: Duration) -> Answer {
+        let permit = self.forwards.single.try_acquire();
+        let is_batched = permit.is_err()
+            && bytes.len() <= BATCHED_BYTES_MAX
+            && *lock(&self.forwards.batch_leader) == Some(leader);
+        let Some(queue) = self.forwards.queue.get().filter(|_| is_batched) else {
+            return self.forward_singly(leader, bytes, timeout).await;
+        };
+        let (done, answer) = oneshot::channel();
+        if queue.send((bytes.clone(), done)).is_err() {
+            return unanswered(false);
+        }
+        let answer = tokio::time::timeout(timeout, answer).await;
+        answer.ok().and_then(Result::ok).unwrap_or_else(|| unanswered(true))
+    }
+
+    /// Forwards a proposal in a call of its own.
+    pub(super) async fn forward_singly(
+        &self,
+        leader: NodeId,
+        bytes: &Bytes,
+        timeout: Duration,
+    ) -> Answer {
+        let answer = self.ask_leader_at(leader, &Call::Propose(bytes.clone()), timeout).await;
+        let answer = answer.unwrap_or_else(|error| unanswered(error.sent));
+        let accepts = matches!(answer, Answer::Proposed { accepts_batches: Some(true), .. });
+        *lock(&self.forwards.batch_leader) = accepts.then_some(leader);
+        answer
+    }
+
+    /// Sends a batch, and passes each answer to its caller.
+    async fn forward_batch(&self, mut batch: Vec<Queued>) {
+        batch.retain(|(_, done)| !done.is_closed());
+        let proposals = batch.iter().map(|(bytes, _)| ByteVec::from(bytes.to_vec())).collect();
+        let (answers, sent) = match self.send_batch(proposals).await {
+            Ok(answers) => (answers, true),
+            Err(sent) => (Vec::new(), sent),
+        };
+        let mut answers = answers.iter();
+        for (_, done) in batch {
+            let answer = answers.next().and_then(|answer| decode::<Answer>(answer).ok());
+            // The caller may have stopped waiting.
+            let _gone = done.send(answer.unwrap_or_else(|| unanswered(sent)));
+        }
+    }
+
+    /// Returns the leader's encoded answers. An error says whether the batch may have arrived.
+    async fn send_batch(&self, proposals: Vec<ByteVec>) -> Result<Vec<ByteVec>, bool> {
+        let leader = *lock(&self.forwards.batch_leader);
+        let Some(leader) = leader.filter(|_| !proposals.is_empty()) else { return Err(false) };
+        let call = Call::ProposeBatch(proposals);
+        let sent = match self.ask_leader_at(leader, &call, WRITE_TIMEOUT).await {
+            Ok(Answer::ProposedBatch(answers)) => return Ok(answers),
+            Ok(_unexpected) => true,
+            Err(error) => error.sent,
+        };
+        // The leader may have restarted with an older binary.
+        *lock(&self.forwards.batch_leader) = None;
+        Err(sent)
+    }
+
+    /// Answers a member that forwarded a batch.
+    pub(crate) async fn propose_batch(&self, from: NodeId, proposals: &[ByteVec]) -> Answer {
+        if proposals.len() > BATCH_MAX {
+            return failed_permanently(format!("batch: has more than {BATCH_MAX} proposals"));
+        }
+        let mut writes = Vec::with_capacity(proposals.len());
+        for bytes in proposals {
+            writes.push(self.propose_forwarded(from, bytes));
+        }
+        let answers = futures::future::join_all(writes).await;
+        Answer::ProposedBatch(answers.iter().map(|it| ByteVec::from(encode(it).to_vec())).collect())
+    }
+}
+
+/// Returns the answer that stands for a missing one, after which the proposal is retried.
+fn unanswered(maybe_written: bool) -> Answer {
+    Answer::NotLeader { leader: 0, maybe_written }
+}
