@@ -53,6 +53,9 @@ struct Job {
 /// The handle of the flush thread.
 #[derive(Debug)]
 pub(crate) struct Flusher {
+    /// Held from a write until it has its number. Only writers take it, since a write may stall.
+    writing: Mutex<()>,
+    /// Never held during I/O.
     order: Mutex<Order>,
     flushed: watch::Receiver<Flushed>,
     mark: Arc<MarkFile>,
@@ -132,7 +135,8 @@ impl Flusher {
         };
         let threads = groups.start().map_err(StoreError::io(mark))?;
         let order = Order { jobs: Some(jobs), number: 0, unflushed: VecDeque::new() };
-        Ok(Self { order: Mutex::new(order), flushed, mark: mark_file, disk, threads })
+        let (writing, order) = (Mutex::default(), Mutex::new(order));
+        Ok(Self { writing, order, flushed, mark: mark_file, disk, threads })
     }
 
     /// Returns for how long the flush that is running has been waiting for the disk.
@@ -169,8 +173,9 @@ impl Flusher {
         callback: IOFlushed<TypeConfig>,
         write: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut order = lock(&self.order);
+        let _writing = lock(&self.writing);
         write()?;
+        let mut order = lock(&self.order);
         let update = MarkUpdate { last: Some(last.index), vote: None };
         if KnownBug::AnswerBeforeSync.is_on() {
             callback.io_completed(Ok(()));
@@ -195,9 +200,9 @@ impl Flusher {
         write: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<oneshot::Receiver<io::Result<()>>> {
         let (done, wait) = oneshot::channel();
-        let mut order = lock(&self.order);
+        let _writing = lock(&self.writing);
         write()?;
-        order.submit(update, Waiter::Own(done))?;
+        lock(&self.order).submit(update, Waiter::Own(done))?;
         Ok(wait)
     }
 
@@ -213,10 +218,12 @@ impl Flusher {
         write: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
         let (done, _nobody_waits) = oneshot::channel();
-        let mut order = lock(&self.order);
-        self.mark.lower(keep, order.number.saturating_add(1))?;
+        let _writing = lock(&self.writing);
+        let number = lock(&self.order).number.saturating_add(1);
+        self.mark.lower(keep, number)?;
         failpoint("truncate.marked");
         write()?;
+        let mut order = lock(&self.order);
         // A truncated append must still reach the disk, for the entries that stay.
         for (index, _) in &mut order.unflushed {
             *index = keep.min(*index);
@@ -225,7 +232,7 @@ impl Flusher {
         Ok(())
     }
 
-    /// Waits until the append that wrote `index` is on disk.
+    /// Waits until the append that wrote `index`, which must have returned, is on disk.
     ///
     /// # Errors
     /// Fails if a flush failed.
