@@ -38,7 +38,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             Some(next_aligned_tick(profile.heartbeat()))
         } else {
             let rest = followed.and(quiet.checked_sub(core.reach.leader_silent_for()));
-            rest.map(|rest| Instant::now() + rest)
+            rest.filter(|rest| !rest.is_zero()).map(|rest| Instant::now() + rest)
         };
         if let Some(leader) = followed.filter(|_| was_paused && until.is_none()) {
             core.jobs.spawn("leader probe", replace_if_crashed(core.clone(), leader));
@@ -50,6 +50,8 @@ pub(crate) async fn run(core: Arc<Core>) {
         }
         tokio::select! {
             () = sleep_until(until.unwrap_or_else(|| Instant::now() + POLL_INTERVAL)) => {}
+            // Postpone the timer while the process is awake anyway, so that it never fires.
+            () = core.reach.idle_append(), if !leads => {}
             changed = raft.changed() => if changed.is_err() { return },
         }
     }

@@ -8,8 +8,11 @@ use std::time::Duration;
 
 use nexus_domain::NodeId;
 use nexus_rt::lock;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+/// The shortest gap between two appends at which the leader counts as idle.
+const IDLE_GAP: Duration = Duration::from_millis(200);
 
 /// This node's knowledge of the other members' reachability.
 #[derive(Debug)]
@@ -19,6 +22,8 @@ pub(crate) struct Reachability {
     pub(crate) next_asked: AtomicUsize,
     /// Signals when a member begins or ceases to refuse this node's folder.
     refusals: watch::Sender<()>,
+    /// Signals an append that ends a gap of at least [`IDLE_GAP`].
+    idle_append: Notify,
     since: Instant,
 }
 
@@ -66,13 +71,23 @@ impl Reachability {
             contacts: Mutex::default(),
             next_asked: AtomicUsize::new(0),
             refusals: watch::Sender::new(()),
+            idle_append: Notify::new(),
             since: Instant::now(),
         }
     }
 
     /// Records that a leader has sent an append.
     pub(crate) fn record_append(&self, leader: NodeId) {
-        lock(&self.contacts).heard.insert(leader, Instant::now());
+        let now = Instant::now();
+        let before = lock(&self.contacts).heard.insert(leader, now);
+        if before.is_none_or(|before| now.duration_since(before) >= IDLE_GAP) {
+            self.idle_append.notify_one();
+        }
+    }
+
+    /// Waits for an append from a leader that was idle, which usually is a heartbeat.
+    pub(crate) async fn idle_append(&self) {
+        self.idle_append.notified().await;
     }
 
     /// Records that a member has answered a call.
