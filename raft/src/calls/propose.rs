@@ -546,10 +546,12 @@ fn removed_member(command: &Command) -> Option<NodeId> {
 )]
 fn attempt_from_answer(answer: Answer) -> Attempt {
     match answer {
-        Answer::Proposed { index: DECLINED, outcome: WireOutcome::Rejection(rejection), .. } => {
-            Attempt::Declined(rejection)
+        Answer::Proposed {
+            index: DECLINED, outcome: WireOutcome::Rejection(rejection), ..
+        } => Attempt::Declined(rejection),
+        Answer::Proposed { index, outcome, .. } => {
+            Attempt::Applied { index, outcome: outcome.into() }
         }
-        Answer::Proposed { index, outcome, .. } => Attempt::Applied { index, outcome: outcome.into() },
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
         Answer::NotLeader { leader, .. } => Attempt::NotLeader((leader > 0).then_some(leader)),
         Answer::Failed { text, retryable: false, .. } => Attempt::Refused(text),

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use nexus_domain::codec;
 use nexus_rt::lock;
 
 use super::world::World;
+use crate::types::Payload;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_batched_proposal_gets_its_own_answer() {
@@ -21,8 +23,8 @@ async fn each_batched_proposal_gets_its_own_answer() {
         let committed = committed.unwrap();
         assert!(committed.applied_here);
         let entry = two.core.log.entry(committed.index).unwrap().unwrap();
-        let crate::types::Payload::Normal(data) = entry.payload else { panic!("not a command") };
-        let entry = nexus_domain::codec::decode_entry(committed.index, &data.0).unwrap();
+        let Payload::Normal(data) = entry.payload else { panic!("not a command") };
+        let entry = codec::decode_entry(committed.index, &data.0).unwrap();
         assert_eq!(entry.proposal.request, committed.request);
         indexes.insert(committed.index);
     }

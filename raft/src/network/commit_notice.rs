@@ -243,7 +243,8 @@ mod tests {
     #[tokio::test]
     async fn end_of_stream_flushes_pending_notice() {
         let input = futures::stream::iter([request(1, 1, 0..0)]);
-        let mut joined = Coalesced { wait: FOREVER, is_busy: true, ..Coalesced::new(input, Arc::default()) };
+        let mut joined =
+            Coalesced { wait: FOREVER, is_busy: true, ..Coalesced::new(input, Arc::default()) };
         assert!(joined.next().await.is_some());
         assert!(joined.next().await.is_none());
     }

@@ -431,9 +431,12 @@ proptest! {
         entry.proposal.version = entry.proposal.command.needs();
         let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
         let decoded = codec::decode_entry(entry.index, &bytes);
+        let stamped = codec::stamp_proposal(&entry.stamp, &codec::encode_proposal(&entry.proposal));
         if bytes.len() <= nexus_domain::limits::ENTRY_BYTES_MAX {
             prop_assert_eq!(decoded, Ok(entry.clone()));
+            prop_assert_eq!(stamped.as_ref(), Ok(&bytes));
         } else {
+            prop_assert_eq!(stamped, Err(codec::DecodeError::TooLarge));
             prop_assert_eq!(decoded, Err(codec::DecodeError::TooLarge));
         }
         let mut longer = codec::encode_proposal(&entry.proposal);
