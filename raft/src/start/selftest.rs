@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use nexus_domain::NodeId;
-use nexus_rt::{Jobs, SystemClock};
+use nexus_rt::SystemClock;
 use openraft::EmptyNode;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::VoteRequest;
@@ -73,7 +73,7 @@ impl Transport for Refusing {
 ///
 /// # Errors
 /// Fails if the network reports it as granted.
-pub(crate) async fn pre_vote_can_be_refused(jobs: Jobs) -> Result<(), String> {
+pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
     let (clock, progress) = (Arc::new(SystemClock), Arc::new(Progress::new()));
     let freshness = Freshness::new(1, 1, clock, progress, RaftView::default());
     let (transport, freshness) = (Arc::new(Refusing), Arc::new(freshness));
@@ -82,7 +82,7 @@ pub(crate) async fn pre_vote_can_be_refused(jobs: Jobs) -> Result<(), String> {
     let mut factory = Factory {
         node: 1,
         transport,
-        jobs,
+        raft: RaftView::default(),
         notices,
         freshness,
         clocks,
