@@ -95,6 +95,12 @@ pub struct IdleUse {
     pub seconds: u64,
     /// The busiest node, in thousandths of a core.
     pub millicores: u64,
+    /// The processor time of the busiest node, in milliseconds.
+    #[serde(default)]
+    pub cpu_millis: u64,
+    /// The resident memory of the largest node at the end.
+    #[serde(default)]
+    pub resident_bytes: u64,
     /// Packets a minute on loopback, of all nodes together.
     pub packets_per_minute: u64,
 }
@@ -260,9 +266,12 @@ impl Cluster<'_> {
         let seconds = length.as_secs().max(1);
         let busiest =
             after.iter().zip(&before).map(|(after, before)| after.saturating_sub(*before));
+        let busiest = busiest.max().unwrap_or_default();
         Ok(IdleUse {
             seconds,
-            millicores: busiest.max().unwrap_or_default() / seconds,
+            millicores: busiest / seconds,
+            cpu_millis: busiest,
+            resident_bytes: members::largest_resident_bytes(&self.members)?,
             packets_per_minute: packets.saturating_mul(60) / seconds,
         })
     }

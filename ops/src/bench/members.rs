@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::full_node::{Caller, FullNode};
 use super::process::Program;
+use super::usage::resident_bytes;
 
 /// The timeout for all three nodes to become voters.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,6 +52,18 @@ pub(crate) async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Re
         wait_for_voters(&first.caller, count).await?;
     }
     Ok(members)
+}
+
+/// Returns the resident memory of the largest node.
+///
+/// # Errors
+/// If a node has ended.
+pub(crate) fn largest_resident_bytes(members: &[Member]) -> anyhow::Result<u64> {
+    let mut largest = 0_u64;
+    for member in members {
+        largest = largest.max(resident_bytes(member.node.id()?)?);
+    }
+    Ok(largest)
 }
 
 async fn member(up: &Program, data: PathBuf, arguments: &[String]) -> anyhow::Result<Member> {
