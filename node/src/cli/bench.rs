@@ -16,9 +16,12 @@ use nexus_ops::bench::{
 pub(crate) const NODE_VERB: &str = "bench-node";
 
 const AFTER_HELP: &str = "\
-Runs three temporary nodes on loopback, as separate processes that flush to disk as usual. Clients
-run inside the nodes, and each sends its next write when the last one is done. The nodes' folders
-are removed afterwards.
+Runs three temporary nodes on loopback, as separate processes that flush to disk as usual. Each
+client sends its next write when the last one is done. The nodes' folders are removed afterwards.
+
+The clients run inside the nodes and skip HTTP and the tools, so the write rates are higher than a
+real client sees. Do not compare them with other systems: ops/benchmark in the source repository
+measures nexus and etcd from the outside. The subcommands call their nodes over HTTP.
 
 With --tools, this machine's running node is also called over HTTP, and keeps the test messages. Set
 \"rateLimit\": 0 in its settings first, or it refuses most calls.
@@ -218,6 +221,13 @@ pub(crate) struct ScaleArgs {
     #[arg(long, value_name = "N", default_value_t = Amounts::FULL.messages,
           value_parser = value::whole_number, allow_negative_numbers = true)]
     messages: u64,
+    /// Messages on the near-empty node
+    #[arg(long, value_name = "N", default_value_t = Amounts::PAGE.messages,
+          value_parser = value::whole_number, allow_negative_numbers = true)]
+    baseline_messages: u64,
+    /// Use two clusters of three nodes instead of two single nodes
+    #[arg(long)]
+    three: bool,
     /// Number of rounds through all calls
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = value::count,
           allow_negative_numbers = true)]
@@ -238,6 +248,8 @@ async fn scale(args: ScaleArgs, out: &mut Out) -> Result<Exit, Failure> {
     let options = ScaleOptions {
         folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
+        nodes: if args.three { 3 } else { 1 },
+        near_empty: Amounts { messages: args.baseline_messages, ..Amounts::PAGE },
         full: Amounts { messages: args.messages, ..Amounts::FULL },
         rounds: args.rounds,
         calls: args.calls.max(1),

@@ -3,7 +3,8 @@
 //!
 //! Both nodes run at the same time and are called alternately, so that background activity affects
 //! both alike. The near-empty node holds as many rows of each kind as the largest page has, so both
-//! return the same number of rows, and only the lookup differs.
+//! return the same number of rows, and only the lookup differs. Each of the two can also be the
+//! leader of a three-node cluster.
 
 mod calls;
 mod fill;
@@ -18,9 +19,9 @@ use serde::{Deserialize, Serialize};
 
 pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
 
-use super::full_node::{Caller, FullNode};
+use super::full_node::Caller;
+use super::members::{self, Member};
 use super::process::Program;
-use super::usage::resident_bytes;
 use fill::Filled;
 
 /// The maximum resident memory of a node.
@@ -39,7 +40,7 @@ pub struct Amounts {
     pub projects: u64,
     /// Documents.
     pub documents: u64,
-    /// Online conversations.
+    /// Online conversations. The same number of others is offline.
     pub conversations: u64,
     /// Instances that wrote all of it.
     pub instances: u64,
@@ -76,6 +77,10 @@ pub struct ScaleOptions {
     pub folder: PathBuf,
     /// The command that starts a full node: `nexus up`.
     pub up: Program,
+    /// The number of nodes in each of the two clusters: 1 or 3.
+    pub nodes: usize,
+    /// The amount of data on the near-empty node.
+    pub near_empty: Amounts,
     /// The amount of data on the full node.
     pub full: Amounts,
     /// The number of rounds over all calls.
@@ -90,7 +95,8 @@ pub struct ScaleOptions {
 
 /// A running node, with the ids of its data.
 struct FilledNode {
-    node: FullNode,
+    /// The nodes of its cluster, of which it is the first.
+    members: Vec<Member>,
     caller: Caller,
     /// Gives the caller access to the web UI.
     session: super::full_node::WebSession,
@@ -100,20 +106,20 @@ struct FilledNode {
 impl FilledNode {
     async fn new(
         options: &ScaleOptions,
-        data: &Path,
+        root: &Path,
         amounts: Amounts,
         name: &str,
     ) -> anyhow::Result<Self> {
-        let node = FullNode::new(&options.up, data, &[]).await?;
-        let caller = node.caller(data)?;
+        let members = members::start(&options.up, root, options.nodes).await?;
+        let caller = members.first().context("no node")?.caller.clone();
         let say = |text: &str| (options.progress)(&format!("{name}: {text}"));
         let filled = fill::fill(&caller, amounts, &say).await.with_context(|| name.to_owned())?;
         let session = caller.sign_in().await?;
-        Ok(Self { node, caller, session, filled })
+        Ok(Self { members, caller, session, filled })
     }
 
     fn resident(&self) -> anyhow::Result<u64> {
-        resident_bytes(self.node.id()?)
+        members::largest_resident_bytes(&self.members)
     }
 }
 
@@ -124,9 +130,9 @@ impl FilledNode {
 pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
     let root = options.folder.join(format!("nexus-bench-scale-{}", std::process::id()));
     let load_before = load_average();
-    let mut near_empty =
-        FilledNode::new(options, &root.join("page"), Amounts::PAGE, "near-empty").await?;
-    let mut full = FilledNode::new(options, &root.join("much"), options.full, "full").await?;
+    let near_empty =
+        FilledNode::new(options, &root.join("page"), options.near_empty, "near-empty").await?;
+    let full = FilledNode::new(options, &root.join("much"), options.full, "full").await?;
     let mut memory = MemoryReport { filled: full.resident()?, ..MemoryReport::default() };
     (options.progress)(&format!("idle for {} s", options.idle.as_secs()));
     tokio::time::sleep(options.idle).await;
@@ -134,13 +140,14 @@ pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
     memory.near_empty_idle = near_empty.resident()?;
     let calls = calls::measure(options, &near_empty, &full).await?;
     memory.called = full.resident()?;
-    near_empty.node.kill().await?;
-    full.node.kill().await?;
+    for mut member in near_empty.members.into_iter().chain(full.members) {
+        member.node.kill().await?;
+    }
     std::fs::remove_dir_all(&root).with_context(|| root.display().to_string())?;
     Ok(ScaleReport {
         load_before,
         load_after: load_average(),
-        near_empty: Amounts::PAGE,
+        near_empty: options.near_empty,
         full: options.full,
         idle_seconds: options.idle.as_secs(),
         calls,

@@ -42,6 +42,10 @@ async fn scale_compares_responses_of_equal_size() {
             assert!(near.abs_diff(full) * 20 <= near, "rows of {name}: {near} and {full} bytes");
         }
     }
+    let bytes = |name: &str| {
+        calls.iter().find(|call| call["name"] == name).unwrap()["full"]["bytes"].as_u64().unwrap()
+    };
+    assert!(bytes("peers offline ones too") > bytes("peers") * 3 / 2, "{report}");
     let memory = &report["memory"];
     assert!(memory["filled"].as_u64().unwrap() > 1_000_000, "{memory}");
 }

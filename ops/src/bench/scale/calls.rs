@@ -83,6 +83,7 @@ fn all(node: &Filled) -> Vec<Call> {
         all.push(call);
     }
     all.push(unread(node, ratio));
+    all.extend(writes(node, ratio));
     let search = Target::Micros(SEARCH_MICROS_MAX);
     let mut add = |name: &str, args: Value| {
         all.push(Call::new(name, search, "search_projects", &args));
@@ -111,6 +112,24 @@ fn unread(node: &Filled, target: Target) -> Call {
     let post = json!({"meetingId": node.meeting, "message": "news"});
     call.before = Some(body(Identity::Instance(&node.speaker), "send_message", &post));
     call
+}
+
+/// Returns the calls that post to a meeting, and that send and read a direct message.
+fn writes(node: &Filled, target: Target) -> [Call; 3] {
+    let call = |name: &str, who: Identity<'_>, tool: &str, args: &Value| Call {
+        body: body(who, tool, args),
+        ..Call::new(name, target, tool, args)
+    };
+    let (sender, recipient, reader) = (session(0), session(1), session(2));
+    let direct = |to: &str| json!({"to": format!("codex:{to}"), "text": "news"});
+    let post = json!({"meetingId": node.meeting, "message": "news"});
+    let mut read = call("one new", Identity::Codex(&reader), "read", &json!({}));
+    read.before = Some(body(Identity::Codex(&sender), "send", &direct(&reader)));
+    [
+        call("to a meeting", Identity::Instance(&node.speaker), "send_message", &post),
+        call("to an agent", Identity::Codex(&sender), "send", &direct(&recipient)),
+        read,
+    ]
 }
 
 /// Calls both nodes in turn.

@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::stream::iter;
+use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -108,7 +109,8 @@ impl Filler<'_> {
         let text = "m".repeat(MESSAGE_BYTES);
         let args = json!({"message": text});
         let call = |number| (writer(number, self.amounts), "send_message", args.clone());
-        self.calls("messages", self.amounts.messages, call).await.map(drop)
+        // The results of a million messages would take more memory than the node does.
+        self.each_call("messages", self.amounts.messages, call, drop).await
     }
 
     async fn tasks(&self) -> anyhow::Result<()> {
@@ -220,10 +222,17 @@ impl Filler<'_> {
         Ok(ids)
     }
 
+    /// Registers online Codex conversations, and Claude Code conversations that go offline.
     async fn conversations(&self) -> anyhow::Result<()> {
         for number in 0..self.amounts.conversations {
             let who = session(number);
             self.caller.send(&body(Identity::Codex(&who), "peers", &json!({}))).await?;
+            for event in ["SessionStart", "SessionEnd"] {
+                let input = json!({"session_id": who, "hook_event_name": event, "cwd": "/bench"});
+                let hook = json!({"client": "claude", "input": input});
+                let request = self.caller.request(Method::POST, "/api/hook").json(&hook);
+                request.send().await?.error_for_status()?;
+            }
         }
         Ok(())
     }
@@ -235,13 +244,25 @@ impl Filler<'_> {
         amount: u64,
         call: impl Fn(u64) -> (String, &'static str, Value),
     ) -> anyhow::Result<Vec<Value>> {
+        let mut results = Vec::new();
+        self.each_call(what, amount, call, |result| results.push(result)).await?;
+        Ok(results)
+    }
+
+    /// Makes a number of calls concurrently, and passes their results to `on_result` in order.
+    async fn each_call(
+        &self,
+        what: &str,
+        amount: u64,
+        call: impl Fn(u64) -> (String, &'static str, Value),
+        mut on_result: impl FnMut(Value),
+    ) -> anyhow::Result<()> {
         let begun = Instant::now();
         let mut running =
             iter((0..amount).map(|number| self.one(call(number)))).buffered(CONCURRENCY);
-        let mut results = Vec::new();
         let mut done: u64 = 0;
         while let Some(result) = running.next().await {
-            results.push(result.with_context(|| what.to_owned())?);
+            on_result(result.with_context(|| what.to_owned())?);
             done = done.saturating_add(1);
             if done.is_multiple_of(PROGRESS_STEP) || done == amount {
                 (self.progress)(&format!(
@@ -250,7 +271,7 @@ impl Filler<'_> {
                 ));
             }
         }
-        Ok(results)
+        Ok(())
     }
 
     async fn one(&self, (who, tool, args): (String, &'static str, Value)) -> anyhow::Result<Value> {

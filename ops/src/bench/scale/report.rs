@@ -59,7 +59,7 @@ pub struct SideReport {
     pub bytes: u64,
 }
 
-/// Resident bytes of the full node's process.
+/// Resident bytes of the full node's process; in a cluster, of the largest node.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct MemoryReport {
     /// Right after the node was filled.
