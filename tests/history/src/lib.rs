@@ -5,7 +5,8 @@
 //! another began comes first.
 //!
 //! Each key is checked alone, with memory that grows with the square of its operations: move to a
-//! new key after a few thousand. Every written value must be unique.
+//! new key after a few thousand. Every written value must be unique, and a compare-and-set should
+//! expect a value that was read: guessing those of unknown writes makes the search exponential.
 
 mod check;
 mod model;

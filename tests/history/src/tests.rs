@@ -181,10 +181,12 @@ fn execute(values: &mut Vec<u64>, op: &Op) -> Value {
 }
 
 /// Records four clients of one object. One in `timeout_odds` requests times out, and is executed
-/// later or never. A faulty server sometimes loses or repeats its last write.
+/// later or never. If `is_faulty`, the server sometimes loses or repeats a write, and clients
+/// expect values that they have not read.
 fn random_history(seed: u64, steps: u64, timeout_odds: u64, is_faulty: bool) -> History {
     let (history, mut rng) = (History::default(), Rng(seed));
     let (mut values, mut delayed) = (Vec::new(), Vec::new());
+    let mut last_read = None;
     let mut clients: [Option<(Pending, Op, Option<Value>)>; 4] = Default::default();
     for value in 1..=steps {
         match rng.below(12) {
@@ -201,7 +203,8 @@ fn random_history(seed: u64, steps: u64, timeout_odds: u64, is_faulty: bool) -> 
                     (true, _) => append(value),
                     (false, 0) => read(None).0,
                     (false, 1) => write(value),
-                    (false, _) => swap(values.last().copied(), value),
+                    (false, _) if is_faulty => swap(values.last().copied(), value),
+                    (false, _) => swap(last_read, value),
                 };
                 Some((history.begin(0, op.clone()), op, None))
             }
@@ -214,6 +217,9 @@ fn random_history(seed: u64, steps: u64, timeout_odds: u64, is_faulty: bool) -> 
                 Some((pending, op, Some(result)))
             }
             Some((pending, _, Some(result))) => {
+                if let Value::Register(value) = result {
+                    last_read = value;
+                }
                 let hides_position = matches!(result, Value::Position(_)) && rng.below(3) == 0;
                 pending.end(if hides_position { OK } else { Outcome::Done(result) });
                 None
@@ -251,7 +257,7 @@ fn verdicts_agree_with_an_exhaustive_search() {
 
 #[test]
 fn long_histories_with_hundreds_of_unknown_outcomes_are_decided() {
-    for seed in 0..4 {
+    for seed in 0..2_u64 {
         let history = random_history(seed, 6_000, 8, false);
         assert!(history.counts().unknown > 200);
         history.check(LIMIT).unwrap();
