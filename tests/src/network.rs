@@ -6,10 +6,18 @@
 use std::path::Path;
 use std::process::Command;
 
+/// The first group of the private IPv6 addresses on client links.
+const CLIENT_PREFIX: &str = "fd79";
+/// The queue of a degraded link: delay, loss, duplicates and reordering.
+const NETEM: &str = "netem delay 75ms 50ms loss 20% duplicate 5% reorder 25%";
+/// The same for kernels without netem: a narrow link, whose queue delays packets and overflows.
+const NARROW_LINK: &str = "tbf rate 64kbit burst 3000 latency 200ms";
+
 /// A switch in a namespace of its own, and the hosts that are plugged in.
 #[derive(Debug)]
 pub struct Network {
     name: String,
+    letter: char,
     hosts: Vec<String>,
 }
 
@@ -21,7 +29,7 @@ impl Network {
     pub fn new(letter: char) -> Result<Self, String> {
         let name = format!("nx{letter}{}", std::process::id());
         ip(&format!("netns add {name}"))?;
-        let network = Self { name, hosts: Vec::new() };
+        let network = Self { name, letter, hosts: Vec::new() };
         network.inside("link add br0 type bridge")?;
         network.inside("link set br0 up")?;
         Ok(network)
@@ -80,6 +88,58 @@ impl Network {
         let host = self.bare_host(number)?;
         ip(&format!("-n {host} addr add fd78::{number:x}/64 dev eth0 nodad"))?;
         Ok(host)
+    }
+
+    /// Connects the test's process to a host by a second link, which no fault affects. Returns the
+    /// address for the node's `--http`.
+    ///
+    /// # Errors
+    /// If `ip` fails, for example without root.
+    pub fn client_link(&self, number: u8) -> Result<String, String> {
+        let host = format!("{}h{number}", self.name);
+        // One end is in the namespace that all tests share, so its subnet must be unique.
+        let (process, letter) = (std::process::id(), u32::from(self.letter));
+        let (high, low) = (process >> 16, process & 0xffff);
+        let subnet = format!("{CLIENT_PREFIX}:{high:x}:{low:x}:{letter:x}{number:02x}");
+        ip(&format!("link add {host} type veth peer name client0 netns {host}"))?;
+        ip(&format!("addr add {subnet}::1/64 dev {host} nodad"))?;
+        ip(&format!("link set {host} up"))?;
+        ip(&format!("-n {host} addr add {subnet}::2/64 dev client0 nodad"))?;
+        ip(&format!("-n {host} link set client0 up"))?;
+        Ok(format!("[{subnet}::2]:5688"))
+    }
+
+    /// Silently drops the packets from one host to another, but not those in the other direction.
+    ///
+    /// # Panics
+    /// When `ip` fails.
+    pub fn block(&self, from: u8, to: u8) {
+        // No host has this hardware address.
+        let entry = format!("10.78.0.{to} dev eth0 lladdr 02:00:00:00:00:00 nud permanent");
+        ip(&format!("-n {}h{from} neigh replace {entry}", self.name)).expect("a link can be cut");
+    }
+
+    /// Reverts [`Network::block`].
+    ///
+    /// # Panics
+    /// When `ip` fails.
+    pub fn unblock(&self, from: u8, to: u8) {
+        let deleted = ip(&format!("-n {}h{from} neigh del 10.78.0.{to} dev eth0", self.name));
+        deleted.expect("the link was blocked");
+    }
+
+    /// Delays and drops packets on their way to a host, as far as the kernel can. Returns the
+    /// queueing discipline that does so.
+    pub fn degrade(&self, number: u8) -> Option<&'static str> {
+        [NETEM, NARROW_LINK].into_iter().find(|queue| {
+            run("tc", &format!("-n {} qdisc add dev p{number} root {queue}", self.name)).is_ok()
+        })
+    }
+
+    /// Reverts [`Network::degrade`].
+    pub fn restore(&self, number: u8) {
+        // This fails if the kernel could not degrade the link.
+        run("tc", &format!("-n {} qdisc del dev p{number} root", self.name)).ok();
     }
 
     /// Disconnects a host from the switch.
@@ -151,14 +211,23 @@ pub(crate) fn command_in(namespace: Option<&str>, program: &Path) -> Command {
     command
 }
 
+/// Returns whether a URL has the address of a [`Network::client_link`].
+pub(crate) fn is_client_link(url: &str) -> bool {
+    url.starts_with(&format!("http://[{CLIENT_PREFIX}:"))
+}
+
 fn ip(arguments: &str) -> Result<(), String> {
-    let output = Command::new("ip")
+    run("ip", arguments)
+}
+
+fn run(program: &str, arguments: &str) -> Result<(), String> {
+    let output = Command::new(program)
         .args(arguments.split_whitespace())
         .output()
-        .map_err(|error| format!("ip cannot be run: {error}"))?;
+        .map_err(|error| format!("{program} cannot be run: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("ip {arguments}: {}", said.trim()))
+    Err(format!("{program} {arguments}: {}", said.trim()))
 }

@@ -246,7 +246,8 @@ impl Node {
                 self.ready_line = line.to_owned();
                 let url = line.split(' ').find_map(|word| word.strip_prefix("http="));
                 let url = url.unwrap_or_else(|| panic!("no address in {line:?}"));
-                self.endpoint.http = Http::at(url, &self.data, self.setup.namespace.is_none());
+                let is_reachable = self.setup.namespace.is_none() || network::is_client_link(url);
+                self.endpoint.http = Http::at(url, &self.data, is_reachable);
                 return since.elapsed();
             }
             let child = self.child.as_mut().expect("the node was launched");
