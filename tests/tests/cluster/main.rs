@@ -26,5 +26,6 @@ mod reusable_invites;
 mod roaming;
 mod service;
 mod sleep;
+mod soak;
 mod unusual_networks;
 mod upgrade;
