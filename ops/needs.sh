@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What a build of nexus needs, and where it goes. Sourced by ops/up and ops/test, never run.
+# What a build of nexus needs, and where it goes. Sourced by other scripts, never run.
 
 # The build's output is kept out of the checkout, so that a fresh clone does not compile RocksDB
 # again.
