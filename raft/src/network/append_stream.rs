@@ -8,7 +8,8 @@
 //! Linearizable reads depend on this order too. openraft 0.10.0-alpha.37 dates an answer by the
 //! newest request that ends at the same entry, even if that request was made after the follower had
 //! answered. A delayed answer could then confirm a deposed leader. So no request is taken from
-//! openraft while an earlier one is unanswered.
+//! openraft while an earlier one is unanswered. A commit notice is the exception, because openraft
+//! never gets its answer: waiting for it would add a round trip to the next write.
 //!
 //! Requests are taken by openraft's own task, not by a job. All request streams to a follower share
 //! one position, so a job that outlived its stream could take the requests of the next stream.
@@ -25,7 +26,7 @@ use crate::messages::{WireAppend, WireStreamAnswer};
 use crate::network::commit_notice::Coalesced;
 use crate::peers::raft_view::RaftView;
 use crate::transport::{Duplex, FrameReceiver, FrameSender};
-use crate::types::TypeConfig;
+use crate::types::{LogId, TypeConfig};
 use crate::wire::{decode, encode};
 
 /// The timeout for an answer. An fsync on a slow disk takes seconds.
@@ -40,6 +41,8 @@ pub(super) struct AppendStream<S> {
     requests: Coalesced<S>,
     sender: FrameSender,
     answers: Answers,
+    /// The last entry that the follower has acknowledged on this stream.
+    acknowledged: Option<LogId>,
     /// Signals that a caller on the follower waits for a commit notice.
     urgent: Arc<Notify>,
     raft: RaftView,
@@ -49,22 +52,35 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
     pub(super) fn new(requests: S, duplex: Duplex, urgent: Arc<Notify>, raft: RaftView) -> Self {
         let Duplex { sender, receiver } = duplex;
         let requests = Coalesced::new(requests, urgent.clone());
-        Self { requests, sender, answers: Answers { receiver, ignored: 0 }, urgent, raft }
+        let answers = Answers { receiver, ignored: 0 };
+        Self { requests, sender, answers, acknowledged: None, urgent, raft }
     }
 
     /// Sends the next request and returns its answer; `None` if either side has ended the stream.
     /// `timeout` describes the error for a request that stays unanswered.
     pub(super) async fn next(&mut self, timeout: &Timeout<TypeConfig>) -> Option<Answer> {
-        let request = tokio::select! {
-            biased;
-            // No answer is due, so this is the end of the stream or an error.
-            ended = self.answers.next() => return ended.filter(Result::is_err),
-            request = self.requests.next() => request?,
+        let request = loop {
+            let request = tokio::select! {
+                biased;
+                // No answer is due, so this is the end of the stream or an error.
+                ended = self.answers.next() => return ended.filter(Result::is_err),
+                request = self.requests.next() => request?,
+            };
+            if commits_for_later_leader(&request) {
+                return None;
+            }
+            if needs_answer(&request, self.acknowledged) {
+                break request;
+            }
+            if let Err(error) = self.send(&request).await {
+                return Some(Err(error));
+            }
+            self.answers.ignored += 1;
         };
-        if commits_for_later_leader(&request) {
-            return None;
-        }
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(request)).await;
+        if let Ok(Some(Ok(Ok(matching)))) = &answer {
+            self.acknowledged = *matching;
+        }
         answer.unwrap_or_else(|_elapsed| Some(Err(RPCError::Timeout(timeout.clone()))))
     }
 
@@ -105,6 +121,11 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
     }
 }
 
+/// Returns whether the answer to a request can tell openraft more than `acknowledged` did.
+fn needs_answer(request: &Request, acknowledged: Option<LogId>) -> bool {
+    !request.entries.is_empty() || acknowledged.is_none() || request.prev_log_id != acknowledged
+}
+
 /// Returns whether a request names a commit of a later leader than its sender.
 ///
 /// openraft reads the commit after it has checked that it still leads. With such a request, the
@@ -117,7 +138,7 @@ fn commits_for_later_leader(request: &Request) -> bool {
 #[derive(Debug)]
 struct Answers {
     receiver: FrameReceiver,
-    /// The number of upcoming answers that belong to notices which openraft has not made.
+    /// The number of upcoming answers that belong to commit notices.
     ignored: usize,
 }
 
@@ -144,7 +165,22 @@ impl Answers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Vote, log_id};
+    use crate::types::{LogEntry, Payload, Vote, log_id};
+
+    #[test]
+    fn only_a_notice_after_acknowledged_entries_needs_no_answer() {
+        let (earlier, last) = (Some(log_id(2, 2, 8)), Some(log_id(2, 2, 9)));
+        let mut request = Request {
+            vote: Vote::new_committed(2, 2),
+            prev_log_id: last,
+            entries: Vec::new(),
+            leader_commit: last,
+        };
+        assert!(!needs_answer(&request, last));
+        assert!(needs_answer(&request, None) && needs_answer(&request, earlier));
+        request.entries.push(LogEntry { log_id: log_id(2, 2, 10), payload: Payload::Blank });
+        assert!(needs_answer(&request, last));
+    }
 
     #[test]
     fn commit_of_a_later_leader_is_detected() {
