@@ -1,8 +1,8 @@
 //! Writes and reads on behalf of callers, routed to the leader.
 //!
 //! In reading order: `propose` and `request_ids`, `forward` (from a follower to the leader),
-//! `removal` (a write that may have to wait), `read`, `reach` (finding and calling the leader),
-//! `outage` (explaining a lost quorum) and `status`.
+//! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `read`, `reach`
+//! (finding and calling the leader), `outage` (explaining a lost quorum) and `status`.
 
 pub(crate) mod forward;
 pub(crate) mod outage;
@@ -14,3 +14,4 @@ mod removal;
 pub(crate) mod request_ids;
 pub(crate) mod status;
 pub(crate) mod streams;
+mod suspend;

@@ -3,6 +3,7 @@
 //! A batch needs one call and usually one append, however many proposals it has. A leader says in
 //! its answer to a single proposal that it accepts batches, so older nodes never get one.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -101,10 +102,11 @@ impl Core {
         let leader = *lock(&self.forwards.batch_leader);
         let Some(leader) = leader.filter(|_| !proposals.is_empty()) else { return Err(false) };
         let call = Call::ProposeBatch(proposals);
-        let sent = match self.ask_leader_at(leader, &call, WRITE_TIMEOUT).await {
-            Ok(Answer::ProposedBatch(answers)) => return Ok(answers),
-            Ok(_unexpected) => true,
-            Err(error) => error.sent,
+        let asked = pin!(self.ask_leader_at(leader, &call, WRITE_TIMEOUT));
+        let sent = match self.unless_suspended(asked).await {
+            Some(Ok(Answer::ProposedBatch(answers))) => return Ok(answers),
+            Some(Ok(_)) | None => true,
+            Some(Err(error)) => error.sent,
         };
         // The leader may have restarted with an older binary.
         *lock(&self.forwards.batch_leader) = None;

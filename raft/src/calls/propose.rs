@@ -5,6 +5,7 @@
 //! is retried with the same id when an error ends the attempt or the leader changes, never on a
 //! timer (decision 107). After the write timeout its outcome is *unknown*.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -259,7 +260,15 @@ impl Core {
         let _bytes = self.requests.bytes.try_acquire_many(weight).map_err(busy)?;
         let begun = Instant::now();
         metrics::counter!("nexus_proposals_total").increment(1);
-        let result = self.drive(&bytes, &proposal, begun).await;
+        let result = {
+            let driven = pin!(self.drive(&bytes, &proposal, begun));
+            match &id {
+                RequestId::Client(_) => self.unless_suspended(driven).await,
+                // The log refuses a node's id that it has forgotten.
+                RequestId::Node { .. } => Some(driven.await),
+            }
+        };
+        let result = result.unwrap_or_else(|| Err(suspended_error(&proposal)));
         metrics::histogram!("nexus_commit_seconds").record(begun.elapsed());
         // The id stays open for a while even after a retry, since that answer may be lost too.
         open.parked = matches!(result, Err(ProposeError::Unknown { .. }));
@@ -532,6 +541,14 @@ fn stopped_error(why: &str, proposal: &Proposal) -> ProposeError {
     let remedy = after_restart(&request);
     let missing = format!("this node has stopped working ({why}): start it again, then {remedy}");
     ProposeError::Unknown { request, missing: Some(missing) }
+}
+
+/// Returns the result of a call that was abandoned after a long suspend.
+fn suspended_error(proposal: &Proposal) -> ProposeError {
+    let missing = "this machine is waking from a long sleep, and a request id expires after 24 \
+        hours: check whether the call was applied before you retry it";
+    let request = format_request_id(&proposal.request);
+    ProposeError::Unknown { request, missing: Some(missing.to_owned()) }
 }
 
 /// Returns the member that a command removes, if that is what it does.

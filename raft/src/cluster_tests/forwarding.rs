@@ -1,12 +1,17 @@
 //! Writes that followers forward to the leader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-use nexus_domain::codec;
+use futures::FutureExt as _;
+use nexus_domain::{Actor, codec};
 use nexus_rt::lock;
 
-use super::world::World;
+use super::ShiftedClock;
+use super::world::{World, posting};
 use crate::types::Payload;
+use crate::{ProposeError, Request, Role};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_batched_proposal_gets_its_own_answer() {
@@ -29,4 +34,27 @@ async fn each_batched_proposal_gets_its_own_answer() {
         indexes.insert(committed.index);
     }
     assert_eq!(indexes.len(), callers.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_with_a_client_id_is_not_retried_after_a_long_suspend() {
+    let world = World::found().await;
+    let clock = Arc::new(ShiftedClock::default());
+    let admitted = world.admit("two", Role::Learner).await;
+    let two = world.start_with_clock(admitted, clock.clone()).await;
+    world.wait_until_applied(&two).await;
+    two.register("mcp-two").await.unwrap();
+    world.cut(&world.one, &two);
+    let (actor, id) = (Actor::Caller("mcp-two".to_owned()), Some("mine".to_owned()));
+    let mut write = Box::pin(two.core.propose(Request { actor, id, command: posting("late") }));
+    assert!(write.as_mut().now_or_never().is_none());
+
+    clock.advance(Duration::from_secs(25 * 3600));
+    world.net.heal();
+    let Err(ProposeError::Unknown { request, missing }) = write.await else {
+        panic!("the write has continued");
+    };
+    assert_eq!(request, "mine");
+    assert!(missing.unwrap().contains("long sleep"));
+    assert!(world.one.posts("late").await.is_empty());
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_domain::command::{Category, ChatCommand, Client, ClusterCommand};
 use nexus_domain::command::{ConversationCommand, Room};
 use nexus_domain::{Actor, Command, Entry, NodeId, Reply, codec};
-use nexus_rt::{Jobs, SystemClock};
+use nexus_rt::{Clock, Jobs, SystemClock};
 use openraft::RaftLogReader as _;
 use tempfile::TempDir;
 
@@ -137,8 +137,13 @@ impl World {
 
     /// Starts an admitted node.
     pub(super) async fn start(&self, admitted: Admitted) -> Node {
+        self.start_with_clock(admitted, Arc::new(SystemClock)).await
+    }
+
+    /// Like [`Self::start`], with the node's own clock.
+    pub(super) async fn start_with_clock(&self, admitted: Admitted, clock: Arc<dyn Clock>) -> Node {
         let folder = tempfile::tempdir().unwrap();
-        let config = config(folder.path(), &admitted.member.name, Arc::new(SystemClock));
+        let config = config(folder.path(), &admitted.member.name, clock);
         let config = Config { timing: self.timing, ..config };
         start(&self.net, folder, config, admitted.member, admitted.identity).await
     }
