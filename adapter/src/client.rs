@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_contract::http::{self, ToolAnswer, ToolCall};
 use nexus_contract::{ApiError, ErrorCode, Hint, catalog};
-use nexus_rt::Backoff;
+use nexus_rt::{Backoff, Clock as _, SystemClock};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -40,6 +40,8 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 /// The time for which a call is retried while the node is down, counted from the first failure:
 /// long enough for a killed node to restart, and less than any client's own timeout.
 pub const RETRY_FOR: Duration = Duration::from_secs(10);
+/// The age, including suspends, up to which a call is repeated: half the life of a request id.
+const REPEAT_AGE_MAX_MILLIS: u64 = 12 * 3_600_000;
 
 /// A failed request to the local node.
 #[derive(Debug, thiserror::Error)]
@@ -132,6 +134,11 @@ impl ClientError {
             }
         }
     }
+}
+
+/// Returns whether a call that may have been executed can be sent again without running twice.
+fn is_repeatable(call: &ToolCall, age_millis: u64) -> bool {
+    call.request_id.is_some() && age_millis < REPEAT_AGE_MAX_MILLIS
 }
 
 /// Returns whether a refusal comes from the log, and so says how the call ended. Any other refusal
@@ -259,6 +266,8 @@ impl LocalNode {
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
         let mut first_failure = None;
         let mut maybe_executed = false;
+        let began_at = SystemClock.boot_millis();
+        let age = || SystemClock.boot_millis().saturating_sub(began_at);
         loop {
             let mut error = match self.call(call).await {
                 Ok(result) => return Ok(result),
@@ -278,12 +287,14 @@ impl LocalNode {
                 }
             }
             let since = *first_failure.get_or_insert_with(Instant::now);
-            let may_repeat = call.request_id.is_some() || !maybe_executed;
-            if may_repeat && error.is_worth_retrying(maybe_executed) && since.elapsed() < retry_for
-            {
+            let is_safe = || !maybe_executed || is_repeatable(call, age());
+            if is_safe() && error.is_worth_retrying(maybe_executed) && since.elapsed() < retry_for {
                 tracing::warn!(tool = call.tool, %error, "no answer yet, retrying");
                 tokio::time::sleep(backoff.next()).await;
-                continue;
+                // The machine may have been suspended meanwhile.
+                if is_safe() {
+                    continue;
+                }
             }
             return Err(match error {
                 ClientError::Refused(refusal)
@@ -543,4 +554,17 @@ fn with_causes(error: &dyn Error) -> String {
         cause = inner.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn call_is_repeated_only_while_the_log_knows_its_request_id() {
+        let call = ToolCall { request_id: Some("mine".to_owned()), ..ToolCall::default() };
+        assert!(is_repeatable(&call, 10_000));
+        assert!(!is_repeatable(&call, 24 * 3_600_000));
+        assert!(!is_repeatable(&ToolCall::default(), 0));
+    }
 }
