@@ -66,6 +66,8 @@ const ATTEMPTS_MAX: u32 = 8;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The extra time for the final command after the deadline. A proposal ends within ten seconds.
 const FINAL_COMMAND_GRACE: Duration = Duration::from_secs(2);
+/// The maximum age of an upload, including suspends: half the life of its request ids.
+const AGE_MAX_MILLIS: u64 = 12 * 3_600_000;
 /// The retry delay for a call that found no free slot.
 const BUSY_RETRY_SECONDS: u64 = 5;
 
@@ -138,7 +140,8 @@ pub(crate) async fn upload(
 ) -> Result<Committed, ApiError> {
     let step_call = Call { request_id: None, ..call.clone() };
     let deadline = Instant::now() + timeouts.total;
-    let mut uploader = Uploader { context, call, step_call, payload, timeouts, deadline };
+    let began_at = context.clock.boot_millis();
+    let mut uploader = Uploader { context, call, step_call, payload, timeouts, deadline, began_at };
     let total = timeouts.total + FINAL_COMMAND_GRACE;
     match tokio::time::timeout(total, uploader.run(commit)).await {
         Ok(outcome) => outcome,
@@ -158,6 +161,8 @@ struct Uploader<'a> {
     payload: Payload,
     timeouts: Timeouts,
     deadline: Instant,
+    /// The boot time at the start. Unlike the deadline, it counts a suspend.
+    began_at: u64,
 }
 
 impl Uploader<'_> {
@@ -316,7 +321,8 @@ impl Uploader<'_> {
     }
 
     fn has_time(&self) -> bool {
-        Instant::now() < self.deadline
+        let age = self.context.clock.boot_millis().saturating_sub(self.began_at);
+        Instant::now() < self.deadline && age < AGE_MAX_MILLIS
     }
 
     fn are_slots_taken(&self) -> Result<bool, ApiError> {
