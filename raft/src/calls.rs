@@ -1,8 +1,9 @@
 //! Writes and reads on behalf of callers, routed to the leader.
 //!
 //! In reading order: `propose` and `request_ids`, `forward` (from a follower to the leader),
-//! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `read`, `reach`
-//! (finding and calling the leader), `outage` (explaining a lost quorum) and `status`.
+//! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `read`,
+//! `read_index` (the leader's part of a read), `reach` (finding and calling the leader), `outage`
+//! (explaining a lost quorum) and `status`.
 
 pub(crate) mod forward;
 pub(crate) mod outage;
@@ -10,6 +11,7 @@ pub(crate) mod propose;
 pub(crate) mod questions;
 pub(crate) mod reach;
 pub(crate) mod read;
+mod read_index;
 mod removal;
 pub(crate) mod request_ids;
 pub(crate) mod status;

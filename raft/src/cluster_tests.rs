@@ -12,6 +12,7 @@ mod joining;
 mod outage;
 mod portable;
 mod quorum_loss;
+mod reads;
 mod recovery;
 mod renewal;
 mod retention;

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::core::ask_handler::{AskHandler, StreamHandler};
 use crate::core::forwards::Forwards;
-use crate::core::rounds::Rounds;
+use crate::core::rounds::{Rounds, VoteChecks};
 use crate::identity::Authority;
 use crate::machine::Raft;
 use crate::messages::status::Difference;
@@ -80,6 +80,7 @@ pub(crate) struct Core {
     pub(crate) requests: Requests,
     pub(crate) forwards: Forwards,
     pub(crate) rounds: Rounds,
+    pub(crate) vote_checks: Mutex<VoteChecks>,
     pub(crate) notices: Arc<Notices>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) copies: Arc<SecondCopy>,

@@ -78,9 +78,10 @@ pub(crate) enum Call {
     /// A proposal for the leader, encoded by the domain's codec.
     #[n(7)]
     Propose(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
-    /// Asks for the index that a linearizable read must wait for.
+    /// Asks for the index that a linearizable read must wait for, with the sender's durable vote.
+    /// Older nodes send `None`, and ignore the vote.
     #[n(8)]
-    ReadIndex,
+    ReadIndex(#[n(0)] Option<WireVote>),
     /// Asks for the leader's view of the cluster.
     #[n(9)]
     Status,
@@ -122,6 +123,9 @@ pub(crate) enum Call {
     /// Several proposals, for a leader that has said that it accepts batches.
     #[n(23)]
     ProposeBatch(#[n(0)] Vec<ByteVec>),
+    /// Asks for the vote on the receiver's disk, to confirm a read. Older nodes refuse this call.
+    #[n(24)]
+    DurableVote,
 }
 
 /// The answer to a [`Call`].
@@ -239,6 +243,9 @@ pub(crate) enum Answer {
     /// The encoded answer to each proposal of a batch, in order.
     #[n(23)]
     ProposedBatch(#[n(0)] Vec<ByteVec>),
+    /// The vote on this node's disk, if it has voted.
+    #[n(24)]
+    DurableVote(#[n(0)] Option<WireVote>),
 }
 
 /// The key of the cluster's authority, and its certificate. Nothing prints it.

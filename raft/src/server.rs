@@ -95,7 +95,8 @@ fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
         Call::Chunk { .. }
         | Call::Propose(_)
         | Call::ProposeBatch(_)
-        | Call::ReadIndex
+        | Call::ReadIndex(_)
+        | Call::DurableVote
         | Call::Status
         | Call::Admit(_)
         | Call::Addresses
@@ -145,6 +146,7 @@ impl Core {
                     Err(error) => failed(error),
                 }
             }
+            Call::DurableVote => Answer::DurableVote(self.durable_vote()),
             Call::Vote(request) => match raft.vote(request.into()).await {
                 Ok(answer) => answer.into(),
                 Err(error) => failed(error),
@@ -294,15 +296,7 @@ impl Core {
         match call {
             Call::Propose(bytes) => self.propose_forwarded(from, &bytes).await,
             Call::ProposeBatch(proposals) => self.propose_batch(from, &proposals).await,
-            Call::ReadIndex if !self.leads() => failed("this node is not the leader"),
-            // Joins this node's own rounds, so that many followers cost only one confirmation.
-            Call::ReadIndex => match self.join_round().await {
-                Ok(round) => {
-                    self.notices.send_now(from);
-                    Answer::ReadIndex { index: round.index }
-                }
-                Err(()) => failed("no quorum has confirmed this leader"),
-            },
+            Call::ReadIndex(vote) => self.answer_read_index(from, vote).await,
             Call::Status => match self.leader_status() {
                 Some(status) => Answer::Status(status),
                 None => failed("this node is not the leader"),

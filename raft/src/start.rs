@@ -209,6 +209,7 @@ pub(crate) async fn build_core(
         requests: Requests::new(),
         forwards: Forwards::new(),
         rounds: Rounds::default(),
+        vote_checks: Mutex::default(),
         notices: network.notices,
         freshness,
         copies,

@@ -12,9 +12,10 @@
 //! 2. `raft/src/calls/read.rs` `confirm` joins the next round (`join_round`). Each node has one
 //!    round in flight, and a read joins only a round that starts after the read arrived
 //!    (`run_rounds`).
-//! 3. The leader asks a majority whether it still leads (`leader_read_index`, ReadIndex). A
-//!    follower asks the leader for its index (`reach.rs` `ask_leader`, `Call::ReadIndex`), and the
-//!    leader answers from rounds of its own.
+//! 3. The leader asks a majority whether it still leads (`read_index.rs` `leader_read_index`,
+//!    ReadIndex). A follower asks the leader for its index (`reach.rs` `ask_leader`,
+//!    `Call::ReadIndex`). The leader answers at once if the two are a majority, and otherwise from
+//!    rounds of its own.
 //! 4. `wait_applied` waits until the local state has reached that index. Then the read takes one
 //!    view of it: `store/state.rs` `StateStore::view`, and `raft/domain/src/chat.rs` `latest`.
 //! 5. If no answer comes within the profile's bound plus a second, the same view answers, marked
@@ -29,14 +30,14 @@
 //! # Rationale (decision 3)
 //!
 //! With a lease, a leader that wakes would serve reads after another was elected. The price of
-//! ReadIndex is that a read on a follower costs two round trips.
+//! ReadIndex is that a read costs a round trip, or two if the reader's node and the leader are not
+//! a majority.
 
 use std::future::Future;
 use std::time::Duration;
 
 use nexus_domain::Fault;
-use nexus_rt::{Backoff, KnownBug};
-use openraft::ReadPolicy;
+use nexus_rt::Backoff;
 use tokio::time::Instant;
 
 use crate::core::Core;
@@ -199,20 +200,12 @@ impl Core {
         if self.leads() {
             return self.leader_read_index().await;
         }
-        let answer = self.ask_leader(&Call::ReadIndex, self.profile().round_timeout()).await?;
+        // The vote counts for this round because it is read after the round began.
+        let call = Call::ReadIndex(self.durable_vote());
+        let answer = self.ask_leader(&call, self.profile().round_timeout()).await?;
         let Answer::ReadIndex { index } = answer else {
             return Err("the leader sent an unexpected answer".to_owned());
         };
         Ok(index)
-    }
-
-    /// The leader's part: confirms its leadership with a quorum and returns its read index.
-    async fn leader_read_index(&self) -> Result<u64, String> {
-        if KnownBug::ReadWithoutQuorum.is_on() {
-            return Ok(self.applied());
-        }
-        let linearizer = self.raft().get_read_linearizer(ReadPolicy::ReadIndex).await;
-        let linearizer = linearizer.map_err(|error| error.to_string())?;
-        Ok(linearizer.read_log_id().index())
     }
 }

@@ -3,8 +3,10 @@
 
 use std::sync::Mutex;
 
+use nexus_domain::NodeId;
 use nexus_rt::lock;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// A round that a quorum has confirmed.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +17,15 @@ pub(crate) struct Round {
 
 /// The result of a round, as its waiters receive it.
 pub(crate) type Outcome = Result<Round, ()>;
+
+/// The results of this leader's latest attempts to confirm a round by the voters' durable votes.
+#[derive(Debug, Default)]
+pub(crate) struct VoteChecks {
+    /// The voters that confirmed the last round. They are asked first.
+    pub(crate) preferred: Vec<NodeId>,
+    /// The time of the last attempt that found no majority.
+    pub(crate) failed: Option<Instant>,
+}
 
 /// The rounds of this node.
 #[derive(Debug, Default)]

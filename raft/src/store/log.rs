@@ -97,7 +97,6 @@ impl LogStore {
     }
 
     /// Returns the vote that is on disk.
-    #[cfg(feature = "testing")]
     pub(crate) fn vote(&self) -> Option<Vote> {
         lock(&self.inner.memory).vote
     }
