@@ -215,10 +215,7 @@ pub(crate) async fn read_messages(
 ) -> ToolResult {
     match input.mode() {
         ReadMode::History => history::read(context, call, &input).await,
-        ReadMode::Unread => {
-            let source = ReadSource::find(context, call, &input).await?;
-            read_unread(context, call, &source, &input).await
-        }
+        ReadMode::Unread => read_unread(context, call, &input).await,
     }
 }
 
@@ -228,21 +225,6 @@ struct ReadSource {
 }
 
 impl ReadSource {
-    /// Finds the room, and reads the state only if the call names none.
-    async fn find(
-        context: &Context,
-        call: &Call<'_>,
-        input: &ReadMessagesInput,
-    ) -> Result<Self, ApiError> {
-        if let Some(id) = &input.meeting_id {
-            return Ok(Self { room: room_of(id) });
-        }
-        if call.known_caller().is_none() {
-            return Ok(Self { room: command::Room::Global });
-        }
-        Ok(context.read(|view| Self::find_in(view, call, input)).await?.value)
-    }
-
     /// Finds the room in a state: the given one, else the caller's meeting, else the global chat.
     fn find_in(view: &View<'_>, call: &Call<'_>, input: &ReadMessagesInput) -> Result<Self, Fault> {
         if let Some(id) = &input.meeting_id {
@@ -294,22 +276,16 @@ impl ReadSource {
     }
 }
 
-async fn read_unread(
-    context: &Context,
-    call: &Call<'_>,
-    source: &ReadSource,
-    input: &ReadMessagesInput,
-) -> ToolResult {
-    let preview = peek(context, call, source, input);
-    let key = (call.require_caller()?.id.as_str(), source.meeting_id().unwrap_or(GLOBAL));
-    unread::read_unread(context, key, || take(context, call, source, input), preview).await
+async fn read_unread(context: &Context, call: &Call<'_>, input: &ReadMessagesInput) -> ToolResult {
+    let preview = peek(context, call, input);
+    let key = (call.require_caller()?.id.as_str(), GLOBAL);
+    unread::read_unread(context, key, || take(context, call, input), preview).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
 async fn take(
     context: &Context,
     call: &Call<'_>,
-    source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> Result<Option<ToolOutput>, ApiError> {
     let caller = call.require_caller()?;
@@ -318,32 +294,21 @@ async fn take(
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error),
     }
-    let room = &source.room;
-    let take = |limit| Command::Chat(ChatCommand::Take { room: room.clone(), limit });
-    let fresh = context
-        .read(|view| {
-            if !source.exists_in(view)? {
-                return Ok(None);
-            }
-            let candidates = call.take_limits(input.count).map(take);
-            if let Some(first) = context.first_command(view, call, caller, candidates)? {
-                return Ok(Some(Some(first)));
-            }
-            // Unconfirmed messages may have to be delivered again.
-            let cursor = chat::cursor(view, room, &caller.id)?;
-            let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
-            let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
-            if !must_take && !chat::unread(view, room, &caller.id)? {
-                return Ok(Some(None));
-            }
-            Ok(Some(Some(take(take_limit(view, call, room, caller, input.count)?))))
-        })
-        .await?;
+    let query = |view: &View<'_>| {
+        let source = ReadSource::find_in(view, call, input)?;
+        if !source.exists_in(view)? {
+            return Ok((source, None));
+        }
+        let command = take_command(context, view, call, &source.room, caller, input.count)?;
+        Ok((source, Some(command)))
+    };
+    let fresh = context.read(query).await?;
     if fresh.stale.is_some() {
         return Ok(None);
     }
+    let (source, found) = fresh.value;
     let identity = Some(caller.identity());
-    let Some(take) = fresh.value.ok_or_else(|| source.not_found(&ReadMarks::default()))? else {
+    let Some(take) = found.ok_or_else(|| source.not_found(&ReadMarks::default()))? else {
         let output = source.output(ReadMode::Unread, identity, Vec::new(), None);
         return ReadMarks::default().stamp(&output).map(Some);
     };
@@ -360,7 +325,7 @@ async fn take(
         } else {
             return Err(errors::unexpected_reply(call.tool));
         };
-    let (messages, more) = load_taken(context, call, source, &committed, again, fresh).await?;
+    let (messages, more) = load_taken(context, call, &source, &committed, again, fresh).await?;
     let note = if first {
         Some(
             "This is your first read here, so it starts at the newest message. Use latest or \
@@ -378,6 +343,30 @@ async fn take(
     let note = (!notes.is_empty()).then(|| notes.join(" "));
     let output = source.output(ReadMode::Unread, identity, messages, note);
     ReadMarks::default().stamp(&output).map(Some)
+}
+
+/// Returns the command that takes the reader's unread messages; `None` if there are none.
+fn take_command(
+    context: &Context,
+    view: &View<'_>,
+    call: &Call<'_>,
+    room: &command::Room,
+    caller: &Caller,
+    count: u32,
+) -> Result<Option<Command>, Fault> {
+    let take = |limit| Command::Chat(ChatCommand::Take { room: room.clone(), limit });
+    let candidates = call.take_limits(count).map(take);
+    if let Some(first) = context.first_command(view, call, caller, candidates)? {
+        return Ok(Some(first));
+    }
+    // Unconfirmed messages may have to be delivered again.
+    let cursor = chat::cursor(view, room, &caller.id)?;
+    let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
+    let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
+    if !must_take && !chat::unread(view, room, &caller.id)? {
+        return Ok(None);
+    }
+    Ok(Some(take(take_limit(view, call, room, caller, count)?)))
 }
 
 /// Returns the number of messages to take, limited to those that fit into the result.
@@ -429,32 +418,33 @@ async fn load_taken(
 async fn peek(
     context: &Context,
     call: &Call<'_>,
-    source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> Result<(ToolOutput, bool), ApiError> {
     let caller = call.require_caller()?;
-    let room = &source.room;
     let fresh = context
         .read(|view| {
+            let source = ReadSource::find_in(view, call, input)?;
             if !source.exists_in(view)? {
-                return Ok(None);
+                return Ok((source, None));
             }
+            let room = &source.room;
             let after = match (chat::cursor(view, room, &caller.id)?, room) {
                 (Some(cursor), _) => cursor.taken,
                 // A new reader of a meeting starts at its first message.
                 (None, command::Room::Meeting(_)) => 0,
-                (None, command::Room::Global) => return Ok(Some(None)),
+                (None, command::Room::Global) => return Ok((source, Some(None))),
             };
             let upto = chat::last_id(view, room)?;
             let range = IdRange { after, upto: upto.max(after) };
             let count = take_limit(view, call, room, caller, input.count)?;
             let count = usize::try_from(count).unwrap_or(usize::MAX);
             let found = chat::load(view, room, range, &caller.id, count)?;
-            to_messages(view, found, false).map(|messages| Some(Some(messages)))
+            Ok((source, Some(Some(to_messages(view, found, false)?))))
         })
         .await?;
     let (mut marks, is_stale) = (context.marks(call, &fresh), fresh.stale.is_some());
-    let messages = fresh.value.ok_or_else(|| source.not_found(&marks))?;
+    let (source, found) = fresh.value;
+    let messages = found.ok_or_else(|| source.not_found(&marks))?;
     let note = match &messages {
         Some(_) => {
             "No majority of the machines is reachable. These are the messages that this machine \

@@ -10,8 +10,8 @@ use super::mail::parse_message_id;
 /// Takes unread messages, or previews the local ones while there is no quorum. A message that
 /// was previewed before is marked `again`.
 ///
-/// `source` names the room, or is empty for the inbox. `take` returns `None` without a quorum,
-/// and `preview` also returns whether its result is stale.
+/// `source` names the global chat, or is empty for the inbox; a meeting in the output replaces it.
+/// `take` returns `None` without a quorum, and `preview` also returns whether its result is stale.
 pub(crate) async fn read_unread<T: Future<Output = Result<Option<ToolOutput>, ApiError>>>(
     context: &Context,
     (reader, source): (&str, &str),
@@ -26,6 +26,7 @@ pub(crate) async fn read_unread<T: Future<Output = Result<Option<ToolOutput>, Ap
         let taken = if is_stale { None } else { take().await? };
         taken.map_or((previewed, true), |taken| (taken, false))
     };
+    let source = output.get("meetingId").and_then(Value::as_str).unwrap_or(source);
     let key = format!("{reader} {source}");
     let (before, mut newest) = (context.presence.previewed(&key), None);
     let messages = output.get_mut("messages").and_then(Value::as_array_mut);
