@@ -24,6 +24,7 @@ use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
 pub use entry::{Invocation, main};
+pub use event::read as read_event;
 pub use output::{block, context, deny_tool, end_turn, with_system_message};
 
 /// Prefix of every text that nexus gives a model, which identifies such prompts.

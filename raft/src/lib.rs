@@ -10,15 +10,17 @@
 //! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
 //! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
 //!
-//! Layers: `cluster_tests`, `store_tests` → testing → cluster → `recovery` → start, server → jobs →
-//! leader, membership → calls → core → machine, network → peers → messages → snapshot → store,
-//! progress, timing → wire → types.
+//! Layers: `cluster_tests`, `store_tests`, fuzzing → testing → cluster → `recovery` → start, server
+//! → jobs → leader, membership → calls → core → machine, network → peers → messages → snapshot →
+//! store, progress, timing → wire → types.
 
 mod calls;
 mod cluster;
 #[cfg(test)]
 mod cluster_tests;
 mod core;
+#[cfg(feature = "testing")]
+pub mod fuzzing;
 mod jobs;
 mod leader;
 mod machine;

@@ -42,11 +42,7 @@ struct Event {
 }
 
 /// Reads the event, and adds the client's details; `None` if there is nothing to report.
-pub(super) fn read(
-    input: impl Read,
-    hooks: &dyn Hooks,
-    environment: &Environment,
-) -> Option<HookInput> {
+pub fn read(input: impl Read, hooks: &dyn Hooks, environment: &Environment) -> Option<HookInput> {
     let mut text = Vec::new();
     input.take(EVENT_BYTES_MAX).read_to_end(&mut text).ok()?;
     let mut event: Event = serde_json::from_slice(&text).ok()?;

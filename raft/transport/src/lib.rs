@@ -20,6 +20,8 @@
 
 pub mod detour;
 pub mod frame;
+#[cfg(feature = "testing")]
+pub mod fuzzing;
 mod hello;
 pub mod identity;
 #[cfg(feature = "testing")]
