@@ -45,5 +45,5 @@ check_macos() {
   mkdir -p "$target/no-rocksdb"
   step "clippy for macOS" env CARGO_TARGET_DIR="$target" ROCKSDB_LIB_DIR="$target/no-rocksdb" \
     cargo-zigbuild clippy --target "$MACOS_TARGET" --workspace --exclude nexus-bench \
-    --all-targets --locked -- -D warnings
+    --exclude nexus-libfuzzer --all-targets --locked -- -D warnings
 }

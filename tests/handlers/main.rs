@@ -9,6 +9,7 @@ mod bus;
 mod contract;
 mod delivery;
 mod documents;
+mod fuzz_inputs;
 mod hooks;
 mod identities;
 mod log;

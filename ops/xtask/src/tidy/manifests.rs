@@ -46,6 +46,19 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("nexus-bench", &["nexus-rt"]),
     ("nexus-xtask", &["nexus-contract"]),
+    (
+        "nexus-fuzz",
+        &[
+            "nexus-adapter",
+            "nexus-agents",
+            "nexus-vendors",
+            "nexus-contract",
+            "nexus-raft",
+            "nexus-transport",
+            "nexus-domain",
+        ],
+    ),
+    ("nexus-libfuzzer", &["nexus-fuzz"]),
     ("nexus-history", &[]),
     (
         "nexus-simulation",
@@ -65,7 +78,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "nexus-handler-tests",
-        &["nexus-node", "nexus-tests", "nexus-contract", "nexus-domain", "nexus-rt"],
+        &["nexus-node", "nexus-tests", "nexus-fuzz", "nexus-contract", "nexus-domain", "nexus-rt"],
     ),
 ];
 
