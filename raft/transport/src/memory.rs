@@ -496,6 +496,12 @@ impl Transport for MemoryTransport {
         self.net.lock().break_connections(|a, b| (a, b) == (us, to));
     }
 
+    fn is_port_closed(&self, to: NodeId) -> BoxFuture<'static, bool> {
+        let is_gone = !self.net.lock().nodes.contains_key(&to);
+        let is_cut = self.net.is_cut(self.node, to) || self.net.is_cut(to, self.node);
+        futures::future::ready(is_gone && !is_cut).boxed()
+    }
+
     fn local_address(&self) -> Option<SocketAddr> {
         Some(self.net.address(self.node))
     }
