@@ -14,7 +14,7 @@ use crate::wire::{WireEntry, encode};
 pub type Ballot = (u64, NodeId);
 
 /// The identity of a log entry; ids are ordered as Raft compares them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryId {
     /// The leader that wrote the entry.
     pub leader: Ballot,
@@ -23,7 +23,7 @@ pub struct EntryId {
 }
 
 /// A node's Raft state at one moment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, Hash, PartialEq, Eq)]
 pub struct RaftProbe {
     /// The vote on disk.
     pub vote: Ballot,
@@ -79,10 +79,10 @@ impl Cluster {
         metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 
-    /// Returns whether this node leads as the only voter, and no other member keeps up with it.
+    /// Returns the members that writes wait for, if this node leads as the only voter.
     #[must_use]
-    pub fn lacks_second_copy(&self) -> bool {
-        self.core.copies.is_missing()
+    pub fn second_copies(&self) -> Vec<NodeId> {
+        self.core.copies.keeping_up()
     }
 
     /// Returns the id and the checksum of a log entry; `None` if it cannot be read.
