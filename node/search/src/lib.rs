@@ -1,13 +1,17 @@
 //! The local search indexes, in the folder `search` of the data folder.
 //!
 //! [`StateIndex`] covers the replicated tasks, chat, documents and projects, and [`SessionIndex`]
-//! this machine's sessions. Only a search updates an index, so writes never wait for one, and a
-//! node on which nobody searches has none. An index is derived data: if it is deleted, damaged or
-//! of another format, the next search builds it again.
+//! this machine's sessions.
 //!
 //! Start with `updater.rs`, which brings an index up to date with its source (`state.rs` or
 //! `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type, `ranking.rs` orders
 //! the matches, and `snippet.rs` marks them. `index.rs` has the files and the schema.
+//!
+//! # Rationale (decision 159)
+//!
+//! Only a search updates an index, so writes never wait for one, and a node on which nobody
+//! searches has none. An index is derived data: if it is deleted, damaged or of another format, the
+//! next search builds it again.
 
 mod index;
 mod query;
