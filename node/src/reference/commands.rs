@@ -21,7 +21,7 @@ pub(super) fn page() -> String {
     format!(
         "# Commands
 
-`nexus help COMMAND` explains each argument and flag.
+`nexus help COMMAND` explains a command's arguments, and lists its flags.
 
 {commands}
 
@@ -44,11 +44,9 @@ fn rows_below(line: &str, parent: &Command) -> Vec<[String; 2]> {
     for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {
         let line = format!("{line} {}", command.get_name());
         let about = command.get_about().unwrap_or_else(|| panic!("`{line}` has no help"));
-        let mut arguments: Vec<&Arg> =
-            command.get_arguments().filter(|arg| is_listed(arg)).collect();
-        arguments.sort_by_key(|arg| !arg.is_positional());
+        let arguments = command.get_positionals().filter(|arg| !arg.is_hide_set());
         let mut words = vec![line.clone()];
-        words.extend(arguments.into_iter().map(synopsis));
+        words.extend(arguments.map(synopsis));
         if command.is_subcommand_required_set() {
             words.push("COMMAND".to_owned());
         }
@@ -58,19 +56,14 @@ fn rows_below(line: &str, parent: &Command) -> Vec<[String; 2]> {
     rows
 }
 
-fn is_listed(arg: &Arg) -> bool {
-    let is_common = |name: &str| name == "help" || COMMON_FLAGS.contains(&name);
-    !(arg.is_hide_set() || arg.get_long().is_some_and(is_common))
-}
-
-/// Returns an argument with its marks for optional and repeated: `[--seed HOST:PORT]...`.
+/// Returns an argument with its marks for optional and repeated: `[TEXT]...`.
 fn synopsis(arg: &Arg) -> String {
     let spelling = spelling(arg);
     let dots = if matches!(arg.get_action(), ArgAction::Append) { "..." } else { "" };
     if arg.is_required_set() { format!("{spelling}{dots}") } else { format!("[{spelling}]{dots}") }
 }
 
-/// Returns an argument's flag and value: `--seed HOST:PORT`, `--log text|json` or `NAME`.
+/// Returns an argument's flag and value: `--data DIR`, `on|off` or `NAME`.
 fn spelling(arg: &Arg) -> String {
     let long = arg.get_long().map(|long| format!("--{long}"));
     let flag = long.or_else(|| arg.get_short().map(|short| format!("-{short}")));

@@ -76,6 +76,7 @@ fn routes_in(file: &str, text: &str, constants: &Constants) -> Vec<[String; 3]> 
             let purpose = comments.iter().find_map(|line| line.strip_prefix(start.as_str()));
             let purpose = purpose
                 .unwrap_or_else(|| panic!("{file}: add `// {method}: Purpose` above {path}"));
+            let purpose = if purpose.ends_with("(internal)") { "Internal" } else { purpose };
             routes.push([method.to_owned(), format!("`{path}`"), purpose.to_owned()]);
         }
     }

@@ -1,6 +1,5 @@
 //! The reference of tools and error codes, from the catalog.
 
-use nexus_contract::board::Board;
 use nexus_contract::catalog::{self, ToolSet};
 use nexus_contract::{ErrorCode, ToolSpec};
 use serde_json::Value;
@@ -13,7 +12,6 @@ pub(super) fn page() -> String {
         [format!("`{}`{core}", tool.name), tool.description.to_owned(), parameters(tool)]
     });
     let tools = markdown_table(["Tool", "Description", "Parameters"], tools);
-    let board = parameter_table(&ToolSpec::of::<Board>());
     let errors = ErrorCode::ALL.iter().map(|code| {
         let transient = if code.is_retryable() { " (transient)" } else { "" };
         let name = format!("`{}`{transient}", code.as_str());
@@ -28,26 +26,11 @@ With `--tools core`, an agent gets only the tools marked core.
 
 {tools}
 
-## Parameters of `board`
-
-{board}
-
 ## Error codes
 
 {errors}
 "
     )
-}
-
-/// Returns a table of a tool's parameters with their descriptions, sorted by name.
-fn parameter_table(tool: &ToolSpec) -> String {
-    let properties = tool.input_schema.get("properties").and_then(Value::as_object);
-    let mut names: Vec<&String> = properties.into_iter().flatten().map(|(name, _)| name).collect();
-    names.sort_unstable();
-    let rows = names.into_iter().map(|name| {
-        [format!("`{name}`"), tool.argument_description(name).unwrap_or_default().to_owned()]
-    });
-    markdown_table(["Parameter", "Description"], rows)
 }
 
 /// Returns the names of a tool's parameters: the required ones first, each group sorted.
