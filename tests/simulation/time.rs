@@ -66,27 +66,36 @@ pub(crate) struct MachineClock {
     uptime_millis: u64,
     /// The error of the wall clock.
     ahead_millis: AtomicI64,
+    ahead_millis_max: AtomicI64,
 }
 
 impl MachineClock {
     pub(crate) fn new(time: Time, uptime_millis: u64, ahead_millis: i64) -> Self {
-        Self { time, uptime_millis, ahead_millis: AtomicI64::new(ahead_millis) }
+        let [ahead_millis, ahead_millis_max] = [ahead_millis; 2].map(AtomicI64::new);
+        Self { time, uptime_millis, ahead_millis, ahead_millis_max }
     }
 
-    /// Returns by how much the wall clock is ahead of the true time.
-    pub(crate) fn ahead_millis(&self) -> i64 {
-        self.ahead_millis.load(Ordering::Relaxed)
+    /// Returns the true time.
+    pub(crate) fn now(&self) -> u64 {
+        self.time.now()
+    }
+
+    /// Returns the earliest true time at which this wall clock may have shown a value.
+    pub(crate) fn earliest_time_of(&self, wall_millis: u64) -> u64 {
+        let ahead = self.ahead_millis_max.load(Ordering::Relaxed);
+        wall_millis.saturating_add_signed(-ahead).saturating_sub(EPOCH_MILLIS)
     }
 
     /// Sets the wall clock, relative to the true time.
     pub(crate) fn set_ahead_millis(&self, millis: i64) {
         self.ahead_millis.store(millis, Ordering::Relaxed);
+        self.ahead_millis_max.fetch_max(millis, Ordering::Relaxed);
     }
 }
 
 impl Clock for MachineClock {
     fn wall_millis(&self) -> u64 {
-        self.time.wall_millis().saturating_add_signed(self.ahead_millis())
+        self.time.wall_millis().saturating_add_signed(self.ahead_millis.load(Ordering::Relaxed))
     }
 
     fn boot_millis(&self) -> u64 {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::{Arc, Mutex};
 
 use nexus_rt::lock;
@@ -40,10 +40,19 @@ impl Trace {
     /// Records an event. Its text must depend only on the seed, so it may not contain a path.
     pub(crate) fn event(&self, text: fmt::Arguments<'_>) {
         let (now, text) = (self.time.now(), text.to_string());
-        (now, &self.source, &text).hash(&mut lock(&self.record).hash);
+        self.mix(&text);
         if self.prints {
             println!("{:>5}.{:03} {} {text}", now / 1000, now % 1000, self.source);
         }
+    }
+
+    /// Adds a value to the hash without printing it.
+    pub(crate) fn mix(&self, value: &impl Hash) {
+        (self.time.now(), &self.source, value).hash(&mut lock(&self.record).hash);
+    }
+
+    pub(crate) fn time(&self) -> &Time {
+        &self.time
     }
 
     /// Raises a coverage counter.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use nexus_raft::Cluster;
 use nexus_rt::{Clock, Jobs};
 
+use crate::time::MachineClock;
 use crate::trace::Trace;
 
 /// One boot of one machine. A workload must not keep a node beyond the jobs that it spawns on it.
@@ -19,6 +20,8 @@ pub(crate) struct Node {
     pub(crate) cluster: Cluster,
     pub(crate) jobs: Jobs,
     pub(crate) clock: Arc<dyn Clock>,
+    /// The same clock, for invariants that need the true time.
+    pub(crate) true_clock: Arc<MachineClock>,
     /// The data folder. Its path changes with each boot, and its files are carried over.
     pub(crate) data: PathBuf,
     pub(crate) trace: Trace,

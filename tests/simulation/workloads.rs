@@ -1,12 +1,28 @@
-//! The work that runs on the simulated cluster.
+//! The work that runs on every machine.
+//!
+//! `clients` always runs: linearizability, acknowledged writes and stale reads. The others run in
+//! some scenarios.
 
+mod clients;
 mod host;
 mod outbox;
+mod receipts;
 mod tasks;
 
+use crate::scenario::Scenario;
 use crate::workload::Workload;
 
-/// Returns the workloads of one run.
-pub(crate) fn all() -> Vec<Box<dyn Workload>> {
-    vec![Box::new(outbox::QueuedMessages::default()), Box::new(tasks::Tasks::default())]
+/// Returns the workloads of a scenario.
+pub(crate) fn of(scenario: &Scenario) -> Vec<Box<dyn Workload>> {
+    let mut workloads: Vec<Box<dyn Workload>> = vec![Box::new(clients::Clients::new(scenario))];
+    if scenario.has_receipts {
+        workloads.push(Box::new(receipts::Receipts::default()));
+    }
+    if scenario.has_outbox {
+        workloads.push(Box::new(outbox::QueuedMessages::default()));
+    }
+    if scenario.has_tasks {
+        workloads.push(Box::new(tasks::Tasks::default()));
+    }
+    workloads
 }

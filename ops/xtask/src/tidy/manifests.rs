@@ -82,8 +82,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The one crate with `unsafe` code, which the workspace lints forbid.
-const UNSAFE: &str = "nexus-sleep";
+/// The crates with `unsafe` code, which the workspace lints forbid.
+const UNSAFE: [&str; 2] = ["nexus-sleep", "nexus-simulation"];
 
 /// The section of the root manifest that has the build settings of our crates.
 const PROFILES: &str = "[profile.dev.package]";
@@ -111,7 +111,7 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
         }
     };
     let Some(name) = text_at(&table, &["package", "name"]) else { return };
-    if name != UNSAFE && !is_true(&table, &["lints", "workspace"]) {
+    if !UNSAFE.contains(&name) && !is_true(&table, &["lints", "workspace"]) {
         findings.push(Finding::new(
             path,
             1,

@@ -1,0 +1,73 @@
+//! Machines that join and are removed, and leaders that step down.
+
+use std::time::Duration;
+
+use nexus_raft::{Folder, Role, inspect};
+use nexus_rt::Jobs;
+
+use super::{crashes, duration, unclaimed};
+use crate::director::Director;
+
+/// The most machines that a cluster has at once.
+const MACHINES_MAX: usize = 5;
+/// The time after which a person gives up on a command, for example because its machine sleeps.
+const PATIENCE_MILLIS: u64 = 20_000;
+
+pub(super) async fn join(director: &Director, inviter: usize) {
+    let machines = director.world().machines.iter().filter(|it| it.id.is_some()).count();
+    if machines < MACHINES_MAX && admit(director, inviter).await {
+        director.count("joins");
+    }
+}
+
+/// Admits a new machine through a member, and starts it. A join that fails is abandoned, which may
+/// leave a member that never starts.
+pub(crate) async fn admit(director: &Director, inviter: usize) -> bool {
+    let role =
+        if director.chance(0.85) { None } else { director.choose(&[Role::Auto, Role::Learner]) };
+    let role = role.unwrap_or(Role::Voter);
+    let machine = director.world().add_machine(role);
+    let config = director.world().config(machine, Jobs::new());
+    let admitted = director.call(inviter, async move |it| it.admit_in_memory(&config, role).await);
+    let Some(Some(Ok(()))) = director.within(PATIENCE_MILLIS, admitted).await else { return false };
+    let mut world = director.world();
+    let Ok(Folder::Member { node, .. }) = inspect(&world.machines[machine].data) else {
+        panic!("the folder of an admitted machine is not a member's");
+    };
+    world.trace.event(format_args!("m{machine} is node {node}, {role:?}"));
+    if let Err(violation) = world.invariants.node_ids.admit(node) {
+        world.trace.fail(violation);
+    }
+    world.machines[machine].id = Some(node);
+    world.start(machine);
+    true
+}
+
+/// Removes a machine that runs or has failed. Once that is acknowledged, its disk is lost.
+pub(super) async fn remove(director: &Director, machine: usize) {
+    let Some(asker) = director.choose(&unclaimed(director)) else { return };
+    let id = director.world().machines[machine].id.unwrap();
+    let has_failed = director.chance(0.4);
+    if has_failed {
+        director.world().crash(machine, true);
+        director.last(duration(director)).await;
+    }
+    let removed = director.call(asker, async move |cluster| cluster.remove(id).await);
+    let removed = director.within(PATIENCE_MILLIS, removed).await;
+    director.world().trace.event(format_args!("removal of m{machine} by m{asker}: {removed:?}"));
+    if let Some(Some(Ok(()))) = removed {
+        director.count("removals");
+        director.last(duration(director)).await;
+        director.world().destroy(machine);
+    } else if has_failed {
+        crashes::restart(director, machine).await;
+    }
+}
+
+pub(super) async fn transfer(director: &Director, machine: usize) {
+    let leader = director.world().leader().unwrap_or(machine);
+    let timeout = Duration::from_secs(1);
+    let transferred =
+        director.call(leader, async move |it| it.transfer_leadership(None, timeout).await);
+    director.within(PATIENCE_MILLIS, transferred).await;
+}

@@ -1,0 +1,144 @@
+//! Machines that sleep, processes that pause, and clocks that are set.
+//!
+//! Hours of heartbeats would cost minutes to simulate. So a long sleep runs for some seconds like a
+//! short one, and then [`skip`] moves the time for all machines at once. The others experience the
+//! skip as a sleep or a pause of their own, so every clock stays consistent with a real history.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use super::{claim, crashes, duration, unclaimed};
+use crate::director::Director;
+use crate::machine::Freeze;
+
+/// The node's timeout for handing over before a sleep.
+const HANDOVER_MILLIS: u64 = 1_500;
+/// The shortest sleep that a node detects, and the interval at which it looks.
+const DETECTED_MILLIS_MIN: u64 = 2_000;
+const DETECTION_MILLIS_MAX: u64 = 1_152;
+const HOUR_MILLIS: u64 = 3_600_000;
+/// The most time that a run skips: less than the day for which the log keeps a client's request id.
+const SKIPPED_MILLIS_MAX: u64 = 23 * HOUR_MILLIS;
+
+/// Announces a sleep as the operating system does, and sleeps.
+pub(super) async fn announced(director: &Director, machine: usize) {
+    director.count("announced sleeps");
+    let timeout = Duration::from_millis(HANDOVER_MILLIS);
+    let ready = director.call(machine, async move |it| it.prepare_for_sleep(timeout).await);
+    // Not every system waits for the node.
+    let limit = if director.chance(0.2) { director.draw(0..=200) } else { HANDOVER_MILLIS };
+    director.within(limit, ready).await;
+    suspend(director, machine).await;
+    director.call(machine, async |cluster| cluster.wake_up()).await;
+}
+
+/// Lets every machine announce a sleep, so that the voters shrink as far as they can.
+pub(super) async fn evening(director: &Director) {
+    let mut awake = unclaimed(director);
+    while let Some(machine) = director.choose(&awake) {
+        director.world().machines[machine].is_claimed = true;
+        let own = director.clone();
+        director.spawn(async move { claim(&own, machine, announced(&own, machine)).await });
+        let longest = director.choose(&[20, 300, 2_000]).unwrap();
+        director.last(director.draw(0..=longest)).await;
+        let free = unclaimed(director);
+        awake.retain(|other| *other != machine && free.contains(other));
+    }
+}
+
+/// Suspends a machine for one second to twelve hours.
+pub(super) async fn suspend(director: &Director, machine: usize) {
+    director.count("sleeps");
+    let begun = director.now();
+    director.world().freeze(machine, Freeze::Suspended);
+    director.last(duration(director).max(1_000)).await;
+    if director.chance(0.15) {
+        let longest = director.choose(&[600_000, 12 * HOUR_MILLIS]).unwrap();
+        skip(director, director.draw(60_000..=longest));
+    }
+    if director.chance(0.05) {
+        // The battery runs out.
+        return crashes::crash(director, machine, true).await;
+    }
+    director.world().resume(machine);
+    if director.chance(0.25) {
+        change_address(director, machine);
+    }
+    if director.now() - begun >= DETECTED_MILLIS_MIN {
+        detect_wake(director, machine);
+    }
+}
+
+/// Stops a process while its monotonic clock runs.
+pub(super) async fn pause(director: &Director, machine: usize) {
+    director.count("pauses");
+    director.world().freeze(machine, Freeze::Paused);
+    director.last(duration(director)).await;
+    director.world().resume(machine);
+}
+
+/// Sets a wall clock wrong for a while.
+pub(super) async fn set_clock(director: &Director, machine: usize) {
+    director.count("clock jumps");
+    let longest = director.choose(&[5_000, HOUR_MILLIS, 400 * 24 * HOUR_MILLIS]).unwrap();
+    let millis = i64::try_from(director.draw(0..=longest)).unwrap();
+    let clock = director.world().machines[machine].clock.clone();
+    clock.set_ahead_millis(if director.chance(0.5) { millis } else { -millis });
+    director.last(duration(director)).await;
+    clock.set_ahead_millis(0);
+}
+
+/// Moves the time forward for all machines, without running any.
+fn skip(director: &Director, millis: u64) {
+    let others_sleep = director.chance(0.5);
+    let mut guard = director.world();
+    let world = &mut *guard;
+    if world.is_healing || world.skipped_millis + millis > SKIPPED_MILLIS_MAX {
+        return;
+    }
+    world.trace.event(format_args!("{} s pass; the others sleep: {others_sleep}", millis / 1000));
+    world.trace.count("long sleeps");
+    world.skipped_millis += millis;
+    world.time.advance(millis);
+    for machine in &mut world.machines {
+        let (Some(id), Some(process)) = (machine.id, &mut machine.process) else { continue };
+        world.net.disconnect(id);
+        let is_paused = process.frozen.map_or(!others_sleep, |(why, _)| why == Freeze::Paused);
+        if is_paused {
+            process.behind_millis += millis;
+        }
+    }
+    let nodes = world.nodes();
+    drop(guard);
+    nodes.iter().filter(|_| others_sleep).for_each(|node| detect_wake(director, node.machine));
+}
+
+/// Reconnects a node when it would notice that it has slept.
+fn detect_wake(director: &Director, machine: usize) {
+    let delay = Duration::from_millis(director.draw(0..=DETECTION_MILLIS_MAX));
+    drop(director.call(machine, async move |cluster| {
+        tokio::time::sleep(delay).await;
+        cluster.reconnect();
+    }));
+}
+
+/// Moves a machine to another address, which it publishes. Discovery reports it only later.
+fn change_address(director: &Director, machine: usize) {
+    director.count("new addresses");
+    let ip =
+        Ipv4Addr::from_bits(0x0a00_0000 + u32::try_from(director.draw(1..=0xff_ffff)).unwrap());
+    let address = SocketAddr::from((ip, 1));
+    let (id, host) = {
+        let world = director.world();
+        let machine = &world.machines[machine];
+        world.trace.of(&machine.name).event(format_args!("moves to {address}"));
+        world.net.move_to(machine.id.unwrap(), address);
+        (machine.id, machine.name.clone())
+    };
+    drop(director.call(machine, async move |it| it.describe(None, host, vec![address]).await));
+    let own = director.clone();
+    director.spawn(async move {
+        own.last(duration(&own)).await;
+        own.world().nodes().iter().for_each(|node| node.cluster.add_addresses(id, &[address]));
+    });
+}

@@ -1,0 +1,68 @@
+//! One run: form a cluster, inject faults, and let it heal.
+
+use std::path::PathBuf;
+
+use nexus_domain::{SUPPORTED, cluster, system};
+use nexus_raft::Role;
+use nexus_rt::KnownBug;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use crate::director::Director;
+use crate::scenario::Scenario;
+use crate::trace::Trace;
+use crate::workload::Violation;
+use crate::world::World;
+use crate::{faults, heal};
+
+/// The time in which a cluster without faults must be founded, or admit a machine.
+const FORMING_MILLIS_MAX: u64 = 30_000;
+
+/// Creates the world of a seed.
+pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: PathBuf) -> World {
+    let mut random = StdRng::seed_from_u64(seed);
+    let mut scenario = Scenario::draw(&mut random);
+    if let Some(bug) = bug {
+        scenario.provoke(bug);
+    }
+    trace.event(format_args!("{scenario:?}"));
+    World::new(scenario, random, trace, folder)
+}
+
+/// The main script.
+pub(crate) async fn run(director: &Director) -> Result<(), Violation> {
+    form_cluster(director).await?;
+    let scenario = director.world().scenario.clone();
+    for _ in 0..scenario.fault_count {
+        // A fault that follows at once meets the cluster while it reacts to the previous one.
+        let longest = if director.chance(0.3) { 100 } else { scenario.fault_pause_millis_max };
+        director.wait(director.draw(0..=longest)).await;
+        let drawn = scenario.faults.choose_weighted(&mut director.world().random, |it| it.1);
+        director.spawn(drawn.unwrap().0.inject(director.clone()));
+    }
+    director.until(director.draw(1_000..=15_000), || director.is_idle()).await;
+    heal::heal(director).await
+}
+
+async fn form_cluster(director: &Director) -> Result<(), Violation> {
+    let founder = director.world().add_machine(Role::Voter);
+    director.world().machines[founder].id = Some(cluster::FIRST_NODE);
+    director.world().invariants.node_ids.admit(cluster::FIRST_NODE)?;
+    director.world().start(founder);
+    let is_upgraded = || {
+        let nodes = director.world().nodes();
+        let version = |node: &crate::workload::Node| {
+            node.cluster.read_local(|view| system::state_version(view)).unwrap()
+        };
+        nodes.first().map(version) == Some(SUPPORTED)
+    };
+    let mut is_formed = director.until(FORMING_MILLIS_MAX, is_upgraded).await;
+    let machines = director.world().scenario.machines;
+    for _ in 1..machines {
+        is_formed &= faults::membership::admit(director, founder).await;
+    }
+    // Sometimes the faults begin while the newcomers are still learners.
+    director.wait(director.draw(0..=2_000)).await;
+    is_formed.then_some(()).ok_or_else(|| Violation::new("a cluster forms", "it did not"))
+}

@@ -1,0 +1,84 @@
+//! The parameters of one run, drawn from its seed.
+//!
+//! Each run has only some kinds of faults and workloads (swarm testing). With all kinds at once,
+//! the cluster would be down most of the time, and no kind would recur often enough to matter.
+
+use std::ops::RangeInclusive;
+
+use nexus_raft::Timing;
+use nexus_rt::KnownBug;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use crate::faults::Fault;
+
+/// The parameters of one run.
+#[derive(Clone, Debug)]
+pub(crate) struct Scenario {
+    /// The number of machines when the faults begin.
+    pub(crate) machines: usize,
+    /// The probability that a machine is a laptop.
+    pub(crate) portable: f64,
+    pub(crate) keeps_votes: bool,
+    pub(crate) timing: Option<Timing>,
+    /// The length of a round. Machines can disagree about the time by this much.
+    pub(crate) round_millis: u64,
+    pub(crate) delay_millis_max: u64,
+    pub(crate) sync_millis: RangeInclusive<u64>,
+    /// The kinds of faults with their weights.
+    pub(crate) faults: Vec<(Fault, u32)>,
+    /// The number of faults, and the longest pause between the starts of two.
+    pub(crate) fault_count: u32,
+    pub(crate) fault_pause_millis_max: u64,
+    /// The number of writers on each machine. A follower batches the writes of more than two.
+    pub(crate) writers: u32,
+    /// The longest pause between two calls of a client.
+    pub(crate) client_pause_millis_max: u64,
+    pub(crate) has_receipts: bool,
+    pub(crate) has_outbox: bool,
+    pub(crate) has_tasks: bool,
+}
+
+impl Scenario {
+    pub(crate) fn draw(random: &mut StdRng) -> Self {
+        let mut faults: Vec<(Fault, u32)> = Vec::new();
+        while faults.is_empty() {
+            faults = Fault::WEIGHTS.into_iter().filter(|_| random.random_bool(0.4)).collect();
+        }
+        Self {
+            machines: *[1, 2, 2, 2, 3, 3, 3, 3, 4, 5].choose(random).unwrap(),
+            portable: *[0.0, 0.5, 1.0].choose(random).unwrap(),
+            keeps_votes: random.random_bool(0.1),
+            timing: *[None, None, Some(Timing::Wired), Some(Timing::Wifi)].choose(random).unwrap(),
+            round_millis: *[2, 5, 5, 10, 10].choose(random).unwrap(),
+            delay_millis_max: *[1, 5, 30].choose(random).unwrap(),
+            sync_millis: 0..=*[1, 5, 30].choose(random).unwrap(),
+            faults,
+            fault_count: random.random_range(4..=12),
+            fault_pause_millis_max: *[1_000, 3_000, 6_000].choose(random).unwrap(),
+            writers: *[1, 2, 2, 5].choose(random).unwrap(),
+            client_pause_millis_max: *[300, 1_000, 2_000].choose(random).unwrap(),
+            has_receipts: random.random_bool(0.3),
+            has_outbox: random.random_bool(0.3),
+            has_tasks: random.random_bool(0.3),
+        }
+    }
+
+    /// Narrows the scenario to the faults under which a known bug shows.
+    pub(crate) fn provoke(&mut self, bug: KnownBug) {
+        let faults: &[Fault] = match bug {
+            KnownBug::AnswerBeforeSync => &[Fault::Blackout, Fault::SlowDisk],
+            KnownBug::ReadWithoutQuorum => &[Fault::Isolate],
+            KnownBug::RetryWithNewId => &[Fault::BadLinks, Fault::Kill],
+            KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot, Fault::Isolate],
+            KnownBug::ReusedNodeId => &[Fault::Remove, Fault::Join],
+            KnownBug::RefBeforeObjects => &[Fault::Kill, Fault::Remove],
+        };
+        self.faults = faults.iter().map(|fault| (*fault, 1)).collect();
+        self.machines = 3;
+        self.client_pause_millis_max = 300;
+        self.has_tasks = bug == KnownBug::RefBeforeObjects;
+        (self.has_receipts, self.has_outbox) = (false, false);
+    }
+}
