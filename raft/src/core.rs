@@ -226,7 +226,8 @@ impl Core {
                     return;
                 }
                 if metrics.changed().await.is_err() {
-                    return;
+                    // Raft has stopped. Callers retry in a loop, and rely on this pause.
+                    return std::future::pending().await;
                 }
             }
         };

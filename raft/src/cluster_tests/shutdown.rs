@@ -1,11 +1,13 @@
-//! A member that shuts down cleanly is marked as down immediately.
+//! A member that shuts down is marked as down immediately, and its retries keep pausing.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use nexus_rt::SystemClock;
 
-use super::{Node, wait_for};
+use super::world::World;
+use super::{Node, TIMEOUT, wait_for};
 use crate::{MemberState, Role};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,4 +25,12 @@ async fn member_is_not_shown_as_up_after_goodbye() {
     wait_for("a stopped member", state, |state| *state == Some(MemberState::Down)).await;
     // The member was seen within the 10 s timeout, so its announcement is what marked it down.
     assert!(one.cluster.core.acknowledged_within(Duration::from_secs(9))[&id]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_for_another_leader_still_pauses_after_raft_has_stopped() {
+    let world = World::found().await;
+    let core = &world.one.core;
+    core.raft().shutdown().await.unwrap();
+    assert!(core.leader_change(core.leader(), TIMEOUT).now_or_never().is_none());
 }
