@@ -13,7 +13,7 @@ use serde::de::IgnoredAny;
 /// The progress of a walk.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Walked {
-    /// The position after the last complete line.
+    /// The position after the last complete line or object.
     pub(super) end: u64,
     /// True if a line was skipped because it is too long.
     pub(super) is_truncated: bool,
@@ -35,20 +35,17 @@ pub(super) fn walk(
     let mut line = Vec::new();
     // A read error counts as the end of the file. The next scan tries again.
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
-        let record = take_line(reader, metadata, &line);
-        if record.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
-            // The agent is still writing this line.
-            walked.is_incomplete = true;
-            break;
-        }
-        for (at, record) in record.into_iter().flatten() {
+        let (records, parsed_bytes) = take_line(reader, metadata, &line);
+        for (at, record) in records {
             if !each(walked.end + at, record) {
                 return walked;
             }
         }
-        walked.end += bytes;
+        // The agent is still writing the rest of this line.
+        walked.is_incomplete = !line.is_empty() && !line.ends_with(b"\n") && parsed_bytes < bytes;
+        walked.end += if walked.is_incomplete { parsed_bytes } else { bytes };
         walked.is_truncated |= line.is_empty();
-        if metadata.is_hidden {
+        if walked.is_incomplete || metadata.is_hidden {
             break;
         }
     }
@@ -84,12 +81,12 @@ pub(super) fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u
     Ok(bytes)
 }
 
-/// Returns the records of a line with their offsets; `None` if it has no JSON.
+/// Returns the records of a line with their offsets, and the offset after its last parsed object.
 fn take_line(
     reader: &dyn SessionReader,
     metadata: &mut Metadata,
     line: &[u8],
-) -> Option<Vec<(u64, Record)>> {
+) -> (Vec<(u64, Record)>, u64) {
     let mut take = |object: &[u8]| {
         // Serde would take the items of a list for the fields of a line.
         if object.trim_ascii_start().starts_with(b"[") {
@@ -98,15 +95,16 @@ fn take_line(
         reader.parse(metadata, object)
     };
     if let Ok(record) = take(line) {
-        return Some(record.map(|record| (0, record)).into_iter().collect());
+        return (record.map(|record| (0, record)).into_iter().collect(), line.len() as u64);
     }
-    let mut all = None;
+    let (mut all, mut end) = (Vec::new(), 0);
     for (at, object) in objects(&repaired(line)) {
         if let Ok(record) = take(object) {
-            all.get_or_insert_with(Vec::new).extend(record.map(|record| (at, record)));
+            all.extend(record.map(|record| (at, record)));
+            end = at + object.len() as u64;
         }
     }
-    all
+    (all, end)
 }
 
 /// Replaces invalid UTF-8 and the escapes of unpaired surrogates, which JavaScript writes when it
