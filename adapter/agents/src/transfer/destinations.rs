@@ -1,6 +1,7 @@
 //! The destinations of an arriving session's files on this machine.
 
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use nexus_vendors::transfer::{Incoming, Merge, Transfer, TransferError};
@@ -65,7 +66,8 @@ impl Destinations {
         transfer.merge(home, session, &incoming(&self.main), &all)
     }
 
-    /// Creates the destination folders. Refuses one that a link leads out of the agent's folder.
+    /// Creates the destination folders. Refuses one that a link leads out of the agent's folder,
+    /// and a destination that cannot be a file.
     pub(super) fn make_folders(&self) -> Result<(), MoveError> {
         for ((_, target), store) in self.targets.iter().zip(&self.stores) {
             let store =
@@ -79,6 +81,15 @@ impl Destinations {
             }
             fs::create_dir_all(folder).map_err(at(folder))?;
         }
-        Ok(())
+        self.targets.iter().try_for_each(|(_, target)| check_file_name(target).map_err(at(target)))
+    }
+}
+
+/// Checks that a file can be renamed to this path: the name is valid, and is not a folder's.
+fn check_file_name(path: &Path) -> io::Result<()> {
+    match fs::symlink_metadata(path) {
+        Ok(found) if found.is_dir() => Err(ErrorKind::IsADirectory.into()),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        Ok(_) | Err(_) => Ok(()),
     }
 }
