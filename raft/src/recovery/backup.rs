@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use nexus_domain::{Direction, Fault, KeyRange};
 use sha2::{Digest as _, Sha256};
-use tar::{Archive, Entries, EntryType, Header};
+use tar::{Archive, Entries, Entry, EntryType, Header};
 use tokio::time::Instant;
 
 use crate::calls::read::{Fresh, ReadError};
@@ -188,11 +188,7 @@ pub fn attachment_names(path: &Path) -> Result<Vec<String>, BackupError> {
     let mut archive = Archive::new(File::open(path).map_err(unusable)?);
     let entries = archive.entries_with_seek().map_err(unusable)?;
     let mut unpacking = Unpacking { path, entries, read: 0, total: 0, progress: &|_, _| {} };
-    for file in unpacking.manifest()?.files {
-        if !matches!(unpacking.entries.next(), Some(Ok(_))) {
-            return Err(unpacking.cut_short(&file.name));
-        }
-    }
+    unpacking.skip_state()?;
     Ok(unpacking.attachment_list()?.into_iter().map(|file| file.name).collect())
 }
 
@@ -205,10 +201,13 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     let file = File::options().read(true).write(true).open(path).map_err(unusable)?;
     let total = file.metadata().map_err(unusable)?.len();
     let mut archive = Archive::new(&file);
-    let entries = archive.entries().map_err(unusable)?;
+    let entries = archive.entries_with_seek().map_err(unusable)?;
     let mut unpacking = Unpacking { path, entries, read: 0, total, progress: &|_, _| {} };
-    let manifest = unpacking.manifest()?;
-    let end = state_bytes(unpacking.read, &manifest);
+    // The sizes do not tell where the state ends: another tar program adds headers of its own.
+    if let Some(mut last) = unpacking.skip_state()? {
+        io::copy(&mut last, &mut io::sink()).map_err(unusable)?;
+    }
+    let end = (&file).stream_position().map_err(unusable)?.next_multiple_of(TAR_BLOCK_BYTES);
     let bytes = end.saturating_add(TAR_END_BYTES);
     if bytes < total {
         // Extending the file again fills it with the zeros that end an archive.
@@ -347,7 +346,7 @@ struct Unpacking<'a, R: Read> {
     progress: &'a dyn Fn(u64, u64),
 }
 
-impl<R: Read> Unpacking<'_, R> {
+impl<'a, R: Read> Unpacking<'a, R> {
     fn manifest(&mut self) -> Result<Manifest, BackupError> {
         let other = || BackupError::NotABackup(self.path.into());
         // A file that is not an archive has no first entry.
@@ -368,6 +367,16 @@ impl<R: Read> Unpacking<'_, R> {
             }
             manifest::ManifestError::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
         })
+    }
+
+    /// Skips the manifest and the state's files, and returns the last of those, still unread.
+    fn skip_state(&mut self) -> Result<Option<Entry<'a, R>>, BackupError> {
+        let mut last = None;
+        for file in self.manifest()?.files {
+            let entry = self.entries.next().and_then(Result::ok);
+            last = Some(entry.ok_or_else(|| self.cut_short(&file.name))?);
+        }
+        Ok(last)
     }
 
     fn attachment_list(&mut self) -> Result<Vec<FileEntry>, BackupError> {
