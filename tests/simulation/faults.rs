@@ -3,7 +3,7 @@
 mod crashes;
 pub(crate) mod membership;
 mod network;
-mod sleep;
+pub(crate) mod sleep;
 mod storage;
 
 use futures::FutureExt as _;
@@ -75,8 +75,8 @@ impl Fault {
         (Self::ClockJump, 1),
         (Self::Snapshot, 4),
         (Self::Transfer, 1),
-        (Self::Join, 2),
-        (Self::Remove, 2),
+        (Self::Join, 3),
+        (Self::Remove, 3),
     ];
 
     /// Runs the fault's script. It does nothing if other faults control all machines.
@@ -148,19 +148,37 @@ fn duration(director: &Director) -> u64 {
     director.draw(director.choose(&ranges).unwrap())
 }
 
+/// The faults that change the voters.
+const CAUSES: [Fault; 5] = [Fault::Sleep, Fault::Sleep, Fault::Stop, Fault::Join, Fault::Remove];
+/// The faults that strike during such a change.
+const STRIKES: [Fault; 10] = [
+    Fault::PowerFailure,
+    Fault::Blackout,
+    Fault::Isolate,
+    Fault::Split,
+    Fault::OneWay,
+    Fault::Suspend,
+    Fault::Sleep,
+    Fault::Stop,
+    Fault::Transfer,
+    Fault::Remove,
+];
+
+/// Starts one of these faults beside the current script.
+fn spawn_one_of(director: &Director, faults: &[Fault]) {
+    if !director.world().is_healing {
+        let fault = director.choose(faults).unwrap();
+        director.spawn(fault.inject(director.clone()).boxed_local());
+    }
+}
+
 /// Causes a change of voters, and strikes when a node has a joint configuration.
 async fn ambush(director: &Director) {
-    let cause = director.choose(&[Fault::Sleep, Fault::Sleep, Fault::Stop]).unwrap();
-    director.spawn(cause.inject(director.clone()).boxed_local());
+    spawn_one_of(director, &CAUSES);
     let is_joint = || director.world().nodes().iter().any(|it| it.cluster.voter_sets().len() > 1);
-    if !director.until(5_000, || director.world().is_healing || is_joint()).await {
-        return;
-    }
-    director.last(director.draw(0..=30)).await;
-    if !director.world().is_healing {
+    if director.until(3_000, || director.world().is_healing || is_joint()).await {
         director.count("ambushes");
-        let faults =
-            [Fault::PowerFailure, Fault::Isolate, Fault::Suspend, Fault::Sleep, Fault::Stop];
-        director.choose(&faults).unwrap().inject(director.clone()).boxed_local().await;
+        director.last(director.draw(0..=60)).await;
+        spawn_one_of(director, &STRIKES);
     }
 }

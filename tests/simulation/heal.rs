@@ -7,6 +7,7 @@ use nexus_raft::Role;
 use nexus_raft::membership::plan::VOTERS;
 
 use crate::director::Director;
+use crate::handover;
 use crate::invariants::digests;
 use crate::workload::{Node, Violation};
 use crate::world::World;
@@ -26,6 +27,10 @@ pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
         return Err(Violation::new("the cluster heals", "a call of a fault never returned"));
     }
     wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
+    if director.chance(0.3) {
+        handover::check(director).await?;
+        wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
+    }
     let unfinished = |world: &mut World| {
         let nodes = world.nodes();
         let mut workloads = world.workloads.iter();

@@ -92,7 +92,9 @@ impl Invariants {
             trace.event(format_args!("has installed a snapshot at {:?}", now.applied));
             trace.count("snapshots installed");
         }
-        if before.last.is_some_and(|last| Some(last) > now.applied && !seen.has(last)) {
+        if before.last.is_some_and(|last| {
+            Some(last) > now.purged && now.last != before.last && !seen.has(last)
+        }) {
             trace.count("logs truncated");
         }
         let Some(ballot) = now.leads else { return };

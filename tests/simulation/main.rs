@@ -10,6 +10,7 @@
 //! 3. After each such round, `invariants` checks the nodes whose state has changed.
 //! 4. Between rounds, the scripts of `run` and `faults` act on the world through `director`.
 //! 5. When the faults end, the cluster must `heal`, and the `workloads` verify their results.
+//!    Some runs also check the `handover` from sleeping machines in the healed cluster.
 //!
 //! # Not simulated
 //!
@@ -25,6 +26,7 @@ mod director;
 mod disk;
 mod entropy;
 mod faults;
+mod handover;
 mod heal;
 mod invariants;
 mod machine;

@@ -12,11 +12,11 @@ use rand::seq::IndexedRandom as _;
 use crate::director::Director;
 use crate::scenario::Scenario;
 use crate::trace::Trace;
-use crate::workload::Violation;
+use crate::workload::{Node, Violation};
 use crate::world::World;
 use crate::{faults, heal};
 
-/// The time in which a cluster without faults must be founded, or admit a machine.
+/// The time in which a cluster without faults must be founded, and then admit its machines.
 const FORMING_MILLIS_MAX: u64 = 30_000;
 
 /// Creates the world of a seed.
@@ -52,15 +52,19 @@ async fn form_cluster(director: &Director) -> Result<(), Violation> {
     director.world().start(founder);
     let is_upgraded = || {
         let nodes = director.world().nodes();
-        let version = |node: &crate::workload::Node| {
-            node.cluster.read_local(|view| system::state_version(view)).unwrap()
-        };
+        let version =
+            |node: &Node| node.cluster.read_local(|view| system::state_version(view)).unwrap();
         nodes.first().map(version) == Some(SUPPORTED)
     };
     let mut is_formed = director.until(FORMING_MILLIS_MAX, is_upgraded).await;
     let machines = director.world().scenario.machines;
+    let deadline = director.now() + FORMING_MILLIS_MAX;
     for _ in 1..machines {
-        is_formed &= faults::membership::admit(director, founder).await;
+        // A join fails while a laptop passes its vote to the first stationary machine.
+        while is_formed && !faults::membership::admit(director, founder).await {
+            director.wait(500).await;
+            is_formed = director.now() < deadline;
+        }
     }
     // Sometimes the faults begin while the newcomers are still learners.
     director.wait(director.draw(0..=2_000)).await;

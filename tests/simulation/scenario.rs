@@ -44,8 +44,12 @@ impl Scenario {
     pub(crate) fn draw(random: &mut StdRng) -> Self {
         let mut faults: Vec<(Fault, u32)> = Vec::new();
         while faults.is_empty() {
-            faults = Fault::WEIGHTS.into_iter().filter(|_| random.random_bool(0.4)).collect();
+            let factors = [0, 0, 0, 0, 0, 0, 1, 1, 1, 5];
+            let scale =
+                |(fault, weight): (Fault, u32)| (fault, weight * factors.choose(random).unwrap());
+            faults = Fault::WEIGHTS.into_iter().map(scale).filter(|it| it.1 > 0).collect();
         }
+        let writers = *[1, 2, 2, 5].choose(random).unwrap();
         Self {
             machines: *[1, 2, 2, 2, 3, 3, 3, 3, 4, 5].choose(random).unwrap(),
             portable: *[0.0, 0.5, 1.0].choose(random).unwrap(),
@@ -53,12 +57,12 @@ impl Scenario {
             timing: *[None, None, Some(Timing::Wired), Some(Timing::Wifi)].choose(random).unwrap(),
             round_millis: *[2, 5, 5, 10, 10].choose(random).unwrap(),
             delay_millis_max: *[1, 5, 30].choose(random).unwrap(),
-            sync_millis: 0..=*[1, 5, 30].choose(random).unwrap(),
+            sync_millis: 0..=*[1, 10, 40].choose(random).unwrap(),
             faults,
-            fault_count: random.random_range(4..=12),
-            fault_pause_millis_max: *[1_000, 3_000, 6_000].choose(random).unwrap(),
-            writers: *[1, 2, 2, 5].choose(random).unwrap(),
-            client_pause_millis_max: *[300, 1_000, 2_000].choose(random).unwrap(),
+            fault_count: random.random_range(8..=30),
+            fault_pause_millis_max: *[700, 2_000, 4_000].choose(random).unwrap(),
+            writers,
+            client_pause_millis_max: [200, 700, 2_000].choose(random).unwrap() * u64::from(writers),
             has_receipts: random.random_bool(0.3),
             has_outbox: random.random_bool(0.3),
             has_tasks: random.random_bool(0.3),
@@ -71,7 +75,7 @@ impl Scenario {
             KnownBug::AnswerBeforeSync => &[Fault::Blackout, Fault::SlowDisk],
             KnownBug::ReadWithoutQuorum => &[Fault::Isolate],
             KnownBug::RetryWithNewId => &[Fault::BadLinks, Fault::Kill],
-            KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot, Fault::Isolate],
+            KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot],
             KnownBug::ReusedNodeId => &[Fault::Remove, Fault::Join],
             KnownBug::RefBeforeObjects => &[Fault::Kill, Fault::Remove],
         };

@@ -31,7 +31,7 @@ const FAILURES_MAX: usize = 20;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 12] = [
+const REQUIRED_COUNTERS: [&str; 13] = [
     "writes",
     "reads",
     "stale reads",
@@ -43,6 +43,7 @@ const REQUIRED_COUNTERS: [&str; 12] = [
     "sole vote handed over",
     "voters shrunk to one",
     "second copies",
+    "writes beside sleepers",
     "removals",
 ];
 

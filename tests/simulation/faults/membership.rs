@@ -7,6 +7,7 @@ use nexus_rt::Jobs;
 
 use super::{crashes, duration, unclaimed};
 use crate::director::Director;
+use crate::machine::Freeze;
 
 /// The most machines that a cluster has at once.
 const MACHINES_MAX: usize = 5;
@@ -43,24 +44,32 @@ pub(crate) async fn admit(director: &Director, inviter: usize) -> bool {
     true
 }
 
-/// Removes a machine that runs or has failed. Once that is acknowledged, its disk is lost.
+/// Removes a machine that runs, sleeps or has failed. It comes back for a while in any case. If the
+/// removal was acknowledged, the machine is then lost with its disk.
 pub(super) async fn remove(director: &Director, machine: usize) {
-    let Some(asker) = director.choose(&unclaimed(director)) else { return };
+    let Some(other) = director.choose(&unclaimed(director)) else { return };
     let id = director.world().machines[machine].id.unwrap();
-    let has_failed = director.chance(0.4);
-    if has_failed {
-        director.world().crash(machine, true);
-        director.last(duration(director)).await;
+    let away =
+        director.choose(&[None, None, Some(Freeze::Suspended), Some(Freeze::Dead)]).flatten();
+    match away {
+        Some(Freeze::Dead) => director.world().crash(machine, true),
+        Some(freeze) => director.world().freeze(machine, freeze),
+        None => {}
     }
+    director.last(away.map_or(0, |_| duration(director))).await;
+    let asker = if away.is_none() && director.chance(0.2) { machine } else { other };
     let removed = director.call(asker, async move |cluster| cluster.remove(id).await);
     let removed = director.within(PATIENCE_MILLIS, removed).await;
     director.world().trace.event(format_args!("removal of m{machine} by m{asker}: {removed:?}"));
+    match away {
+        Some(Freeze::Dead) => crashes::restart(director, machine).await,
+        Some(_) => director.world().resume(machine),
+        None => {}
+    }
     if let Some(Some(Ok(()))) = removed {
         director.count("removals");
         director.last(duration(director)).await;
         director.world().destroy(machine);
-    } else if has_failed {
-        crashes::restart(director, machine).await;
     }
 }
 

@@ -12,7 +12,7 @@ use crate::director::Director;
 use crate::machine::Freeze;
 
 /// The node's timeout for handing over before a sleep.
-const HANDOVER_MILLIS: u64 = 1_500;
+pub(crate) const HANDOVER_MILLIS: u64 = 1_500;
 /// The shortest sleep that a node detects, and the interval at which it looks.
 const DETECTED_MILLIS_MIN: u64 = 2_000;
 const DETECTION_MILLIS_MAX: u64 = 1_152;

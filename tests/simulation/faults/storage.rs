@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::{crashes, duration};
+use super::{Fault, crashes, duration, spawn_one_of};
 use crate::director::Director;
+use crate::workload::Node;
 
 /// The time in which a node builds a snapshot.
 const BUILD_TIME: Duration = Duration::from_millis(50);
@@ -30,14 +31,10 @@ pub(super) async fn fail(director: &Director, machine: usize) {
     crashes::stop(director, machine).await;
 }
 
-/// Takes snapshots and purges the logs, so that a node that is away needs a snapshot.
+/// Takes snapshots and purges the logs while a node is away, so that it needs a snapshot. Sometimes
+/// another fault interrupts the transfer.
 pub(super) async fn snapshot(director: &Director) {
-    let is_one_away = || {
-        let world = director.world();
-        let is_away = world.machines.iter().any(|it| it.id.is_some() && it.running().is_none());
-        world.is_healing || is_away || !world.cuts.is_empty()
-    };
-    director.until(3_000, is_one_away).await;
+    spawn_one_of(director, &[Fault::Isolate, Fault::Kill, Fault::Sleep, Fault::Join]);
     director.last(director.draw(0..=2_000)).await;
     let leader = director.world().leader();
     let nodes = director.world().nodes();
@@ -48,4 +45,22 @@ pub(super) async fn snapshot(director: &Director) {
             cluster.purge_log().await;
         }));
     }
+    if director.chance(0.5)
+        && director.until(10_000, || director.world().is_healing || is_receiving(director)).await
+    {
+        director.last(director.draw(0..=150)).await;
+        spawn_one_of(director, &[Fault::Blackout, Fault::Kill, Fault::Isolate, Fault::Transfer]);
+    }
+}
+
+/// Returns whether a node that lags behind the leader's log has begun to receive a snapshot.
+fn is_receiving(director: &Director) -> bool {
+    let world = director.world();
+    let probe = |machine: usize| Some(world.machines[machine].process.as_ref()?.probe);
+    let purged = world.leader().and_then(probe).and_then(|leader| leader.purged);
+    let lags = |node: &&Node| probe(node.machine).is_some_and(|probe| probe.last < purged);
+    world.nodes().iter().filter(lags).any(|node| {
+        let mut entries = std::fs::read_dir(node.data.join("state")).unwrap();
+        entries.any(|entry| entry.unwrap().file_name().to_string_lossy().starts_with("r-"))
+    })
 }
