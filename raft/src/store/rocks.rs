@@ -58,9 +58,14 @@ fn common(cache: &Cache) -> Options {
     options.set_max_log_file_size(1 << 20);
     options.set_paranoid_checks(true);
     options.set_track_and_verify_wals_in_manifest(true);
-    // The files of a simulated machine must not depend on the speed of a background thread.
     #[cfg(feature = "testing")]
-    options.set_disable_auto_compactions(nexus_rt::simulation::Host::current().is_some());
+    if nexus_rt::simulation::Host::current().is_some() {
+        // The files of a simulated machine must not depend on the speed of a background thread.
+        options.set_disable_auto_compactions(true);
+        // With one column family, these limit only the space that is reserved for each new file.
+        options.set_max_total_wal_size(64 << 10);
+        options.set_manifest_preallocation_size(4 << 10);
+    }
     options
 }
 
