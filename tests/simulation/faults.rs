@@ -31,6 +31,8 @@ pub(crate) enum Fault {
     Blackout,
     /// Another fault strikes while the voters change.
     Ambush,
+    /// Another fault strikes during an election.
+    ElectionAmbush,
     /// A machine is cut off.
     Isolate,
     /// The machines form two groups.
@@ -55,7 +57,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// All kinds with their weights. Those that move votes between machines weigh most.
-    pub(crate) const WEIGHTS: [(Self, u32); 21] = [
+    pub(crate) const WEIGHTS: [(Self, u32); 22] = [
         (Self::Sleep, 10),
         (Self::Evening, 5),
         (Self::Suspend, 3),
@@ -65,6 +67,7 @@ impl Fault {
         (Self::PowerFailure, 3),
         (Self::Blackout, 1),
         (Self::Ambush, 6),
+        (Self::ElectionAmbush, 4),
         (Self::Isolate, 3),
         (Self::Split, 2),
         (Self::OneWay, 2),
@@ -90,12 +93,13 @@ impl Fault {
             Self::Suspend => claim(director, machine, sleep::suspend(director, machine)).await,
             Self::Pause => claim(director, machine, sleep::pause(director, machine)).await,
             Self::Stop => claim(director, machine, crashes::stop(director, machine)).await,
-            Self::Kill | Self::PowerFailure => {
-                let crash = crashes::crash(director, machine, self == Self::PowerFailure);
-                claim(director, machine, crash).await;
+            Self::Kill => claim(director, machine, crashes::crash(director, machine, false)).await,
+            Self::PowerFailure => {
+                claim(director, machine, crashes::power_failure(director, machine)).await;
             }
             Self::Blackout => crashes::blackout(director),
             Self::Ambush => ambush(director).await,
+            Self::ElectionAmbush => election_ambush(director).await,
             Self::Isolate => network::isolate(director, machine).await,
             Self::Split => network::split(director).await,
             Self::OneWay => network::one_way(director, machine).await,
@@ -150,14 +154,15 @@ fn duration(director: &Director) -> u64 {
 
 /// The faults that change the voters.
 const CAUSES: [Fault; 5] = [Fault::Sleep, Fault::Sleep, Fault::Stop, Fault::Join, Fault::Remove];
-/// The faults that strike during such a change.
-const STRIKES: [Fault; 10] = [
+/// The faults that strike during such a change, or during an election.
+const STRIKES: [Fault; 11] = [
     Fault::PowerFailure,
     Fault::Blackout,
     Fault::Isolate,
     Fault::Split,
     Fault::OneWay,
     Fault::Suspend,
+    Fault::SlowDisk,
     Fault::Sleep,
     Fault::Stop,
     Fault::Transfer,
@@ -178,6 +183,18 @@ async fn ambush(director: &Director) {
     let is_joint = || director.world().nodes().iter().any(|it| it.cluster.voter_sets().len() > 1);
     if director.until(3_000, || director.world().is_healing || is_joint()).await {
         director.count("ambushes");
+        director.last(director.draw(0..=60)).await;
+        spawn_one_of(director, &STRIKES);
+    }
+}
+
+/// Causes an election, and strikes when a node has cast a new vote.
+async fn election_ambush(director: &Director) {
+    let votes = || director.world().nodes().iter().map(|it| it.cluster.probe().vote).max();
+    let before = votes();
+    spawn_one_of(director, &[Fault::Isolate, Fault::Kill, Fault::Pause, Fault::Transfer]);
+    if director.until(4_000, || director.world().is_healing || votes() > before).await {
+        director.count("election ambushes");
         director.last(director.draw(0..=60)).await;
         spawn_one_of(director, &STRIKES);
     }

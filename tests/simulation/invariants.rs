@@ -1,6 +1,7 @@
 //! The invariants of the log, checked after every round. The workloads have those of the clients.
 
 pub(crate) mod digests;
+mod durability;
 mod election_safety;
 mod leader_completeness;
 mod log_matching;
@@ -55,6 +56,7 @@ type Latest = BTreeMap<NodeId, RaftProbe>;
 pub(crate) struct Invariants {
     pub(crate) node_ids: node_ids::NodeIds,
     latest: Latest,
+    durability: durability::Voters,
     log_matching: log_matching::Entries,
     leader_completeness: leader_completeness::Commits,
     state_machine_safety: state_machine_safety::Applied,
@@ -78,6 +80,7 @@ impl Invariants {
         }
         self.trace(seen);
         election_safety::check(seen, &self.latest)?;
+        self.durability.check(seen, &self.latest)?;
         self.log_matching.check(seen)?;
         self.leader_completeness.check(seen)?;
         self.state_machine_safety.check(seen)?;

@@ -150,41 +150,39 @@ fn kept_seeds_pass() {
     }
 }
 
-/// Checks that one of the first seeds breaks one of these invariants while a bug is on.
-fn assert_caught(bug: KnownBug, invariants: &[&str]) {
+/// Checks that one of the first seeds breaks an invariant while a bug is on.
+fn assert_caught(bug: KnownBug, invariant: &str) {
     let failure = |seed| Run { seed, bug: Some(bug), prints: false }.start().err();
-    let is_expected = |failure: &String| invariants.iter().any(|name| failure.contains(name));
-    let caught = (1..=BUG_SEEDS_MAX).filter_map(failure).find(is_expected);
-    println!("{}", caught.unwrap_or_else(|| panic!("{bug:?} has broken none of {invariants:?}")));
+    let caught = (1..=BUG_SEEDS_MAX).filter_map(failure).find(|why| why.contains(invariant));
+    println!("{}", caught.unwrap_or_else(|| panic!("{bug:?} has not broken {invariant:?}")));
 }
 
 #[test]
 fn answering_before_the_sync_is_caught() {
-    let invariants = ["leader completeness", "state machine safety", "no acknowledged write"];
-    assert_caught(KnownBug::AnswerBeforeSync, &invariants);
+    assert_caught(KnownBug::AnswerBeforeSync, "durability");
 }
 
 #[test]
 fn a_read_without_a_quorum_is_caught() {
-    assert_caught(KnownBug::ReadWithoutQuorum, &["linearizability"]);
+    assert_caught(KnownBug::ReadWithoutQuorum, "linearizability");
 }
 
 #[test]
 fn a_retry_under_a_new_id_is_caught() {
-    assert_caught(KnownBug::RetryWithNewId, &["one effect per request id"]);
+    assert_caught(KnownBug::RetryWithNewId, "one effect per request id");
 }
 
 #[test]
 fn a_snapshot_without_request_records_is_caught() {
-    assert_caught(KnownBug::SnapshotWithoutRequests, &["equal digests"]);
+    assert_caught(KnownBug::SnapshotWithoutRequests, "equal digests");
 }
 
 #[test]
 fn a_reused_node_id_is_caught() {
-    assert_caught(KnownBug::ReusedNodeId, &["unique node ids"]);
+    assert_caught(KnownBug::ReusedNodeId, "unique node ids");
 }
 
 #[test]
 fn a_ref_that_moves_before_its_objects_is_caught() {
-    assert_caught(KnownBug::RefBeforeObjects, &["a moved ref has its copies"]);
+    assert_caught(KnownBug::RefBeforeObjects, "a moved ref has its copies");
 }

@@ -6,11 +6,24 @@ use crate::director::Director;
 /// The time in which a node must have stopped. Each step of a shutdown has a limit.
 const STOP_MILLIS_MAX: u64 = 30_000;
 
+/// The time for which a disk may be slow before its power fails, so that it has unsynced data.
+const BROWNOUT_MILLIS: u64 = 400;
+
 /// Ends a process at once, and starts it again later.
 pub(super) async fn crash(director: &Director, machine: usize, loses_power: bool) {
     director.count(if loses_power { "power failures" } else { "kills" });
     director.world().crash(machine, loses_power);
     restart(director, machine).await;
+}
+
+/// Cuts the power of a machine, often while its disk is slow.
+pub(super) async fn power_failure(director: &Director, machine: usize) {
+    if director.chance(0.5) {
+        let disk = director.world().machines[machine].process.as_ref().unwrap().disk.clone();
+        disk.set_sync_millis(0..=BROWNOUT_MILLIS);
+        director.last(director.draw(0..=BROWNOUT_MILLIS)).await;
+    }
+    crash(director, machine, true).await;
 }
 
 /// Cuts the power of all machines that run.
