@@ -5,16 +5,19 @@ use std::time::Duration;
 use nexus_domain::NodeId;
 use nexus_raft::transport::memory::LinkRule;
 
-use super::duration;
+use super::{Fault, duration, spawn_one_of};
 use crate::director::Director;
 use crate::world::IDLE_TIMEOUT_MILLIS;
 
 /// One direction between two nodes.
 type Link = (NodeId, NodeId);
 
+/// Cuts a machine off. In a larger cluster, it often keeps one companion.
 pub(super) async fn isolate(director: &Director, machine: usize) {
-    let (id, others) = id_and_others(director, machine);
-    cut(director, both_ways(&[id], &others)).await;
+    let (id, mut others) = id_and_others(director, machine);
+    let companion = if others.len() > 2 && director.chance(0.5) { others.pop() } else { None };
+    let side: Vec<NodeId> = companion.into_iter().chain([id]).collect();
+    cut(director, both_ways(&side, &others)).await;
 }
 
 pub(super) async fn split(director: &Director) {
@@ -66,14 +69,24 @@ async fn cut(director: &Director, links: Vec<Link>) {
         links.iter().for_each(|(from, to)| net.cut(*from, *to));
         director.last(millis - silent).await;
     }
+    restore(director, &links);
+    if director.chance(0.2) {
+        // The nodes are now replacing entries that were never committed.
+        director.last(director.draw(0..=500)).await;
+        spawn_one_of(director, &[Fault::Kill, Fault::PowerFailure, Fault::Blackout]);
+    }
+}
+
+/// Restores links, except those that another fault cuts too.
+fn restore(director: &Director, links: &[Link]) {
     let mut world = director.world();
     world.trace.event(format_args!("restored: {links:?}"));
-    for link in &links {
+    for link in links {
         let position = world.cuts.iter().position(|cut| cut == link).unwrap();
         world.cuts.remove(position);
     }
-    net.heal();
-    world.cuts.iter().for_each(|(from, to)| net.mute(*from, *to));
+    world.net.heal();
+    world.cuts.iter().for_each(|(from, to)| world.net.mute(*from, *to));
 }
 
 fn ids(director: &Director) -> Vec<NodeId> {
