@@ -3,7 +3,7 @@
 //! | Source | Closed by |
 //! | --- | --- |
 //! | `rand`'s thread generator: openraft's timeouts, backoff, nonces, QUIC | [`getrandom`] |
-//! | std's hash keys, and through them tokio's order in `select!` | [`getrandom`], on a new thread |
+//! | std's hash keys, which seed tokio's order in `select!` | [`getrandom`], on a new thread |
 //! | ring: keys, signatures, invite codes | [`syscall`] |
 //! | counters in statics, such as those that seed tokio and `futures` | a process for each seed |
 //! | thread scheduling | one thread: blocking jobs and the log's sync are jobs of the runtime |

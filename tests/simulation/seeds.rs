@@ -20,9 +20,12 @@ use nexus_rt::{KnownBug, lock};
 
 use self::child::{Report, Run};
 
-/// Seeds that found a fault. A seed draws the same scenario as long as `scenario` is unchanged, but
-/// other changes shift its timing, so each fault also has a directed test where that is possible.
-const KEPT_SEEDS: &[u64] = &[];
+/// Seeds that found a fault. Any change to the product or the simulator may shift a seed's run, so
+/// each fault also needs a directed test.
+const KEPT_SEEDS: &[u64] = &[
+    // Retries spun without a pause after Raft had stopped.
+    12, 13, 14,
+];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
 const BUG_SEEDS_MAX: u64 = 60;

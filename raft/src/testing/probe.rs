@@ -92,7 +92,7 @@ impl Cluster {
         Some((entry_id(entry.log_id), crc32c::crc32c(&encode(&WireEntry::from(&entry)))))
     }
 
-    /// Purges the log up to the newest snapshot, as upkeep does when the log is over its size limit.
+    /// Purges the log up to the newest snapshot, as upkeep does with a log over its size limit.
     pub async fn purge_log(&self) {
         let upto = self.storage().snapshot;
         if let Err(error) = self.core.raft().trigger().purge_log(upto).await {

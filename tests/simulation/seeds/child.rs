@@ -21,7 +21,7 @@ use crate::{entropy, run};
 /// The folder for the machines' files. Only a child has this variable.
 const FOLDER_VARIABLE: &str = "NEXUS_SIMULATION_FOLDER";
 const PRINTS_VARIABLE: &str = "NEXUS_SIMULATION_PRINTS";
-/// The real time after which a run counts as stuck. A job that never waits stops the simulated time.
+/// The real time after which a run counts as stuck. A busy loop stops the simulated time.
 const REAL_TIME_MAX: Duration = Duration::from_secs(180);
 /// The stack of the simulation's thread, which polls deeply nested futures.
 const STACK_BYTES: usize = 64 << 20;
