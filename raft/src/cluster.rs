@@ -411,6 +411,9 @@ impl Cluster {
     async fn hand_over_duties(&self, timeout: Duration, sleeps: bool) {
         let core = &self.core;
         core.begin_leaving(sleeps);
+        if core.leads() {
+            core.finish_voter_change(timeout / 2).await;
+        }
         if core.leads() && core.successor().is_none() {
             core.transfer_sole_vote(timeout).await;
         }

@@ -77,6 +77,10 @@ impl Core {
             }
         };
         let Some(step) = plan(&view) else { return Ok(()) };
+        // The plan counts on this node to stay, and might leave it as the only voter.
+        if matches!(step, Step::SetVoters(_)) && self.is_leaving() {
+            return Ok(());
+        }
         tracing::info!(?step, "membership: next step");
         match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
@@ -87,6 +91,27 @@ impl Core {
             Err(_elapsed) => tracing::warn!(?step, "membership: still under way, replanning"),
         }
         Ok(())
+    }
+
+    /// Waits for a change of voters that is under way, or finishes an interrupted one.
+    ///
+    /// A leaving leader does this before it hands over. The change may make it the only voter, and
+    /// a successor could neither finish that change nor undo it while this node is away.
+    pub(crate) async fn finish_voter_change(&self, timeout: Duration) {
+        let finishing = async {
+            let _guard = self.membership.lock().await;
+            let metrics = self.raft().server_metrics();
+            let membership = metrics.borrow_watched().membership_config.clone();
+            match membership.membership().get_joint_config().as_slice() {
+                [_, .., target] => self.take_step(&Step::Finish(target.clone())).await,
+                _ => Ok(()),
+            }
+        };
+        match tokio::time::timeout(timeout, finishing).await {
+            Ok(Ok(())) => {}
+            Ok(Err(text)) => tracing::warn!("membership: the change stays unfinished: {text}"),
+            Err(_elapsed) => tracing::warn!("membership: the change was not finished in time"),
+        }
     }
 
     /// Records which members acknowledge, as this leader sees it.
