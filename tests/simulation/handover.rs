@@ -10,6 +10,8 @@ use crate::faults::sleep::HANDOVER_MILLIS;
 use crate::machine::Freeze;
 use crate::workload::Violation;
 
+/// The time after which no slow sync and no dial from the faults is still under way.
+const CALM_MILLIS: u64 = 11_000;
 /// The pause between two sleeps, in which the planner takes the first sleeper's vote.
 const PAUSE_MILLIS: u64 = 2_500;
 
@@ -20,15 +22,21 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     if !awake.iter().all(may_vote) || director.world().scenario.keeps_votes {
         return Ok(());
     }
-    let mut asleep = Vec::new();
+    director.wait(CALM_MILLIS).await;
+    let (mut asleep, mut next) = (Vec::new(), None);
     while awake.len() > 1 {
-        let sleeper = director.choose(&awake).unwrap();
+        let sleeper = next.take().or_else(|| director.choose(&awake)).unwrap();
         awake.retain(|machine| *machine != sleeper);
         let timeout = Duration::from_millis(HANDOVER_MILLIS);
         director.call(sleeper, async move |it| it.prepare_for_sleep(timeout).await).await;
         director.world().freeze(sleeper, Freeze::Suspended);
         asleep.push(sleeper);
-        director.wait(PAUSE_MILLIS).await;
+        let hurries = awake.len() > 1 && director.chance(0.5);
+        if director.until(PAUSE_MILLIS, || hurries && changing_leader(director).is_some()).await {
+            // The leader's own lid closes while it takes the sleeper's vote.
+            next = changing_leader(director);
+            continue;
+        }
         write(director, director.choose(&awake).unwrap()).await?;
         director.count("writes beside sleepers");
     }
@@ -37,6 +45,13 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
         director.call(machine, async |cluster| cluster.reconnect()).await;
     }
     Ok(())
+}
+
+/// Returns the leader, if it has a joint configuration.
+fn changing_leader(director: &Director) -> Option<usize> {
+    let world = director.world();
+    let leader = world.machines[world.leader()?].running()?;
+    (leader.cluster.voter_sets().len() > 1).then_some(leader.machine)
 }
 
 async fn write(director: &Director, machine: usize) -> Result<(), Violation> {

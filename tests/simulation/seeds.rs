@@ -24,7 +24,8 @@ use self::child::{Report, Run};
 /// each fault also needs a directed test.
 const KEPT_SEEDS: &[u64] = &[
     // Retries spun without a pause after Raft had stopped.
-    12, 13, 14,
+    10, 14, // A leader went to sleep while it was making itself the only voter.
+    11, 12, 13, 21, 48,
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
