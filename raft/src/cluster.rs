@@ -447,17 +447,31 @@ impl Cluster {
         }
         core.stopping.send_replace(true);
         // Both wait for the disk, which may never answer.
-        match tokio::time::timeout(CLOSE_TIMEOUT, core.raft().shutdown()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!("raft: did not stop cleanly: {error}"),
-            Err(_elapsed) => tracing::warn!("raft: did not stop in time"),
-        }
+        self.stop_raft().await;
         match tokio::time::timeout(CLOSE_TIMEOUT, core.log.flusher().all_on_disk()).await {
             Ok(Ok(())) => core.save_freshness().await,
             Ok(Err(error)) => tracing::error!("log: {error}"),
             Err(_elapsed) => tracing::error!("log: the disk is not responding"),
         }
         core.transport.close(code::SHUTDOWN, "node stops").await;
+    }
+
+    /// Stops Raft, and waits for that at most [`CLOSE_TIMEOUT`].
+    async fn stop_raft(&self) {
+        let raft = self.core.raft().clone();
+        let mut stopping = Box::pin(async move {
+            if let Err(error) = raft.shutdown().await {
+                tracing::warn!("raft: did not stop cleanly: {error}");
+            }
+        });
+        if tokio::time::timeout(CLOSE_TIMEOUT, &mut stopping).await.is_err() {
+            tracing::warn!("raft: did not stop in time");
+            // If this future is dropped, openraft panics in every call that waits for Raft's end.
+            let token = self.core.jobs.token();
+            self.core.jobs.spawn("stop raft", async move {
+                token.run_until_cancelled(stopping).await;
+            });
+        }
     }
 
     /// Returns a channel that is set when the node must stop, to the message to print.

@@ -20,12 +20,12 @@ use nexus_rt::{KnownBug, lock};
 
 use self::child::{Report, Run};
 
-/// Seeds that found a fault. Any change to the product or the simulator may shift a seed's run, so
-/// each fault also needs a directed test.
-const KEPT_SEEDS: &[u64] = &[
-    // Retries spun without a pause after Raft had stopped.
-    10, 14, // A leader went to sleep while it was making itself the only voter.
-    11, 12, 13, 21, 48,
+/// Seeds that found a fault. Any change to the product or the simulator may shift a seed's run, so a
+/// fault should also get a directed test, or a script that provokes it in many seeds.
+const KEPT_SEEDS: &[(&str, &[u64])] = &[
+    ("retries spin after Raft has stopped", &[10, 14]),
+    ("a leader sleeps while it makes itself the only voter", &[11, 12, 13, 21, 491]),
+    ("openraft panics after its shutdown has timed out", &[1550]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
@@ -149,8 +149,11 @@ fn a_seed_gives_the_same_trace_with_and_without_logs() {
 
 #[test]
 fn kept_seeds_pass() {
-    for &seed in KEPT_SEEDS {
-        Run { seed, bug: None, prints: false }.start().unwrap_or_else(|why| panic!("{why}"));
+    for (fault, seeds) in KEPT_SEEDS {
+        for &seed in *seeds {
+            let run = Run { seed, bug: None, prints: false };
+            run.start().unwrap_or_else(|why| panic!("{why}\nthis seed once found that {fault}"));
+        }
     }
 }
 
