@@ -208,6 +208,11 @@ fn document(index: usize) -> String {
     format!("register-{index}")
 }
 
+/// Returns whether this is the refusal that a removed machine gets for its writes.
+fn is_not_allowed(error: &CallError) -> bool {
+    matches!(error, CallError::Refused { body, .. } if body["details"]["reason"] == "not_allowed")
+}
+
 /// The end of a call and its retries.
 enum Reply {
     /// The result, and the machine that returned it.
@@ -273,6 +278,12 @@ impl<'a> Client<'a> {
             let call = http.call_as(&caller, tool, args.clone(), request.as_deref());
             match timeout(Duration::from_millis(limit), call).await {
                 Ok(Ok(result)) => return Reply::Result(result, machine),
+                // The guest may have sent the write once before it was removed.
+                Ok(Err(error)) if machine >= endpoints.permanent && is_not_allowed(&error) => {
+                    if value.is_some() {
+                        outcome = Outcome::Unknown;
+                    }
+                }
                 Ok(Err(error)) if !error.is_retryable() => return Reply::Refused(error),
                 Ok(Err(error)) if error.is_definite() || value.is_none() => {}
                 Err(_) if value.is_none() => {}
