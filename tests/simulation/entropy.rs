@@ -63,7 +63,6 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: c_uint) ->
 /// # Safety
 /// The arguments must be valid for the system call.
 #[unsafe(no_mangle)]
-#[expect(clippy::too_many_arguments, reason = "a system call has up to six")]
 unsafe extern "C" fn syscall(
     number: c_long,
     first: *mut u8,

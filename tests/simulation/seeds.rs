@@ -20,8 +20,8 @@ use nexus_rt::{KnownBug, lock};
 
 use self::child::{Report, Run};
 
-/// Seeds that found a fault. Any change to the product or the simulator may shift a seed's run, so a
-/// fault should also get a directed test, or a script that provokes it in many seeds.
+/// Seeds that found a fault. Any change to the product or the simulator may shift a seed's run, so
+/// a fault should also get a directed test, or a script that provokes it in many seeds.
 const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("retries spin after Raft has stopped", &[10, 14]),
     ("a leader sleeps while it makes itself the only voter", &[11, 12, 13, 21, 491]),

@@ -18,7 +18,7 @@ impl Digests {
         }
         let read = seen.node.cluster.read_local(|view| Ok((view.applied()?, digest::read(view)?)));
         let (index, found) = read?;
-        if *self.0.entry(index).or_insert_with(|| found.clone()) != found {
+        if *self.0.entry(index).or_insert(found) != found {
             return Err(seen.violation("equal digests", &format!("they differ at {index}")));
         }
         if seen.installed_snapshot() { check_rows(seen.node) } else { Ok(()) }

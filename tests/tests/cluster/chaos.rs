@@ -8,6 +8,7 @@
 //! The test injects each kind of fault once; `ops/prove --processes` runs it at length. The seed
 //! fixes the faults and the clients' choices, but not the timing between them.
 #![cfg(target_os = "linux")]
+#![expect(clippy::print_stderr, reason = "the run prints its progress and results")]
 
 mod clients;
 mod faults;

@@ -10,6 +10,7 @@
 //! document, for eight cycles in all. No node is away long enough to hold back the purge. The data
 //! that outlives an hour, such as direct messages and finished tasks, takes a few MiB.
 #![cfg(target_os = "linux")]
+#![expect(clippy::print_stderr, reason = "the run prints its progress and results")]
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
