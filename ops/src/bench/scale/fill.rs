@@ -1,11 +1,13 @@
 //! Fills a node through ordinary tool calls, many at a time.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::stream::iter;
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Amounts;
 use crate::bench::full_node::{Caller, Identity, body};
@@ -23,6 +25,9 @@ const DESCRIPTION_CHARS: usize = 200;
 const GROUP: u64 = 10;
 /// One in this many meetings stays active. Half of the rest are archived.
 const ACTIVE_EVERY: u64 = 10;
+/// Time for a node to record the events of conversations, and the interval for checking that.
+const PRESENCE_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The ids that the calls need on a filled node.
 #[derive(Debug)]
@@ -224,17 +229,40 @@ impl Filler<'_> {
 
     /// Registers online Codex conversations, and Claude Code conversations that go offline.
     async fn conversations(&self) -> anyhow::Result<()> {
-        for number in 0..self.amounts.conversations {
-            let who = session(number);
-            self.caller.send(&body(Identity::Codex(&who), "peers", &json!({}))).await?;
-            for event in ["SessionStart", "SessionEnd"] {
+        let amount = self.amounts.conversations;
+        for number in 0..amount {
+            self.caller.send(&body(Identity::Codex(&session(number)), "peers", &json!({}))).await?;
+        }
+        // A node merges the events that it has not written yet, and a conversation that has ended
+        // by then is never registered.
+        for (event, online) in [("SessionStart", amount), ("SessionEnd", 0)] {
+            for who in (0..amount).map(session) {
                 let input = json!({"session_id": who, "hook_event_name": event, "cwd": "/bench"});
                 let hook = json!({"client": "claude", "input": input});
                 let request = self.caller.request(Method::POST, "/api/hook").json(&hook);
                 request.send().await?.error_for_status()?;
             }
+            timeout(PRESENCE_TIMEOUT, self.wait_for_claude_peers(online))
+                .await
+                .with_context(|| format!("the node did not record every {event} in time"))??;
         }
         Ok(())
+    }
+
+    /// Waits until exactly this many Claude Code conversations are online.
+    async fn wait_for_claude_peers(&self, online: u64) -> anyhow::Result<()> {
+        let call = body(Identity::Codex(&session(0)), "peers", &json!({}));
+        loop {
+            let answer: Value = serde_json::from_slice(&self.caller.send(&call).await?)?;
+            let peers = answer.pointer("/result/peers").and_then(Value::as_array);
+            let peers = peers.context("a list of peers")?.iter();
+            let of_claude =
+                peers.filter(|peer| peer.get("client").is_some_and(|it| it == "claude"));
+            if u64::try_from(of_claude.count())? == online {
+                return Ok(());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Makes a number of calls concurrently, and returns their results in order.
