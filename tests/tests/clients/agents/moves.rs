@@ -57,7 +57,10 @@ fn scripts(program: Program, folder: &Path) -> (Value, Value) {
     let mail = json!({"after": "is already done", "wait_file": folder.join("mailed")});
     let there = json!([
         step(program.tool("read", json!({})), mail),
-        {"text": "I went on", "expect": "ping"},
+        // Confirms the message. Otherwise the desk would be woken for it after the move back, and
+        // Codex records no tokens for a response that the next prompt cuts off.
+        step(program.tool("read", json!({})), json!({"expect": "ping"})),
+        {"text": "I went on"},
     ]);
     (here, there)
 }
@@ -111,10 +114,13 @@ async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
         if adds_up && models.into_iter().enumerate().all(is_right) {
             return Ok(());
         }
-        let answers = models.map(|(_, model)| {
-            Value::from_iter(model.requests().iter().map(|request| request["answer"].clone()))
-        });
-        Err(json!({"by_machine": used, "whole": whole, "answers": answers}))
+        let exchange = |request: &Value| {
+            let last_input = request["input"].as_array().and_then(|items| items.last());
+            json!({"input": last_input, "answer": request["answer"]})
+        };
+        let requests =
+            models.map(|(_, model)| Value::from_iter(model.requests().iter().map(exchange)));
+        Err(json!({"by_machine": used, "whole": whole, "requests": requests}))
     })
     .await;
 }
