@@ -166,6 +166,8 @@ impl Machines {
     /// Joins a new node as a voter, once the cluster has recovered from earlier faults.
     pub(super) async fn join(&mut self, at: usize, name: &str) {
         let inviter = self.node(0);
+        // A cluster keeps at most 64 invites that have not expired, and an hour takes more.
+        let ttl = "--ttl=5m";
         wait::until("a cluster that can admit a machine", TIMEOUT, async || {
             let status = inviter.http().get("/api/cluster").await.unwrap_or_default();
             let is_healthy = status["members"].as_array().is_some_and(|members| {
@@ -175,12 +177,12 @@ impl Machines {
                 return Err(format!("{status:#}"));
             }
             // The removal of a machine can make the others replace the key that admits machines.
-            let invite = inviter.nexus(&["invite", "--json"]).await;
+            let invite = inviter.nexus(&["invite", ttl, "--json"]).await;
             if invite.code() == 0 { Ok(()) } else { Err(invite.to_string()) }
         })
         .await;
         let mut node = Node::with(name, self.all[at].setup.clone());
-        node.join_via(inviter, &["--voter"]).await;
+        node.join_via(inviter, &["--voter", ttl]).await;
         self.set_node(at, Some(node));
     }
 
