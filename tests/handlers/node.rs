@@ -15,6 +15,7 @@ use nexus_tests::api::{self, Endpoint};
 use nexus_tests::call::Http;
 use nexus_tests::process::{Setup, TIMEOUT};
 use nexus_tests::{command, wait};
+use nexus_transport::memory::LinkRule;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -74,6 +75,15 @@ impl Node {
         let members = self.running.cluster().local_status().members;
         let others: Vec<_> = members.iter().map(|it| it.id).filter(|id| *id != own).collect();
         self.running.net().partition(&[own], &others);
+    }
+
+    /// Delays everything that other members send to the node. What it sends arrives at once.
+    pub(crate) fn delay_incoming(&self, delay: Duration) {
+        let own = self.running.cluster().node();
+        let members = self.running.cluster().local_status().members;
+        for other in members.iter().map(|it| it.id).filter(|id| *id != own) {
+            self.running.net().set_link_rule(other, own, LinkRule::delayed(delay, delay));
+        }
     }
 
     /// Reconnects all nodes of this node's cluster.

@@ -1,6 +1,10 @@
-//! Uploads that arrive at the same time, through different nodes.
+//! Uploads through different nodes: at the same time, or with a client that disconnects.
+
+use std::time::Duration;
 
 use nexus_tests::api::projects::{bytes, call, create_project, fetch, manifest, put, request};
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::wait;
 use reqwest::Method;
 use serde_json::json;
 
@@ -48,4 +52,27 @@ async fn uploads_beyond_the_concurrency_limit_wait() {
     for name in names {
         assert!(fetch(&one, "web_shop", name).await.1 == file, "{name}");
     }
+}
+
+/// Waits until open uploads have reserved this many bytes of the quota.
+async fn wait_for_reserved(node: &Node, reserved: usize) {
+    wait::until(&format!("{reserved} reserved bytes"), TIMEOUT, async || {
+        let quota = node.http().get("/api/quota").await.unwrap();
+        if quota["coming"] == reserved { Ok(()) } else { Err(quota) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disconnect_before_the_first_reply_frees_the_quota() {
+    let [one, two, _three] = three_voters(["one", "two", "three"]).await;
+    create_project(&one, &manifest("web_shop")).await;
+    let file = bytes(4_000_000, 8);
+    // The leader reserves the quota well before the uploading node hears of it.
+    two.delay_incoming(Duration::from_millis(250));
+    tokio::select! {
+        stored = put(&two, ("web_shop", "a"), file.clone(), None) => panic!("{stored:?}"),
+        () = wait_for_reserved(&one, file.len()) => {}
+    }
+    wait_for_reserved(&one, 0).await;
 }

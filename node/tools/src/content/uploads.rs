@@ -31,6 +31,7 @@
 mod ids;
 mod open;
 mod source;
+mod steps;
 
 use std::time::Duration;
 
@@ -46,6 +47,7 @@ use open::OpenUpload;
 pub(crate) use source::Payload;
 pub use source::Source;
 pub(crate) use source::digest;
+use steps::{Outcome, RETRY_DELAY, Steps};
 use tokio::time::Instant;
 
 use super::assets::hex;
@@ -62,12 +64,8 @@ const SLOT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(3);
 /// The maximum number of attempts under one request id.
 const ATTEMPTS_MAX: u32 = 8;
-/// The pause before a command that found no leader is proposed again.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The extra time for the final command after the deadline. A proposal ends within ten seconds.
 const FINAL_COMMAND_GRACE: Duration = Duration::from_secs(2);
-/// The maximum age of an upload, including suspends: half the life of its request ids.
-const AGE_MAX_MILLIS: u64 = 12 * 3_600_000;
 /// The retry delay for a call that found no free slot.
 const BUSY_RETRY_SECONDS: u64 = 5;
 
@@ -138,10 +136,8 @@ pub(crate) async fn upload(
     timeouts: Timeouts,
     commit: &(impl Fn(u64) -> Command + Sync),
 ) -> Result<Committed, ApiError> {
-    let step_call = Call { request_id: None, ..call.clone() };
-    let deadline = Instant::now() + timeouts.total;
-    let began_at = context.clock.boot_millis();
-    let mut uploader = Uploader { context, call, step_call, payload, timeouts, deadline, began_at };
+    let steps = Steps::new(context, call, timeouts.total);
+    let mut uploader = Uploader { context, call, steps, payload, timeouts };
     let total = timeouts.total + FINAL_COMMAND_GRACE;
     match tokio::time::timeout(total, uploader.run(commit)).await {
         Ok(outcome) => outcome,
@@ -156,13 +152,9 @@ const HOW_TO_RECOVER: &str = "call again: that stores the same content";
 struct Uploader<'a> {
     context: &'a Context,
     call: &'a Call<'a>,
-    /// The call without its request id, for single steps. The id identifies the whole upload.
-    step_call: Call<'a>,
+    steps: Steps,
     payload: Payload,
     timeouts: Timeouts,
-    deadline: Instant,
-    /// The boot time at the start. Unlike the deadline, it counts a suspend.
-    began_at: u64,
 }
 
 impl Uploader<'_> {
@@ -175,7 +167,7 @@ impl Uploader<'_> {
             let mut open = self.begin(&ids).await?;
             self.send_chunks(&mut open).await?;
             let command = commit(open.number());
-            match self.propose(ids.end, &command, self.timeouts.leader).await? {
+            match self.propose(ids.end, &command).await? {
                 Ok(committed) => {
                     open.mark_settled();
                     return Ok(committed);
@@ -202,12 +194,10 @@ impl Uploader<'_> {
         });
         loop {
             self.wait_for_slot().await?;
-            match self.propose(ids.begin.clone(), &command, Duration::ZERO).await? {
-                Ok(Committed { reply: Reply::Uploading { upload, .. }, .. }) => {
-                    return Ok(OpenUpload::new(self.context, self.call, upload));
-                }
-                Ok(_) => return Err(errors::unexpected_reply(self.call.tool)),
-                Err(ProposeError::Rejected(Rejection::Busy { .. })) if self.has_time() => {
+            let begun = OpenUpload::begin(&self.steps, ids.begin.clone(), command.clone()).await;
+            match begun.map_err(|error| self.with_retry_id(error))? {
+                Ok(open) => return Ok(open),
+                Err(ProposeError::Rejected(Rejection::Busy { .. })) if self.steps.has_time() => {
                     tokio::time::sleep(SLOT_POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(self.nothing_stored(error)),
@@ -221,7 +211,7 @@ impl Uploader<'_> {
         let mut last_progress = Instant::now();
         let mut next = self.next_chunk(open).await?;
         while let Some(place) = next.filter(|place| *place < chunks) {
-            if last_progress.elapsed() >= self.timeouts.step || !self.has_time() {
+            if last_progress.elapsed() >= self.timeouts.step || !self.steps.has_time() {
                 return Err(self.too_slow());
             }
             self.wait_for_slowest().await?;
@@ -229,7 +219,7 @@ impl Uploader<'_> {
             let upload = open.number();
             let command =
                 Command::Project(ProjectCommand::UploadChunk { upload, index: place, bytes });
-            match self.propose(None, &command, self.timeouts.leader).await? {
+            match self.propose(None, &command).await? {
                 Ok(Committed { reply: Reply::Uploading { next: then, .. }, .. }) => {
                     last_progress = Instant::now();
                     next = Some(then);
@@ -263,7 +253,7 @@ impl Uploader<'_> {
                     return Ok(None);
                 }
                 // This node may not know yet that the upload has begun.
-                (None, Some(_)) if self.has_time() => tokio::time::sleep(RETRY_DELAY).await,
+                (None, Some(_)) if self.steps.has_time() => tokio::time::sleep(RETRY_DELAY).await,
                 (None, Some(_)) => return Err(self.too_slow()),
             }
         }
@@ -291,7 +281,7 @@ impl Uploader<'_> {
             if slowest.bytes < LAG_BYTES_MAX {
                 break;
             }
-            if since.elapsed() >= self.timeouts.step || !self.has_time() {
+            if since.elapsed() >= self.timeouts.step || !self.steps.has_time() {
                 let text = format!(
                     "{} is online but {} bytes behind, so large uploads are paused: call again \
                      when it has caught up",
@@ -312,17 +302,12 @@ impl Uploader<'_> {
             && self.are_slots_taken()?
             && since.elapsed() < SLOT_WAIT_MAX
         {
-            if !self.has_time() {
+            if !self.steps.has_time() {
                 return Err(no_free_slot());
             }
             tokio::time::sleep(SLOT_POLL_INTERVAL).await;
         }
         Ok(())
-    }
-
-    fn has_time(&self) -> bool {
-        let age = self.context.clock.boot_millis().saturating_sub(self.began_at);
-        Instant::now() < self.deadline && age < AGE_MAX_MILLIS
     }
 
     fn are_slots_taken(&self) -> Result<bool, ApiError> {
@@ -335,47 +320,10 @@ impl Uploader<'_> {
         Ok(moving >= limits::UPLOADS_ACTIVE_MAX)
     }
 
-    /// Proposes a command. Retries for `leader_timeout` while there is no leader, and as long as
-    /// time remains while its outcome is unknown.
-    async fn propose(
-        &self,
-        mut id: Option<String>,
-        command: &Command,
-        leader_timeout: Duration,
-    ) -> Result<Result<Committed, ProposeError>, ApiError> {
-        let since = Instant::now();
-        loop {
-            let outcome = self.context.try_propose(&self.step_call, id.clone(), command).await;
-            let error = match outcome.map_err(|error| self.with_retry_id(error))? {
-                Ok(committed) => return Ok(Ok(committed)),
-                Err(error) => error,
-            };
-            let may_wait_for_leader = since.elapsed() < leader_timeout;
-            match &error {
-                // The same command under the same id takes effect only once.
-                ProposeError::Unknown { request, .. } if self.has_time() => {
-                    id = Some(request.clone());
-                }
-                ProposeError::NoQuorum { .. } | ProposeError::Busy { .. }
-                    if may_wait_for_leader =>
-                {
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                // The caller also uses another node, and its home moves back and forth with each
-                // step of both.
-                ProposeError::Rejected(Rejection::NotHere { .. }) if self.has_time() => {
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                ProposeError::Unknown { .. }
-                | ProposeError::NoQuorum { .. }
-                | ProposeError::Busy { .. }
-                | ProposeError::Rejected(_)
-                | ProposeError::TooLarge { .. }
-                | ProposeError::Stopping
-                | ProposeError::DiskFull { .. }
-                | ProposeError::Fatal(_) => return Ok(Err(error)),
-            }
-        }
+    /// Proposes a command after the first; see [`Steps::propose`].
+    async fn propose(&self, id: Option<String>, command: &Command) -> Outcome<Committed> {
+        let outcome = self.steps.propose(id, command, self.timeouts.leader).await;
+        outcome.map_err(|error| self.with_retry_id(error))
     }
 
     /// Returns the error for a failed step before the last one: nothing is stored.

@@ -78,7 +78,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "nexus-handler-tests",
-        &["nexus-node", "nexus-tests", "nexus-fuzz", "nexus-contract", "nexus-domain", "nexus-rt"],
+        &[
+            "nexus-node",
+            "nexus-tests",
+            "nexus-fuzz",
+            "nexus-contract",
+            "nexus-transport",
+            "nexus-domain",
+            "nexus-rt",
+        ],
     ),
 ];
 

@@ -43,16 +43,13 @@ async fn aborted_upload_frees_its_slot_and_quota() {
     create_project(&one, &manifest("web_shop")).await;
     let long = bytes(LONG, 5);
     let (a, b) = ("a?instanceId=first", "b?instanceId=second&requestId=r-1");
-    // One at a time, because `hang_up` cannot tell whose entries it counts.
-    for (node, name) in [(&two, a), (&three, b)] {
-        hang_up(node, name, &long, 20).await;
-        // An upload that is not abandoned keeps its share of the quota for an hour.
-        wait::until("the end of the upload", TIMEOUT, async || {
-            let quota = node.http().get("/api/quota").await.unwrap();
-            if quota["coming"] == 0 { Ok(()) } else { Err(quota) }
-        })
-        .await;
-    }
+    tokio::join!(hang_up(&two, a, &long, 20), hang_up(&three, b, &long, 20));
+    // An upload that is not abandoned keeps its share of the quota for an hour.
+    wait::until("the end of both uploads", TIMEOUT, async || {
+        let quota = one.http().get("/api/quota").await.unwrap();
+        if quota["coming"] == 0 { Ok(()) } else { Err(quota) }
+    })
+    .await;
     put(&one, ("web_shop", "c"), bytes(200_000, 6), None).await.unwrap();
     let assets = get(&one, "web_shop").await["assets"].clone();
     assert_eq!((&assets[0]["fileName"], assets.get(1)), (&json!("c"), None), "{assets}");

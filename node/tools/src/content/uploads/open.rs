@@ -1,8 +1,15 @@
 //! An upload that is open in the log.
 
+use std::time::Duration;
+
+use nexus_domain::Reply;
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_node_core::caller::CallerState;
-use nexus_node_core::{Call, Context};
+use nexus_node_core::{Call, Context, errors};
+use nexus_raft::{Committed, ProposeError};
+use tokio::sync::oneshot;
+
+use super::steps::{Outcome, Steps};
 
 /// A guard for an open upload. Dropping it early, as when the caller disconnects, aborts the upload
 /// and frees its slot and space.
@@ -17,10 +24,35 @@ pub(super) struct OpenUpload {
 }
 
 impl OpenUpload {
-    /// Creates the guard for an upload that this caller has begun.
-    pub(super) fn new(context: &Context, call: &Call<'_>, number: u64) -> Self {
-        let (context, caller) = (context.clone(), call.caller.clone());
-        Self { number, context, tool: call.tool, caller, is_settled: false }
+    /// Proposes the command that begins an upload, and returns the upload's guard.
+    ///
+    /// A job waits for the reply, because only the reply has the upload's number. If this future is
+    /// dropped meanwhile, the job drops the guard, which aborts the upload.
+    pub(super) async fn begin(
+        steps: &Steps,
+        id: Option<String>,
+        command: Command,
+    ) -> Outcome<Self> {
+        let (sender, receiver) = oneshot::channel();
+        let (jobs, steps) = (&steps.context.jobs, steps.clone());
+        let stop = jobs.token();
+        jobs.spawn("begin upload", async move {
+            let proposal = steps.propose(id, &command, Duration::ZERO);
+            let Some(outcome) = stop.run_until_cancelled(proposal).await else { return };
+            drop(sender.send(outcome.and_then(|outcome| Self::from_reply(steps, outcome))));
+        });
+        receiver.await.unwrap_or(Ok(Err(ProposeError::Stopping)))
+    }
+
+    fn from_reply(steps: Steps, outcome: Result<Committed, ProposeError>) -> Outcome<Self> {
+        let Steps { context, call: Call { tool, caller, .. }, .. } = steps;
+        match outcome.map(|committed| committed.reply) {
+            Ok(Reply::Uploading { upload, .. }) => {
+                Ok(Ok(Self { number: upload, context, tool, caller, is_settled: false }))
+            }
+            Ok(_) => Err(errors::unexpected_reply(tool)),
+            Err(error) => Ok(Err(error)),
+        }
     }
 
     /// Returns the upload's number.
