@@ -67,6 +67,11 @@ has_cxx() {
   printf '#include <string>\nstd::string s;\n' | clang++ -x c++ -fsyntax-only - 2>/dev/null
 }
 
+# Succeeds if protoc runs and finds the standard types, which Debian packages separately.
+has_protoc() {
+  protoc --descriptor_set_out=/dev/null google/protobuf/descriptor.proto >/dev/null 2>&1
+}
+
 # Installs Debian's packages.
 apt_install() {
   local as_root=()
