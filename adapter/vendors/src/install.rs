@@ -9,6 +9,7 @@
 //! every changed hook.
 
 mod command_line;
+mod compare;
 pub(crate) mod duplicates;
 pub(crate) mod files;
 pub(crate) mod folder;

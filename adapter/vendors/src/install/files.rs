@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::compare::is_same;
 use super::servers::{self, Server};
 use super::{InstallError, Step, toml_edit};
 
@@ -404,12 +405,4 @@ fn beside(path: &Path, end: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(end);
     PathBuf::from(name)
-}
-
-/// Returns whether two texts differ in white space at most. An empty file is an empty object.
-fn is_same(one: &str, other: &str) -> bool {
-    let letters =
-        |text: &str| -> String { text.chars().filter(|letter| !letter.is_whitespace()).collect() };
-    let or_object = |text: String| if text.is_empty() { "{}".to_owned() } else { text };
-    or_object(letters(one)) == or_object(letters(other))
 }

@@ -119,6 +119,21 @@ fn uninstall_restores_every_file() {
 }
 
 #[test]
+fn spaces_edited_after_install_survive_uninstall() {
+    let home = Home::new(&[
+        (".codex/config.toml", "notify = [\"rm -r /tmp/ x\"]\n"),
+        (".claude/settings.json", "{\"apiKeyHelper\": \"rm -r /tmp/ x\"}"),
+    ]);
+    for (client, path) in [(CODEX, ".codex/config.toml"), (CLAUDE, ".claude/settings.json")] {
+        apply_plan(&home.install(client).unwrap());
+        home.write(path, &home.read(path).replace("/tmp/ x", "/tmp/x"));
+        apply_plan(&home.uninstall(client).unwrap());
+        let text = home.read(path);
+        assert!(text.contains("\"rm -r /tmp/x\"") && !text.contains("nexus"), "{text}");
+    }
+}
+
+#[test]
 fn edits_after_install_survive_uninstall() {
     let home = Home::new(&[
         (".codex/config.toml", "model = \"a\" # mine\n"),
