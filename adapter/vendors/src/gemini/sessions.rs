@@ -102,6 +102,7 @@ fn session_id(file: &Entry) -> Option<String> {
 /// Updates the metadata from a line, and returns the line's message.
 fn parse_line(metadata: &mut Metadata, line: &Value) -> Option<Record> {
     if let Some(first_removed) = line.get("$rewindTo").and_then(Value::as_str) {
+        metadata.message_id.clear();
         return Some(Record::empty(metadata.turns.remove_from(first_removed)));
     }
     if let Some(summary) = line.pointer("/$set/summary").and_then(Value::as_str) {
@@ -112,6 +113,7 @@ fn parse_line(metadata: &mut Metadata, line: &Value) -> Option<Record> {
         "user" => {
             let record = Record::new(Role::User, prompt(line))?;
             metadata.is_in_turn = true;
+            metadata.message_id.clear();
             metadata.turns.add_prompt(text(line, "/id"));
             Some(record)
         }
@@ -145,10 +147,11 @@ fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {
         let steps = finished.map(|call| step(&tool_call(call, &metadata.folder)));
         return Record::answer(String::new(), steps.collect());
     }
+    let record = Record::new(Role::Assistant, parts::text_of(line.get("content"), &[]))?;
     // An answer is also written again when its token counts arrive late.
     let is_repeated = !id.is_empty() && metadata.message_id == id;
     id.clone_into(&mut metadata.message_id);
-    Record::new(Role::Assistant, parts::text_of(line.get("content"), &[])).filter(|_| !is_repeated)
+    (!is_repeated).then_some(record)
 }
 
 fn tool_call(call: &Value, folder: &str) -> ToolUse {

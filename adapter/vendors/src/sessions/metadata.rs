@@ -36,7 +36,8 @@ pub struct Metadata {
     pub(crate) has_header: bool,
     /// True if the header selects the format that records messages as completed items.
     pub(crate) has_items: bool,
-    /// The id of the latest assistant message, which later lines may continue.
+    /// The id of the latest assistant message, which later lines may continue or repeat. A prompt
+    /// or a rewind must clear it: a page is parsed without the lines before its first message.
     pub(crate) message_id: String,
     /// The turn of each line, for formats that link lines to their parents.
     pub(crate) turns: Turns,

@@ -6,7 +6,7 @@ use nexus_contract::agents::{AgentKind, SessionStatus};
 use nexus_contract::timeline::{Anchor, Content, FileEdit, ToolKind, ToolStatus};
 use serde_json::json;
 
-use super::{Home, lines, now, texts};
+use super::{Home, Page, lines, now, texts};
 
 const GEMINI: &str = include_str!("recorded/gemini.jsonl");
 const GEMINI_ID: &str = "b84ae9b9-ff07-4f1a-815b-6edff31d2bc6";
@@ -80,6 +80,35 @@ fn gemini_messages_count_once_although_they_are_written_again() {
     assert_eq!(tokens(&home, AgentKind::Gemini, GEMINI_ID), (353, 26), "with its subagent");
     home.write(GEMINI_FILE, format!("{GEMINI}{}\n", json!({"$set": {"summary": "Lids"}})), 0);
     assert_eq!(home.only().title, "Lids");
+}
+
+#[test]
+fn gemini_pages_agree_with_the_transcript_when_ids_repeat() {
+    let line = |kind, id, text| json!({"type": kind, "id": id, "content": text});
+    let call = json!({"type": "gemini", "toolCalls": [{"name": "ls", "status": "success"}]});
+    let session = [
+        json!({"sessionId": GEMINI_ID, "kind": "main"}),
+        line("user", "u1", "first"),
+        line("gemini", "a", ""),
+        line("gemini", "a", "one"),
+        line("user", "u2", "second"),
+        line("gemini", "a", "two"),
+        line("user", "u3", "third"),
+        line("user", "u4", "rewound"),
+        line("gemini", "a", "rewound"),
+        json!({"$rewindTo": "u4"}),
+        call,
+        line("gemini", "a", "three"),
+    ];
+    let home = Home::new();
+    home.write(GEMINI_FILE, lines(&session), 0);
+    let messages = home.read(AgentKind::Gemini, GEMINI_ID).transcript;
+    assert_eq!(texts(&messages), ["first", "one", "second", "two", "third", "three"]);
+    for (before, message) in (1..).zip(messages) {
+        let page = Page { before: Some(before), limit: 1 };
+        let read = home.sessions.read(AgentKind::Gemini, GEMINI_ID, page, now()).unwrap();
+        assert_eq!(read.transcript, [message]);
+    }
 }
 
 #[test]
