@@ -12,6 +12,7 @@ mod documents;
 mod fuzz_inputs;
 mod hooks;
 mod identities;
+mod interrupted_reads;
 mod log;
 mod lost_updates;
 mod mail;

@@ -16,6 +16,7 @@ mod bindings;
 mod file;
 mod liveness;
 mod marks;
+mod open_reads;
 mod previews;
 mod queue;
 mod sessions;
@@ -35,6 +36,7 @@ use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
 use nexus_domain::{VERSION_REVISIONS, mail, system, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
+pub use open_reads::OpenReads;
 pub use previews::Position;
 use previews::Previews;
 pub use queue::Activity;
@@ -61,7 +63,7 @@ pub struct Presence {
     new_conversation: Notify,
     /// Signals unsaved changes.
     unsaved: Notify,
-    /// Signals that a binding or a preview must be saved without the usual pause.
+    /// Signals that a binding, a preview or an open read must be saved without the usual pause.
     save_now: Notify,
 }
 
@@ -77,6 +79,7 @@ struct Inner {
     sessions: Sessions,
     past: PastMappings,
     previews: Previews,
+    open_reads: OpenReads,
 }
 
 impl Inner {
@@ -148,6 +151,7 @@ impl Presence {
             sessions: Sessions::restore(saved.sessions),
             past: saved.past,
             previews: saved.previews,
+            open_reads: saved.open_reads,
             ..Inner::default()
         };
         for (id, pending) in saved.waiting.into_iter().map(SavedReport::into_pending) {
@@ -281,6 +285,18 @@ impl Presence {
     /// Records that messages up to a position were returned without moving the cursor.
     pub fn record_preview(&self, key: &str, newest: Position) {
         self.lock().previews.record(key, newest);
+        self.unsaved.notify_one();
+        self.save_now.notify_one();
+    }
+
+    /// Returns the request id of an open read that a call must use; see [`OpenReads`].
+    pub fn open_read(&self, key: &str, own_id: Option<&str>) -> Option<String> {
+        self.lock().open_reads.id_for(key, own_id)
+    }
+
+    /// Changes the open reads, and has them saved.
+    pub fn change_open_reads(&self, change: impl FnOnce(&mut OpenReads)) {
+        change(&mut self.lock().open_reads);
         self.unsaved.notify_one();
         self.save_now.notify_one();
     }
@@ -467,6 +483,7 @@ impl Presence {
             sessions: inner.sessions.to_saved(),
             past: inner.past.clone(),
             previews: inner.previews.clone(),
+            open_reads: inner.open_reads.clone(),
         }
     }
 

@@ -14,6 +14,7 @@ use nexus_rt::JsonFile;
 use serde::{Deserialize, Serialize};
 
 use super::bindings::SavedBindings;
+use super::open_reads::OpenReads;
 use super::previews::Previews;
 use super::queue::{Activity, PendingReport};
 use super::sessions::PastMappings;
@@ -47,6 +48,9 @@ pub(super) struct SavedState {
     /// Messages that were returned without a quorum.
     #[serde(default)]
     pub(super) previews: Previews,
+    /// Reads whose outcome is unknown.
+    #[serde(default)]
+    pub(super) open_reads: OpenReads,
 }
 
 /// The pending report about one conversation.

@@ -20,7 +20,7 @@ use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, meetings, system,
+    Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, limits, meetings, system,
 };
 use nexus_node_core::caller::{Caller, display_name};
 use nexus_node_core::errors::WriteError;
@@ -31,7 +31,8 @@ use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
 use super::meetings::{LISTING, reasons};
-use super::{gates, rooms, unread};
+use super::unread::{self, Attempt};
+use super::{gates, rooms};
 use crate::pagination;
 
 /// The time that a lagging node waits to apply the messages that were just taken.
@@ -278,8 +279,10 @@ impl ReadSource {
 
 async fn read_unread(context: &Context, call: &Call<'_>, input: &ReadMessagesInput) -> ToolResult {
     let preview = peek(context, call, input);
-    let key = (call.require_caller()?.id.as_str(), GLOBAL);
-    unread::read_unread(context, key, || take(context, call, input), preview).await
+    let source = context.cluster.read_local(|view| ReadSource::find_in(view, call, input));
+    let source = source.map_err(errors::read_failed)?;
+    let take = |attempt| take(context, call, input, attempt);
+    unread::read_unread(context, call, source.meeting_id().unwrap_or(GLOBAL), take, preview).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
@@ -287,7 +290,9 @@ async fn take(
     context: &Context,
     call: &Call<'_>,
     input: &ReadMessagesInput,
+    attempt: Attempt,
 ) -> Result<Option<ToolOutput>, ApiError> {
+    let call = &attempt.call(call);
     let caller = call.require_caller()?;
     match context.ensure_registered(call, caller).await {
         Ok(()) => {}
@@ -299,7 +304,12 @@ async fn take(
         if !source.exists_in(view)? {
             return Ok((source, None));
         }
-        let command = take_command(context, view, call, &source.room, caller, input.count)?;
+        let earlier = attempt.limits(call, input.count, limits::READ_MESSAGES_MAX).into_iter();
+        let earlier = earlier.map(|limit| take_from(&source.room, limit));
+        let command = match context.first_command(view, call, caller, earlier)? {
+            Some(first) => Some(first),
+            None => take_command(context, view, call, &source.room, caller, input.count)?,
+        };
         Ok((source, Some(command)))
     };
     let fresh = context.read(query).await?;
@@ -354,11 +364,6 @@ fn take_command(
     caller: &Caller,
     count: u32,
 ) -> Result<Option<Command>, Fault> {
-    let take = |limit| Command::Chat(ChatCommand::Take { room: room.clone(), limit });
-    let candidates = call.take_limits(count).map(take);
-    if let Some(first) = context.first_command(view, call, caller, candidates)? {
-        return Ok(Some(first));
-    }
     // Unconfirmed messages may have to be delivered again.
     let cursor = chat::cursor(view, room, &caller.id)?;
     let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
@@ -366,7 +371,11 @@ fn take_command(
     if !must_take && !chat::unread(view, room, &caller.id)? {
         return Ok(None);
     }
-    Ok(Some(take(take_limit(view, call, room, caller, count)?)))
+    Ok(Some(take_from(room, take_limit(view, call, room, caller, count)?)))
+}
+
+fn take_from(room: &command::Room, limit: u32) -> Command {
+    Command::Chat(ChatCommand::Take { room: room.clone(), limit })
 }
 
 /// Returns the number of messages to take, limited to those that fit into the result.

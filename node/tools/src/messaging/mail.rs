@@ -16,7 +16,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Reply, command, mail};
+use nexus_domain::{Command, Fault, Reply, command, limits, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
@@ -27,7 +27,7 @@ use nexus_raft::{Committed, View};
 
 use super::conversations::require_conversation;
 use super::receipts::{self, from_state};
-use super::unread;
+use super::unread::{self, Attempt};
 use crate::pagination;
 use crate::suggestions::offline_with_name;
 
@@ -116,8 +116,8 @@ pub(crate) async fn read(context: &Context, call: &Call<'_>, input: ReadInput) -
         return read_again(context, call, caller, id).await;
     }
     let preview = peek(context, call, caller, &input);
-    unread::read_unread(context, (&caller.id, ""), || take(context, call, caller, &input), preview)
-        .await
+    let take = |attempt| take(context, call, caller, &input, attempt);
+    unread::read_unread(context, call, "", take, preview).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
@@ -126,7 +126,9 @@ async fn take(
     call: &Call<'_>,
     caller: &Caller,
     input: &ReadInput,
+    attempt: Attempt,
 ) -> Result<Option<ToolOutput>, ApiError> {
+    let call = &attempt.call(call);
     match context.ensure_registered(call, caller).await {
         Ok(()) => {}
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
@@ -134,7 +136,8 @@ async fn take(
     }
     let take = |limit| Command::Mail(MailCommand::Take { limit });
     let query = |view: &View<'_>| {
-        let candidates = call.take_limits(input.count).map(take);
+        let candidates =
+            attempt.limits(call, input.count, limits::MAIL_READ_MAX).into_iter().map(take);
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
         }
