@@ -8,21 +8,21 @@ use nexus_raft::Role;
 use crate::director::Director;
 use crate::faults::sleep::HANDOVER_MILLIS;
 use crate::machine::Freeze;
-use crate::workload::Violation;
+use crate::workload::{Node, Violation};
 
-/// The time after which no slow sync and no dial from the faults is still under way.
-const CALM_MILLIS: u64 = 11_000;
 /// The pause between two sleeps, in which the planner takes the first sleeper's vote.
 const PAUSE_MILLIS: u64 = 2_500;
+
+/// Returns whether every machine can be the last one awake.
+pub(crate) fn applies(director: &Director) -> bool {
+    let world = director.world();
+    let may_vote = |node: &Node| world.machines[node.machine].role == Role::Voter;
+    world.nodes().iter().all(may_vote) && !world.scenario.keeps_votes
+}
 
 /// Sends all machines but one to sleep, and wakes them again.
 pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     let mut awake: Vec<usize> = director.world().nodes().iter().map(|node| node.machine).collect();
-    let may_vote = |machine: &usize| director.world().machines[*machine].role == Role::Voter;
-    if !awake.iter().all(may_vote) || director.world().scenario.keeps_votes {
-        return Ok(());
-    }
-    director.wait(CALM_MILLIS).await;
     let (mut asleep, mut next) = (Vec::new(), None);
     while awake.len() > 1 {
         let sleeper = next.take().or_else(|| director.choose(&awake)).unwrap();

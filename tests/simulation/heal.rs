@@ -17,6 +17,8 @@ const RECOVERY_MILLIS_MAX: u64 = 60_000;
 /// The time in which the workloads must finish. Tasks may wait for their leases to expire.
 const FINISH_MILLIS_MAX: u64 = 1_200_000;
 const CHECK_INTERVAL_MILLIS: u64 = 200;
+/// The time after which no slow sync, dial or removal from the faults is still under way.
+const CALM_MILLIS: u64 = 11_000;
 
 /// Ends the faults, waits for the cluster and the workloads, and verifies the final state.
 pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
@@ -27,14 +29,17 @@ pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
         return Err(Violation::new("the cluster heals", "a call of a fault never returned"));
     }
     wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
-    if director.chance(0.3) {
+    if director.chance(0.3) && handover::applies(director) {
+        director.wait(CALM_MILLIS).await;
+        wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
         handover::check(director).await?;
         wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
     }
     let unfinished = |world: &mut World| {
+        // This comes first, because it ends a removed machine, whose clients are never served.
+        let why_unhealthy = unhealthy(world);
         let nodes = world.nodes();
-        let mut workloads = world.workloads.iter();
-        workloads.find_map(|workload| workload.unfinished(&nodes)).or_else(|| unhealthy(world))
+        world.workloads.iter().find_map(|workload| workload.unfinished(&nodes)).or(why_unhealthy)
     };
     wait_for(director, "all work finishes", FINISH_MILLIS_MAX, unfinished).await?;
     let world = director.world();

@@ -26,6 +26,7 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("retries spin after Raft has stopped", &[10, 14]),
     ("a leader sleeps while it makes itself the only voter", &[11, 12, 13, 21, 491]),
     ("openraft panics after its shutdown has timed out", &[1550]),
+    ("a removal takes effect after the cluster seems healed", &[4574, 4965]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
