@@ -117,8 +117,8 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
         if has_messages(&taken) || !is_inherited {
             return taken;
         }
-        // An earlier call's refusal or empty answer says nothing about the present. Its note is kept
-        // if there is still nothing to read.
+        // An earlier call's refusal or empty answer says nothing about the present. Its note is
+        // kept if there is still nothing to read.
         let current = self.attempt(own).await;
         let is_empty = matches!(current, Ok(Some(_))) && !has_messages(&current);
         if is_empty && taken.is_ok() { taken } else { current }
