@@ -38,7 +38,7 @@ impl Steps {
         }
     }
 
-    /// Returns whether the upload may go on.
+    /// Returns true until the upload has timed out.
     pub(super) fn has_time(&self) -> bool {
         let age = self.context.clock.boot_millis().saturating_sub(self.began_at);
         Instant::now() < self.deadline && age < AGE_MAX_MILLIS
