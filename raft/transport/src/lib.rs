@@ -1,11 +1,13 @@
 //! Communication between the members of a cluster: short calls and long streams of frames, on
 //! lanes.
 //!
-//! The contract is deliberately weak. A call may be lost before or after it was handled, and in the
-//! in-process network it may be handled twice; a request that must not be repeated carries an id of
-//! its own. A stream keeps its frames in order until it breaks, and then says nothing about the
-//! last ones. The transport guarantees that:
+//! The contract is deliberately weak. A call may be lost before or after it was handled. A stream
+//! keeps its frames in order until it breaks, and then says nothing about the last ones. The
+//! transport guarantees that:
 //!
+//! - a call on [`Lane::Rpc`] is handled at most once, so that the answer "nothing was written"
+//!   stays true. QUIC without early data does so on all lanes; the in-process network repeats
+//!   calls on the others, which Raft must tolerate;
 //! - no byte of a frame reaches a handler before the peer has proved its key, the [`Directory`] has
 //!   admitted that key, and both sides have accepted each other's [`Hello`];
 //! - a [`CallError`] tells whether the request may have been handled

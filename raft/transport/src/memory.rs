@@ -357,7 +357,8 @@ impl MemoryTransport {
         self.admitted(to, lane, &connection, &theirs)?;
         let faults = self.net.draw(self.node, to);
         let (answers, mut answer) = mpsc::channel(2);
-        let delays = [(!faults.lost).then_some(faults.delay), faults.again];
+        let again = faults.again.filter(|_| lane != Lane::Rpc);
+        let delays = [(!faults.lost).then_some(faults.delay), again];
         for delay in delays.into_iter().flatten() {
             let delivery = Delivery {
                 net: Arc::clone(&self.net),

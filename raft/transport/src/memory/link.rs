@@ -12,7 +12,7 @@ use crate::NodeId;
 pub struct LinkRule {
     /// Share of messages that are lost, 0 to 1; on streams they only arrive later.
     pub loss: f64,
-    /// Share of requests that arrive twice.
+    /// Share of requests that arrive twice, except on the rpc lane.
     pub duplicate: f64,
     /// Share of messages that are held back for another `delay_max`, so that later ones overtake
     /// them.

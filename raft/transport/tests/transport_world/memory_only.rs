@@ -61,14 +61,18 @@ async fn a_firewall_stops_dials_one_way_and_lets_answers_through() {
 }
 
 #[tokio::test]
-async fn a_request_can_be_handled_twice() {
+async fn a_request_can_be_handled_twice_except_on_the_rpc_lane() {
     let (_world, net, one, two) = two().await;
     net.set_rule(LinkRule { duplicate: 0.5, ..LinkRule::default() });
     for _ in 0..100 {
         one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     }
+    assert_eq!(two.handler.calls(), 100);
+    for _ in 0..100 {
+        one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
+    }
     eventually("second arrivals are handled", || async {
-        let calls = two.handler.calls();
+        let calls = two.handler.calls() - 100;
         if (120..180).contains(&calls) { Ok(()) } else { Err(calls) }
     })
     .await;

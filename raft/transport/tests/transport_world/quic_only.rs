@@ -45,6 +45,44 @@ async fn ping_has_a_stream_beside_all_pending_calls() {
     }
 }
 
+/// Passes every datagram on twice, between a server and whoever else sent the last one.
+async fn duplicate_datagrams(socket: &tokio::net::UdpSocket, server: SocketAddr) {
+    let (mut client, mut buffer) = (server, vec![0; 1 << 16]);
+    loop {
+        let (length, from) = socket.recv_from(&mut buffer).await.unwrap();
+        if from != server {
+            client = from;
+        }
+        let to = if from == server { client } else { server };
+        for _ in 0..2 {
+            socket.send_to(&buffer[..length], to).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_in_duplicated_datagrams_is_handled_once() {
+    let world = World::quic();
+    let one = world.start(1).await;
+    let two = world.start(2).await;
+    let proxy = tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    world.cluster.addresses.lock().unwrap().insert(2, vec![proxy.local_addr().unwrap()]);
+    let calls = async {
+        for number in 1..=100 {
+            if number % 10 == 0 {
+                one.transport.redial(2);
+            }
+            one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+            assert_eq!(two.handler.calls(), number);
+        }
+    };
+    tokio::select! {
+        () = duplicate_datagrams(&proxy, two.transport.local_address().unwrap()) => {}
+        () = calls => {}
+    }
+    assert_eq!(two.handler.calls(), 100);
+}
+
 /// Dials a node as anybody could, and returns why the connection ended.
 async fn dial_raw(
     address: SocketAddr,
