@@ -21,6 +21,7 @@ mod shutdown;
 mod signers;
 mod sleep;
 mod slow_links;
+mod snapshots;
 mod staleness;
 mod streams;
 mod versions;

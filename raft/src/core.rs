@@ -33,7 +33,7 @@ use crate::peers::reconnects::Reconnects;
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
-use crate::snapshot::receive::Receiver;
+use crate::snapshot::receive::{Install, Receiver};
 use crate::store::log::LogStore;
 use crate::store::state::StateStore;
 use crate::timing::{CurrentTiming, Profile, profile};
@@ -56,6 +56,8 @@ pub(crate) struct Core {
     pub(crate) state: Arc<StateStore>,
     pub(crate) snapshots: Arc<Snapshots>,
     pub(crate) receiver: Receiver,
+    /// Locked while a snapshot is installed.
+    pub(crate) last_install: tokio::sync::Mutex<Option<Install>>,
     pub(crate) progress: Arc<Progress>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) clock: Arc<dyn Clock>,

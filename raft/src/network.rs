@@ -8,7 +8,7 @@
 
 mod append_stream;
 pub(crate) mod commit_notice;
-mod snapshots;
+pub(crate) mod snapshots;
 
 use std::future::Future;
 use std::sync::Arc;

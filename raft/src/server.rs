@@ -19,6 +19,7 @@ use crate::messages::{
 };
 use crate::snapshot::SnapshotFolder;
 use crate::snapshot::manifest::Manifest;
+use crate::snapshot::receive::Install;
 use crate::transport::{
     ChannelBinding, Duplex, FrameReceiver, FrameSender, Handler, Lane, Peer, Refusal, code,
 };
@@ -203,9 +204,22 @@ impl Core {
                     Err(error) => failed(error),
                 }
             }
-            Call::Install { id, vote } => self.install(&id, vote.into()).await,
+            Call::Install { id, vote } => self.answer_install(id, vote).await,
             other => unexpected(&other),
         }
+    }
+
+    /// Answers a request to install. A repeated one waits for the first, and gets the same answer.
+    async fn answer_install(self: &Arc<Self>, id: String, vote: WireVote) -> Answer {
+        let mut last = self.last_install.lock().await;
+        if let Some(same) = last.as_ref().filter(|last| last.id == id && last.requested == vote) {
+            return Answer::Installed { vote: same.answered };
+        }
+        let answer = self.install(&id, vote.into()).await;
+        if let Answer::Installed { vote: answered } = answer {
+            *last = Some(Install { id, requested: vote, answered });
+        }
+        answer
     }
 
     /// Checks everything before openraft sees the snapshot, because its install must not fail

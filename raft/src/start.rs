@@ -189,6 +189,7 @@ pub(crate) async fn build_core(
     Ok(Arc::new(Core {
         node,
         receiver: Receiver::new(state.root()),
+        last_install: tokio::sync::Mutex::default(),
         peers,
         log,
         state,

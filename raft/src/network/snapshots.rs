@@ -21,6 +21,8 @@ const CHUNK_BYTES: u64 = 512 << 10;
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the receiver to check, open and install the snapshot.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// The interval at which an unanswered request to install is repeated.
+const INSTALL_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// The rate at which a snapshot is sent: it leaves room for entries and heartbeats on the same
 /// link.
 const BYTES_PER_SECOND: u64 = 64 << 20;
@@ -64,9 +66,33 @@ pub(crate) async fn send(
     for part in missing {
         send_file(transport, to, snapshot, &id, part, &mut progress).await?;
     }
-    match call(transport, to, &Call::Install { id, vote: vote.into() }, INSTALL_TIMEOUT).await? {
+    match install(transport, to, &Call::Install { id, vote: vote.into() }).await? {
         Answer::Installed { vote } => Ok(vote.into()),
         other => Err(unexpected(&other)),
+    }
+}
+
+/// Sends the request to install, and repeats it while it has no answer: a lost call looks like a
+/// long installation, and the receiver gets no entries until this ends.
+///
+/// A repeat counts only if it succeeds, because older receivers refuse it while they install.
+async fn install(
+    transport: &dyn Transport,
+    to: NodeId,
+    request: &Call,
+) -> Result<Answer, SendError> {
+    let delays = (1..).map(|number| INSTALL_REPEAT_INTERVAL.saturating_mul(number));
+    let repeats = delays.take_while(|delay| *delay < INSTALL_TIMEOUT).map(|delay| {
+        Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            call(transport, to, request, INSTALL_TIMEOUT.saturating_sub(delay)).await
+        })
+    });
+    let repeated = futures::future::select_ok(repeats);
+    tokio::select! {
+        biased;
+        answer = call(transport, to, request, INSTALL_TIMEOUT) => answer,
+        Ok((answer, _others)) = repeated => Ok(answer),
     }
 }
 

@@ -16,6 +16,7 @@ use super::manifest::{Manifest, checksum};
 use super::{Inner, MANIFEST, SnapshotFolder, remove_folder};
 use crate::store::failpoint::failpoint;
 use crate::store::folder::{sync_files, sync_folder, write_file};
+use crate::wire::WireVote;
 
 /// The retention time of a partially received snapshot.
 const PARTIAL_TTL: Duration = Duration::from_secs(24 * 3600);
@@ -31,6 +32,17 @@ pub(crate) struct Missing {
     /// The first byte that is missing.
     #[n(1)]
     pub(crate) offset: u64,
+}
+
+/// A request to install a snapshot that was answered without an error.
+#[derive(Debug)]
+pub(crate) struct Install {
+    /// The snapshot's id.
+    pub(crate) id: String,
+    /// The sender's vote.
+    pub(crate) requested: WireVote,
+    /// This node's vote in the answer.
+    pub(crate) answered: WireVote,
 }
 
 /// The snapshot that is being received, one at a time.
