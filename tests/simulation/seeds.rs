@@ -27,6 +27,8 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("a leader sleeps while it makes itself the only voter", &[11, 12, 13, 21, 491]),
     ("openraft panics after its shutdown has timed out", &[1550]),
     ("a removal takes effect after the cluster seems healed", &[4574, 4965]),
+    ("a request to install a snapshot, or its answer, is lost", &[6020, 9725]),
+    ("a forwarded write is handled twice, and refused once", &[7397]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
