@@ -5,6 +5,7 @@
 //! unique among the conversations that are not offline. Its cursors and request ids belong to the
 //! id, so they move with it.
 
+mod activity;
 mod closed;
 mod commands;
 pub(crate) mod nodes;
@@ -156,13 +157,8 @@ pub fn walk(state: &impl Read, after: &str, limit: usize) -> Result<Vec<CallerRo
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list(state: &impl Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
-    let keys = tables::ACTIVITY.keys(state, tables::ACTIVITY.all(), Direction::Reverse);
-    let mut found = Vec::new();
-    for key in keys.take(limit.min(limits::CONVERSATIONS_LIST_MAX)) {
-        let (_, id) = key?;
-        found.push(tables::CALLERS.require(state, &id)?);
-    }
-    Ok(found)
+    let newest = activity::newest(state, limit.min(limits::CONVERSATIONS_LIST_MAX))?;
+    newest.iter().map(|(_, id)| tables::CALLERS.require(state, id)).collect()
 }
 
 /// Returns conversations that are not offline, most recently active first. With `offline_since` it
@@ -185,8 +181,8 @@ pub fn peers(
     let is_offline = |row: &CallerRow| row.status == Status::Offline;
     let mut found = match (&named, offline_since) {
         (Some(_), None) => Vec::new(),
-        (Some(_), Some(since)) => recently_active(state, since, limit, is_offline)?,
-        (None, since) => recently_active(state, 0, limit, |row| {
+        (Some(_), Some(since)) => activity::recent_conversations(state, since, limit, is_offline)?,
+        (None, since) => activity::recent_conversations(state, 0, limit, |row| {
             !is_offline(row) || since.is_some_and(|since| row.last_active_at >= since)
         })?,
     };
@@ -210,37 +206,6 @@ fn named(state: &impl Read) -> Result<Option<Vec<CallerRow>>, Fault> {
         found.push(tables::CALLERS.require(state, &row?.1)?);
     }
     Ok(Some(found))
-}
-
-/// Returns at most `limit` conversations that match `wanted` and were active since a time, most
-/// recently active first.
-fn recently_active(
-    state: &impl Read,
-    since: u64,
-    limit: usize,
-    wanted: impl Fn(&CallerRow) -> bool,
-) -> Result<Vec<CallerRow>, Fault> {
-    let keys = tables::ACTIVITY.keys(state, tables::ACTIVITY.all(), Direction::Reverse);
-    let mut found = Vec::new();
-    let mut oldest = 0;
-    for key in keys.take(limits::PEERS_SCAN_MAX) {
-        let (tick, id) = key?;
-        // Both clocks only rise, so the order by tick is also the order by time.
-        if tick < oldest || found.len() >= limit {
-            break;
-        }
-        // Instances are recognised by their ids, without reading their rows.
-        if !id.contains(':') {
-            continue;
-        }
-        let row = tables::CALLERS.require(state, &id)?;
-        if row.last_active_at < since {
-            oldest = tick;
-        } else if wanted(&row) {
-            found.push(row);
-        }
-    }
-    Ok(found)
 }
 
 /// Checks the format of an id, which becomes part of keys: printable, without `/` and spaces.

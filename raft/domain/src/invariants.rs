@@ -99,7 +99,9 @@ fn conversations(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault
         if conversation.id != id {
             found.push(format!("conversation {id}: its row says {}", conversation.id));
         }
-        if !tables::ACTIVITY.has(state, (conversation.last_active_tick, &id))? {
+        let key = (conversation.last_active_tick, id.as_str());
+        let is_apart = !id.contains(':') && tables::INSTANCE_ACTIVITY.has(state, key)?;
+        if !is_apart && !tables::ACTIVITY.has(state, key)? {
             found.push(format!("conversation {id}: is not in the index of activity"));
         }
         if let Some(name) = conversation.held_name() {
@@ -111,10 +113,11 @@ fn conversations(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault
         }
     }
     let totals = tables::TOTALS.get(state, ())?.unwrap_or_default();
+    let apart = count(state, &tables::INSTANCE_ACTIVITY)?;
     for (what, number, expected) in [
         ("total", totals.count, all),
         ("names", count(state, &tables::NAMES)?, named),
-        ("activity", count(state, &tables::ACTIVITY)?, all),
+        ("activity", count(state, &tables::ACTIVITY)?.saturating_add(apart), all),
     ] {
         if number != expected {
             found.push(format!("conversations: {what} is {number} and should be {expected}"));

@@ -181,5 +181,8 @@ pub const VERSION_NOTIFICATIONS: u32 = 10;
 /// broadcasts and retention settings.
 pub const VERSION_CONTAINERS: u32 = 11;
 
+/// The state version that indexes meetings by member, and instances apart from conversations.
+pub const VERSION_CALLER_INDEXES: u32 = 12;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_CONTAINERS;
+pub const SUPPORTED: u32 = VERSION_CALLER_INDEXES;

@@ -148,7 +148,7 @@ pub const MOVE_EVENT_IDLE_TICKS: u64 = 2 * TOUCH_TICKS;
 /// Conversations that one listing returns.
 pub const CONVERSATIONS_LIST_MAX: usize = 1_000;
 
-/// Rows that one list of peers reads, including the offline conversations and instances in between.
+/// Rows that one list of peers reads, including those that it passes over.
 pub const PEERS_SCAN_MAX: usize = 4_096;
 
 /// The retention of a conversation after its last activity, in ticks.
@@ -368,8 +368,8 @@ pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 /// is refused if none is archived.
 pub const MEETINGS_MAX: u64 = 10_000;
 
-/// Active meetings that are searched, newest first, for one that a speaker has joined. More are
-/// never open in practice, and posting a message must not scan all of them.
+/// Active meetings from before state version 12 that are searched, newest first, for one that a
+/// speaker has joined. Posting a message must not scan all of them.
 pub const OWN_MEETING_ROWS_MAX: usize = 1_024;
 
 /// The retention of an archived meeting, in ticks: a year, which leaves time to copy anything

@@ -15,6 +15,7 @@
 mod approvals;
 mod drafts;
 mod ids;
+mod joined;
 mod lifecycle;
 mod members;
 mod news;
@@ -35,6 +36,10 @@ use crate::context::{CommandError, Context};
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, SeatStance, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
+pub(crate) use crate::meetings::joined::begin_index;
+#[cfg(feature = "testing")]
+pub(crate) use crate::meetings::joined::is_indexed;
+pub use crate::meetings::joined::own_meeting;
 pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
 pub use crate::meetings::news::{News, news};
@@ -282,6 +287,9 @@ pub(crate) struct Totals {
     /// The number of starts and reopenings so far.
     #[n(1)]
     pub(crate) turns: u64,
+    /// That number at the upgrade to state version 12, from which on members are indexed.
+    #[n(2)]
+    pub(crate) indexed_after: Option<u64>,
 }
 
 pub(crate) fn run(
@@ -350,34 +358,13 @@ pub fn rows(state: &impl Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
-    newest_active(state)?.next().transpose()
-}
-
-/// Returns the ids of the active meetings, the last started or reopened one first. Every message
-/// that names no room asks for them, so a cluster without meetings is spared the scan.
-fn newest_active<R: Read>(
-    state: &R,
-) -> Result<impl Iterator<Item = Result<String, Fault>> + '_, Fault> {
-    let kept = tables::MEETING_TOTALS.get(state, ())?.map_or(0, |totals| totals.kept);
-    let range = (kept > 0).then(|| tables::MEETINGS_ACTIVE.all());
-    let rows = range.map(|range| tables::MEETINGS_ACTIVE.rows(state, range, Direction::Reverse));
-    Ok(rows.into_iter().flatten().map(|row| row.map(|(_, id)| id)))
-}
-
-/// Returns the meeting for a message that names none: the most recently started or reopened active
-/// meeting that the caller has joined. A caller that is in none of the newest 1,024 posts to the
-/// global chat.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn own_meeting(state: &impl Read, caller: &str) -> Result<Option<String>, Fault> {
-    for id in newest_active(state)?.take(limits::OWN_MEETING_ROWS_MAX) {
-        let id = id?;
-        if tables::MEETING_MEMBERS.has(state, (&id, caller))? {
-            return Ok(Some(id));
-        }
+    // A cluster without meetings is spared the scan.
+    if tables::MEETING_TOTALS.get(state, ())?.is_none_or(|totals| totals.kept == 0) {
+        return Ok(None);
     }
-    Ok(None)
+    let active = &tables::MEETINGS_ACTIVE;
+    let newest = active.rows(state, active.all(), Direction::Reverse).next().transpose()?;
+    Ok(newest.map(|(_, id)| id))
 }
 
 /// Returns whether a meeting exists.

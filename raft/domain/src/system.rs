@@ -14,8 +14,9 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{
-    FIRST_VERSION, SUPPORTED, agents, alarms, bodies, chat, cluster, conversations, decisions,
-    events, limits, mail, meetings, profiles, requests, retention, tables, tasks,
+    FIRST_VERSION, SUPPORTED, VERSION_CALLER_INDEXES, agents, alarms, bodies, chat, cluster,
+    conversations, decisions, events, limits, mail, meetings, profiles, requests, retention,
+    tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
@@ -195,6 +196,9 @@ fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Comm
         return Err(too_old(context.state, to)?.into());
     }
     tables::VERSION.put(context.state, (), &to)?;
+    if to == VERSION_CALLER_INDEXES {
+        meetings::begin_index(context.state)?;
+    }
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;
     context.events.push(Event::Version);

@@ -83,7 +83,8 @@ pub(crate) const SIGNERS: Table<(), Signers> = Table::new(0x14);
 pub(crate) const CALLERS: Table<String, CallerRow> = Table::new(0x18);
 /// The holder of each name; offline conversations hold none.
 pub(crate) const NAMES: Table<String, String> = Table::new(0x19);
-/// Conversations and instances by the tick of their last activity.
+/// Conversations by the tick of their last activity, and instances that were last active before
+/// state version 12.
 pub(crate) const ACTIVITY: Table<(u64, String), ()> = Table::new(0x1a);
 /// The number of conversations and instances, one row.
 pub(crate) const TOTALS: Table<(), Totals> = Table::new(0x1b);
@@ -106,6 +107,8 @@ pub(crate) const CURSORS: Table<(RoomKey, String), Cursor> = Table::new(0x22);
 pub(crate) const NODES: Table<u64, NodeRow> = Table::new(0x23);
 /// The last pruning of the global chat, one row.
 pub(crate) const PRUNING: Table<(), Pruning> = Table::new(0x24);
+/// The instances that are not in [`ACTIVITY`], in the same order.
+pub(crate) const INSTANCE_ACTIVITY: Table<(u64, String), ()> = Table::new(0x25);
 
 /// Events by number.
 pub(crate) const EVENTS: Table<u64, EventRow> = Table::new(0x28);
@@ -171,6 +174,8 @@ pub(crate) const NEWS_INDEX: Table<(String, String), ()> = Table::new(0x48);
 pub(crate) const MEETING_ACTIVITY: Table<String, u64> = Table::new(0x49);
 /// The number of readers that each meeting has had.
 pub(crate) const MEETING_READERS: Table<String, u64> = Table::new(0x4a);
+/// The active meetings of each member: the member, the meeting's key in [`MEETINGS_ACTIVE`].
+pub(crate) const JOINED_MEETINGS: Table<(String, u64), String> = Table::new(0x4b);
 
 /// Tasks by number.
 pub(crate) const TASKS: Table<u64, Task> = Table::new(0x50);

@@ -8,15 +8,14 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 
-use super::{CallerRow, turns};
+use super::{CallerRow, activity, turns};
 use crate::command::{DueKind, Room};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::store::{Fault, Read, Store};
 use crate::{chat, clock, limits, mail, notices, reminders, tables, tokens};
 
 /// Schedules a check for when today's conversations have been inactive for 30 days.
@@ -42,7 +41,7 @@ fn check_on(state: &mut impl Store, tick: u64) -> Result<(), Fault> {
 /// The progress of a walk: the day of its timer, and the last row that it looked at.
 struct Walk {
     day: u64,
-    last: Option<(u64, String)>,
+    last: Option<activity::Position>,
 }
 
 impl Walk {
@@ -76,7 +75,7 @@ pub(crate) fn remove_inactive(
         return Err(due.misnamed("closed conversations").into());
     };
     let tick = context.now.tick;
-    let found = inactive(context.state, walk.last.as_ref(), tick)?;
+    let found = activity::inactive(context.state, walk.last.as_ref(), tick)?;
     let more = found.len() >= limits::CLOSED_SCANNED_MAX;
     let (mut changed, mut rows, mut done): (usize, usize, bool) = (0, 0, !more);
     let reminders = reminders::list(context.state)?;
@@ -100,30 +99,6 @@ pub(crate) fn remove_inactive(
         context.arm(&Due { id: walk.name(), ..due.again() })?;
     }
     Ok(Reply::fired(changed))
-}
-
-/// Returns the conversations that were inactive for 30 days, starting after the last one scanned.
-fn inactive(
-    state: &impl Read,
-    last: Option<&(u64, String)>,
-    tick: u64,
-) -> Result<Vec<(u64, String)>, Fault> {
-    let KeyRange { start, end } = tables::ACTIVITY.all();
-    let start = last.map_or(start, |(tick, id)| tables::ACTIVITY.key((*tick, id)));
-    let keys = tables::ACTIVITY.keys(state, KeyRange { start, end }, Direction::Forward);
-    let mut found = Vec::new();
-    for key in keys {
-        let key = key?;
-        if last == Some(&key) {
-            continue;
-        }
-        let silent = tick.saturating_sub(key.0) >= limits::CLOSED_TICKS;
-        if !silent || found.len() >= limits::CLOSED_SCANNED_MAX {
-            break;
-        }
-        found.push(key);
-    }
-    Ok(found)
 }
 
 /// Returns an upper bound for the number of rows that a removal changes.
@@ -159,7 +134,7 @@ fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
     if let Some(name) = row.held_name() {
         tables::NAMES.delete(state, name)?;
     }
-    tables::ACTIVITY.delete(state, (row.last_active_tick, id))?;
+    activity::remove(state, row)?;
     tables::CALLERS.delete(state, id)?;
     let mut totals = tables::TOTALS.get(state, ())?.unwrap_or_default();
     totals.count = totals.count.saturating_sub(1);

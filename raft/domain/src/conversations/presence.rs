@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::clock::Clock;
 use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
-use crate::conversations::{CallerRow, closed, turns};
+use crate::conversations::{CallerRow, activity, closed, turns};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -32,12 +32,11 @@ pub(super) fn save(
             tables::NAMES.put(state, new, &after.id)?;
         }
     }
-    let old = before.map(|before| before.last_active_tick);
-    if old != Some(after.last_active_tick) {
-        if let Some(old) = old {
-            tables::ACTIVITY.delete(state, (old, &after.id))?;
+    if before.is_none_or(|before| before.last_active_tick != after.last_active_tick) {
+        if let Some(before) = before {
+            activity::remove(state, before)?;
         }
-        tables::ACTIVITY.put(state, (after.last_active_tick, &after.id), &())?;
+        activity::add(state, after)?;
     }
     let was_offline = before.is_some_and(|before| before.status == Status::Offline);
     if after.status == Status::Offline && !was_offline {

@@ -11,6 +11,7 @@ use crate::command::{Category, DueKind};
 use crate::due::{self, Due};
 use crate::limits;
 use crate::meetings::{self, Ending, Meeting, Member, Phase};
+use crate::rooms;
 use crate::store::{Direction, Fault, Read};
 use crate::tables;
 
@@ -50,6 +51,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
             found.push(format!("meetings: {what} is {number} and should be {expected}"));
         }
     }
+    joined_index(state, found)?;
     check_timers(state, found)?;
     orphaned_rows(state, found)
 }
@@ -146,6 +148,24 @@ fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Res
     }
     if wakes > meeting.wakes {
         found.push(format!("meeting {id}: {} wakes, its members have {wakes}", meeting.wakes));
+    }
+    Ok(())
+}
+
+/// The index of joined meetings has exactly the members of the indexed meetings.
+fn joined_index(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut expected = BTreeMap::new();
+    for meeting in meetings::rows(state) {
+        let meeting = meeting?;
+        if meetings::is_indexed(state, &meeting)? {
+            for member in rooms::members(state, &meeting.id)? {
+                expected.insert((member, meeting.activated), meeting.id.clone());
+            }
+        }
+    }
+    let index: BTreeMap<_, _> = rows!(tables::JOINED_MEETINGS, state).collect::<Result<_, _>>()?;
+    if index != expected {
+        found.push(format!("meetings: the joined ones are {index:?} and should be {expected:?}"));
     }
     Ok(())
 }

@@ -40,8 +40,10 @@ const _: () = assert!(ACTOR_ID_BYTES_MAX + 32 <= OUTCOME_BYTES_MAX);
 const _: () = assert!(SUMMARY_CHARS_MAX * 4 + 2_048 <= ENTRY_BYTES_MAX);
 const _: () = assert!(TOPIC_CHARS_MAX <= EVENT_TEXT_CHARS_MAX);
 const _: () = assert!(NON_MEMBER_STANCES_MAX + MEETING_MEMBERS_MAX < STANCES_MAX);
-// A reminder marks all members, and reopening a meeting changes a row of each.
+// A reminder marks all members.
 const _: () = assert!(MEETING_MEMBERS_MAX + 8 <= FIRE_ROWS_MAX);
+// Reopening a meeting adds two index rows for each member, and may drop one.
+const _: () = assert!(MEETING_MEMBERS_MAX * 3 + 30 <= COMMAND_ROWS_MAX);
 const _: () = assert!(DELIVERED_NEWS_MAX * 3 <= COMMAND_ROWS_MAX);
 const _: () = assert!(
     DELIVERED_NEWS_MAX * (MEETING_ID_BYTES_MAX + ACTOR_ID_BYTES_MAX + 64) + 2_048

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::approvals::members_of;
-use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, members};
+use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, joined, members};
 use super::{existing, retention, seat};
 use crate::command::meetings::{Approver, Mode};
 use crate::context::{CommandError, Context};
@@ -30,9 +30,9 @@ pub(super) fn start(
     let displaced = members::plan_join(context.state, &id, &context.caller()?.id)?;
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
-    begin(context, &id, topic, oldest)?;
+    let meeting = begin(context, &id, topic, oldest)?;
     let member = members::new(context, &caller, Mode::Active, Approver::Required, 0);
-    members::add(context.state, &id, &member)?;
+    members::add(context.state, &meeting, &member)?;
     Ok(id)
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn create(
         return Err(Rejection::busy(what).into());
     }
     let oldest = retention::oldest_to_remove(context.state)?;
-    begin(context, name, topic, oldest)
+    begin(context, name, topic, oldest).map(drop)
 }
 
 /// Writes a new meeting, and evicts `oldest` if it is given.
@@ -58,7 +58,7 @@ fn begin(
     id: &str,
     topic: &str,
     oldest: Option<Meeting>,
-) -> Result<(), CommandError> {
+) -> Result<Meeting, CommandError> {
     if let Some(oldest) = oldest {
         retention::remove(context, oldest)?;
     }
@@ -84,7 +84,8 @@ fn begin(
         ended_tick: None,
     };
     write(context.state, None, &meeting)?;
-    record(context, "meeting.start", &meeting, Some(topic.to_owned()))
+    record(context, "meeting.start", &meeting, Some(topic.to_owned()))?;
+    Ok(meeting)
 }
 
 /// Counts a start or reopening, and returns its position in their order.
@@ -237,6 +238,7 @@ pub(super) fn write(
         if before.may_be_default() {
             tables::MEETINGS_ACTIVE.delete(state, before.activated)?;
         }
+        joined::update(state, before, after)?;
     } else {
         tables::MEETINGS_STARTED.put(state, after.started, &after.id)?;
     }

@@ -11,7 +11,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::approvals::{is_required_approver, stances_on};
-use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle, seat};
+use super::{Meeting, Member, Phase, active, check_reader, drafts, existing};
+use super::{joined, lifecycle, seat};
 use crate::command::Client;
 use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::context::{CommandError, Context};
@@ -68,12 +69,12 @@ pub(super) fn join(
         chat::move_reader(context.state, &meeting.room(), &caller, start)?;
     }
     if before.is_none() {
-        add(context.state, id, &member)?;
+        add(context.state, &meeting, &member)?;
         let detail = format!("{}, {}", mode_label(part.mode), approver_label(part.approver));
         lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
         tasks::schedule_assignment(context)?;
     } else if before.as_ref() != Some(&member) {
-        add(context.state, id, &member)?;
+        add(context.state, &meeting, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });
     }
     let was = before.as_ref().is_some_and(|before| is_required_approver(before, &meeting));
@@ -98,6 +99,7 @@ pub(super) fn leave(
     };
     let caller = conversations::mark_active(context)?;
     tables::MEETING_MEMBERS.delete(context.state, key)?;
+    joined::remove(context.state, &meeting, key.1)?;
     if is_author(&meeting, key.1) {
         release(context.state, &meeting, key.1)?;
     } else {
@@ -250,8 +252,10 @@ pub(super) fn new(
 }
 
 /// Writes a member.
-pub(super) fn add(state: &mut impl Store, id: &str, member: &Member) -> Result<(), Fault> {
+pub(super) fn add(state: &mut impl Store, meeting: &Meeting, member: &Member) -> Result<(), Fault> {
+    let id = meeting.id.as_str();
     tables::MEETING_MEMBERS.put(state, (id, &member.id), member)?;
+    joined::add(state, meeting, &member.id)?;
     // An instance never receives news.
     if member.instance { Ok(()) } else { add_to_news_index(state, id, &member.id) }
 }

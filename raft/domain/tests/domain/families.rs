@@ -4,6 +4,7 @@
 //! Costs are counted in rows rather than time, so they are the same on every machine.
 
 mod board;
+mod callers;
 mod cluster;
 mod mail;
 mod meetings;

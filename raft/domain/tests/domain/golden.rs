@@ -166,9 +166,13 @@ fn every_command_keeps_its_bytes() {
 /// A refused command would pin its bytes, but not the rows and texts that it stands for.
 #[test]
 fn every_command_of_these_logs_succeeds() {
-    for log in
-        [logs::compat::log(), logs::repos::log(), logs::repos::log_v10(), logs::profiles::log()]
-    {
+    for log in [
+        logs::compat::log(),
+        logs::repos::log(),
+        logs::repos::log_v10(),
+        logs::profiles::log(),
+        logs::v12::log(),
+    ] {
         let mut store = MemoryStore::default();
         for entry in log {
             let outcomes = testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap();
@@ -182,13 +186,13 @@ fn every_row_keeps_its_bytes() {
     let tables: BTreeSet<_> = logs::all().iter().flat_map(rows_keep_their_bytes).collect();
     let first = [
         0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x0e, 0x0f, 0x10, 0x11, 0x12, 0x13, 0x14,
-        0x18, 0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f, 0x20, 0x21, 0x22, 0x23, 0x24, 0x28, 0x29,
-        0x2a,
+        0x18, 0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f, 0x20, 0x21, 0x22, 0x23, 0x24, 0x25, 0x28,
+        0x29, 0x2a,
     ];
     let all: BTreeSet<_> = first
         .into_iter()
         .chain(0x30..0x40)
-        .chain(0x40..0x4b)
+        .chain(0x40..0x4c)
         .chain(0x4f..0x55)
         .chain(0x56..0x5d)
         .chain(0x60..0x65)

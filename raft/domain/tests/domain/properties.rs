@@ -15,7 +15,7 @@ use crate::common;
 const CASES: u32 = 24;
 
 /// The seeds of the logs in which everything must happen at least once.
-const SEEDS: std::ops::Range<u64> = 7..19;
+const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
 const DONE: [&str; 116] = [

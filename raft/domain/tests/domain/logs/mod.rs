@@ -16,6 +16,7 @@ pub(crate) mod repos;
 pub(crate) mod tokens;
 mod v10;
 mod v11;
+pub(crate) mod v12;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -43,7 +44,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 23] {
+pub(crate) fn all() -> [Log; 24] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -69,5 +70,6 @@ pub(crate) fn all() -> [Log; 23] {
         Log { prefix: "v11/nodes-", entries: nodes::log(), shared: 0 },
         Log { prefix: "v11/profiles-", entries: profiles::log(), shared: 0 },
         Log { prefix: "v11/tokens-", entries: tokens::log(), shared: 0 },
+        Log { prefix: "v12/", entries: v12::log(), shared: 0 },
     ]
 }
