@@ -35,6 +35,8 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
 const BUG_SEEDS_MAX: u64 = 60;
 /// The number of failed seeds at which a search ends.
 const FAILURES_MAX: usize = 20;
+/// The number of seeds between two lines of progress.
+const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
@@ -98,6 +100,9 @@ impl Totals {
                 println!("{failure}\n");
                 self.failures.push(failure);
             }
+        }
+        if self.seeds.is_multiple_of(PROGRESS_SEEDS) {
+            println!("{} seeds so far, {} failed", self.seeds, self.failures.len());
         }
     }
 }
