@@ -117,5 +117,5 @@ fn file_entry(name: &str, content: &[u8]) -> FileEntry {
 /// # Errors
 /// See [`BackupError`].
 pub fn unpack_backup(path: &Path, state: &Path, attachments: &Path) -> Result<(), BackupError> {
-    crate::recovery::backup::unpack(path, state, Some(attachments), &|_, _| {}).map(drop)
+    crate::recovery::unpack::unpack(path, state, Some(attachments), &|_, _| {}).map(drop)
 }

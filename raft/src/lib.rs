@@ -56,13 +56,12 @@ pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, St
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
-pub use recovery::backup::{
-    Backup, BackupError, OpenBackup, attachment_names, open_backup, remove_attachments,
-};
+pub use recovery::backup::{Backup, BackupError, OpenBackup};
 pub use recovery::rebuild::{
     ATTACHMENTS_FOLDER, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered,
     Unconfirmed, install_rebuilt, recover, restore, summarize_folder,
 };
+pub use recovery::unpack::{attachment_names, open_backup, remove_attachments};
 pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;

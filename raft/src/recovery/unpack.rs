@@ -1,0 +1,207 @@
+//! Reading and checking a backup file. [`super::backup`] describes its format.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read, Seek as _, Write as _};
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+use tar::{Archive, Entries, Entry};
+
+use super::backup::{
+    ATTACHMENTS, BackupError, OpenBackup, TAR_BLOCK_BYTES, TAR_END_BYTES, length_of,
+};
+use crate::snapshot::manifest::{self, FileEntry, Manifest};
+use crate::snapshot::{MANIFEST, verify};
+use crate::store::folder::sync_files;
+use crate::wire::unseal;
+
+/// Bytes that are read at a time.
+const READ_BYTES: usize = 1 << 20;
+/// The maximum size of the list of attachments, which is enough for thousands of files.
+const ATTACHMENTS_BYTES_MAX: u64 = 1 << 20;
+
+/// Returns the names of a backup file's attachments, without checking their contents.
+///
+/// # Errors
+/// Fails if the file is not a backup, or cannot be read.
+pub fn attachment_names(path: &Path) -> Result<Vec<String>, BackupError> {
+    let unusable = |source| BackupError::Io { path: path.into(), source };
+    let mut archive = Archive::new(File::open(path).map_err(unusable)?);
+    let entries = archive.entries_with_seek().map_err(unusable)?;
+    let mut unpacking = Unpacking { path, entries, read: 0, total: 0, progress: &|_, _| {} };
+    unpacking.skip_state()?;
+    Ok(unpacking.attachment_list()?.into_iter().map(|file| file.name).collect())
+}
+
+/// Cuts the attachments off a backup file, and returns its new size. The rest stays a valid backup.
+///
+/// # Errors
+/// Fails if the file is not a backup, or cannot be changed.
+pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
+    let unusable = |source| BackupError::Io { path: path.into(), source };
+    let file = File::options().read(true).write(true).open(path).map_err(unusable)?;
+    let total = file.metadata().map_err(unusable)?.len();
+    let mut archive = Archive::new(&file);
+    let entries = archive.entries_with_seek().map_err(unusable)?;
+    let mut unpacking = Unpacking { path, entries, read: 0, total, progress: &|_, _| {} };
+    // The sizes do not tell where the state ends: another tar program adds headers of its own.
+    if let Some(mut last) = unpacking.skip_state()? {
+        io::copy(&mut last, &mut io::sink()).map_err(unusable)?;
+    }
+    let end = (&file).stream_position().map_err(unusable)?.next_multiple_of(TAR_BLOCK_BYTES);
+    let bytes = end.saturating_add(TAR_END_BYTES);
+    if bytes < total {
+        // Extending the file again fills it with the zeros that end an archive.
+        file.set_len(end).and_then(|()| file.set_len(bytes)).map_err(unusable)?;
+    }
+    Ok(bytes.min(total))
+}
+
+/// Unpacks a backup into a new folder, and opens its state. `progress` is as for
+/// [`crate::restore`].
+///
+/// # Errors
+/// See [`BackupError`].
+pub fn open_backup(
+    path: &Path,
+    to: &Path,
+    progress: &dyn Fn(u64, u64),
+) -> Result<OpenBackup, BackupError> {
+    unpack(path, to, None, progress)?;
+    OpenBackup::open(to)
+}
+
+/// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
+/// attachments only if they have a folder too. `progress` receives the bytes read and the total.
+///
+/// # Errors
+/// See [`BackupError`]; the folder then holds whatever was unpacked.
+pub(crate) fn unpack(
+    path: &Path,
+    to: &Path,
+    attachments_to: Option<&Path>,
+    progress: &dyn Fn(u64, u64),
+) -> Result<Manifest, BackupError> {
+    let unusable = |path: &Path| {
+        let path = path.to_owned();
+        move |source| BackupError::Io { path, source }
+    };
+    fs::create_dir_all(to).map_err(unusable(to))?;
+    let file = File::open(path).map_err(unusable(path))?;
+    let total = file.metadata().map_err(unusable(path))?.len();
+    let mut archive = Archive::new(BufReader::with_capacity(READ_BYTES, file));
+    let entries = archive.entries().map_err(unusable(path))?;
+    let mut unpacking = Unpacking { path, entries, read: 0, total, progress };
+    let manifest = unpacking.manifest()?;
+    for file in &manifest.files {
+        unpacking.file(file, to)?;
+    }
+    sync_files(to).map_err(unusable(to))?;
+    if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
+        return Err(BackupError::TooNew { path: path.into(), text });
+    }
+    if let Some(folder) = attachments_to {
+        for file in unpacking.attachment_list()? {
+            fs::create_dir_all(folder).map_err(unusable(folder))?;
+            unpacking.file(&file, folder)?;
+        }
+    }
+    Ok(manifest)
+}
+
+/// A backup that is being unpacked.
+struct Unpacking<'a, R: Read> {
+    path: &'a Path,
+    entries: Entries<'a, R>,
+    read: u64,
+    total: u64,
+    progress: &'a dyn Fn(u64, u64),
+}
+
+impl<'a, R: Read> Unpacking<'a, R> {
+    fn manifest(&mut self) -> Result<Manifest, BackupError> {
+        let other = || BackupError::NotABackup(self.path.into());
+        // A file that is not an archive has no first entry.
+        let mut first = self.entries.next().and_then(Result::ok).ok_or_else(other)?;
+        if first.path_bytes().as_ref() != MANIFEST.as_bytes() {
+            return Err(other());
+        }
+        let mut bytes = Vec::new();
+        let length = first.size();
+        let read = first.read_to_end(&mut bytes);
+        if read.is_err() || u64::try_from(bytes.len()).ok() != Some(length) {
+            return Err(self.cut_short(MANIFEST));
+        }
+        self.read = length;
+        Manifest::from_bytes(&bytes).map_err(|wrong| match wrong {
+            manifest::ManifestError::TooNew(text) => {
+                BackupError::TooNew { path: self.path.into(), text }
+            }
+            manifest::ManifestError::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
+        })
+    }
+
+    /// Skips the manifest and the state's files, and returns the last of those, still unread.
+    fn skip_state(&mut self) -> Result<Option<Entry<'a, R>>, BackupError> {
+        let mut last = None;
+        for file in self.manifest()?.files {
+            let entry = self.entries.next().and_then(Result::ok);
+            last = Some(entry.ok_or_else(|| self.cut_short(&file.name))?);
+        }
+        Ok(last)
+    }
+
+    fn attachment_list(&mut self) -> Result<Vec<FileEntry>, BackupError> {
+        let Some(entry) = self.entries.next() else { return Ok(Vec::new()) };
+        let mut entry = entry.map_err(|_torn| self.cut_short(ATTACHMENTS))?;
+        let length = entry.size();
+        if entry.path_bytes().as_ref() != ATTACHMENTS.as_bytes() || length > ATTACHMENTS_BYTES_MAX {
+            return Err(self.damaged(ATTACHMENTS));
+        }
+        let mut bytes = Vec::new();
+        if entry.read_to_end(&mut bytes).is_err() || length_of(&bytes) != length {
+            return Err(self.cut_short(ATTACHMENTS));
+        }
+        let list = unseal::<Vec<FileEntry>>(&bytes).ok();
+        list.filter(|list| list.iter().all(|file| manifest::is_plain(&file.name)))
+            .ok_or_else(|| self.damaged(ATTACHMENTS))
+    }
+
+    fn file(&mut self, expected: &FileEntry, to: &Path) -> Result<(), BackupError> {
+        let name = &expected.name;
+        let Some(Ok(mut entry)) = self.entries.next() else { return Err(self.cut_short(name)) };
+        if entry.path_bytes().as_ref() != name.as_bytes() || entry.size() != expected.bytes {
+            return Err(self.damaged(name));
+        }
+        let target = to.join(name);
+        let unusable = |source| BackupError::Io { path: target.clone(), source };
+        let mut file = File::create(&target).map_err(unusable)?;
+        let mut hash = Sha256::new();
+        let mut buffer = vec![0; READ_BYTES];
+        let mut length = 0_u64;
+        loop {
+            let count = entry.read(&mut buffer).map_err(|_torn| self.cut_short(name))?;
+            let Some(part) = buffer.get(..count).filter(|part| !part.is_empty()) else { break };
+            hash.update(part);
+            file.write_all(part).map_err(unusable)?;
+            length = length.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
+            (self.progress)(self.read.saturating_add(length), self.total);
+        }
+        self.read = self.read.saturating_add(length);
+        if length != expected.bytes {
+            return Err(self.cut_short(name));
+        }
+        if hash.finalize().as_slice() != expected.sha256 {
+            return Err(self.damaged(name));
+        }
+        Ok(())
+    }
+
+    fn cut_short(&self, name: &str) -> BackupError {
+        BackupError::Truncated { path: self.path.into(), name: name.to_owned() }
+    }
+
+    fn damaged(&self, name: &str) -> BackupError {
+        BackupError::Damaged { path: self.path.into(), name: name.to_owned() }
+    }
+}
