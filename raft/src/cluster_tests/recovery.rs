@@ -12,6 +12,7 @@ use openraft::ChangeMembers;
 use tempfile::TempDir;
 
 use super::{Node, TIMEOUT, config, wait_for};
+use crate::recovery::unpack::unpack;
 use crate::{
     ATTACHMENTS_FOLDER, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start,
     attachment_names, inspect, recover, remove_attachments, restore, summarize_folder,
@@ -92,6 +93,60 @@ async fn backup_restores_as_a_new_cluster() {
     assert_ne!(again.cluster, made.cluster, "each is a cluster of its own");
 }
 
+/// The position of a file in a tar archive.
+struct Position {
+    name: String,
+    header: usize,
+    content: usize,
+    end: usize,
+}
+
+fn layout(archive: &[u8]) -> Vec<Position> {
+    let offset = |offset: u64| usize::try_from(offset).unwrap();
+    let mut archive = tar::Archive::new(archive);
+    let entries = archive.entries().unwrap().map(Result::unwrap);
+    let positions = entries.map(|entry| Position {
+        name: entry.path().unwrap().display().to_string(),
+        header: offset(entry.raw_header_position()),
+        content: offset(entry.raw_file_position()),
+        end: offset(entry.raw_file_position() + entry.size()),
+    });
+    positions.collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_and_truncation_are_told_apart_in_every_file() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
+    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
+    fs::write(&objects, [7; 1_000]).unwrap();
+    let mut backup = node.cluster.backup().await.unwrap().value;
+    backup.attach("shop", fs::File::open(&objects).unwrap()).unwrap();
+    let mut whole = Vec::new();
+    backup.write(&mut whole).unwrap();
+    drop(backup);
+    node.stop().await;
+
+    let assert_refused = |bytes: &[u8], expected: String| {
+        fs::write(&file, bytes).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let (state, attachments) = (folder.path().join("state"), folder.path().join("attachments"));
+        let error = unpack(&file, &state, Some(&attachments), &|_, _| {}).unwrap_err();
+        assert!(error.to_string().contains(&expected), "expected {expected:?}, got {error}");
+    };
+    let layout = layout(&whole);
+    assert_eq!(layout.last().unwrap().name, "shop");
+    for Position { name, header, content, end } in layout.into_iter().skip(1) {
+        // In an empty file, the last byte is the header's.
+        for position in [header, header + 124, content - 1, content.min(end - 1), end - 1] {
+            assert_refused(&whole[..position], format!("is truncated in {name}:"));
+            let mut flipped = whole.clone();
+            flipped[position] ^= 1;
+            assert_refused(&flipped, format!("is damaged in {name}:"));
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_backup_is_reported() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -102,13 +157,13 @@ async fn damaged_backup_is_reported() {
     backup(&node, &file).await;
     node.stop().await;
     let whole = fs::read(&file).unwrap();
-    let middle = whole.len() / 2;
+    let last_byte = layout(&whole)[1].end - 1;
     let mut flipped = whole.clone();
-    flipped[middle] ^= 1;
+    flipped[last_byte] ^= 1;
     let short = "is truncated in";
     let other = "is not a nexus backup";
     for (bytes, said) in [
-        (&whole[..middle], short),
+        (&whole[..whole.len() / 2], short),
         (&whole[..600], short),
         (&whole[..100], other),
         (&[][..], other),

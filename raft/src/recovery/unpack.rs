@@ -1,7 +1,8 @@
 //! Reading and checking a backup file. [`super::backup`] describes its format.
 
+use std::cell::Cell;
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read, Seek as _, Write as _};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write as _};
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
@@ -26,9 +27,11 @@ const ATTACHMENTS_BYTES_MAX: u64 = 1 << 20;
 /// Fails if the file is not a backup, or cannot be read.
 pub fn attachment_names(path: &Path) -> Result<Vec<String>, BackupError> {
     let unusable = |source| BackupError::Io { path: path.into(), source };
-    let mut archive = Archive::new(File::open(path).map_err(unusable)?);
+    let at_end = &Cell::new(false);
+    let mut archive = Archive::new(Source { file: File::open(path).map_err(unusable)?, at_end });
     let entries = archive.entries_with_seek().map_err(unusable)?;
-    let mut unpacking = Unpacking { path, entries, read: 0, total: 0, progress: &|_, _| {} };
+    let mut unpacking =
+        Unpacking { path, entries, at_end, read: 0, total: 0, progress: &|_, _| {} };
     unpacking.skip_state()?;
     Ok(unpacking.attachment_list()?.into_iter().map(|file| file.name).collect())
 }
@@ -41,9 +44,10 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     let unusable = |source| BackupError::Io { path: path.into(), source };
     let file = File::options().read(true).write(true).open(path).map_err(unusable)?;
     let total = file.metadata().map_err(unusable)?.len();
-    let mut archive = Archive::new(&file);
+    let at_end = &Cell::new(false);
+    let mut archive = Archive::new(Source { file: &file, at_end });
     let entries = archive.entries_with_seek().map_err(unusable)?;
-    let mut unpacking = Unpacking { path, entries, read: 0, total, progress: &|_, _| {} };
+    let mut unpacking = Unpacking { path, entries, at_end, read: 0, total, progress: &|_, _| {} };
     // The sizes do not tell where the state ends: another tar program adds headers of its own.
     if let Some(mut last) = unpacking.skip_state()? {
         io::copy(&mut last, &mut io::sink()).map_err(unusable)?;
@@ -51,8 +55,10 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     let end = (&file).stream_position().map_err(unusable)?.next_multiple_of(TAR_BLOCK_BYTES);
     let bytes = end.saturating_add(TAR_END_BYTES);
     if bytes < total {
-        // Extending the file again fills it with the zeros that end an archive.
-        file.set_len(end).and_then(|()| file.set_len(bytes)).map_err(unusable)?;
+        // The zeros that end an archive come first, so that a crash leaves a valid backup.
+        (&file).seek(SeekFrom::Start(end)).map_err(unusable)?;
+        io::copy(&mut io::repeat(0).take(TAR_END_BYTES), &mut &file).map_err(unusable)?;
+        file.set_len(bytes).map_err(unusable)?;
     }
     Ok(bytes.min(total))
 }
@@ -89,9 +95,10 @@ pub(crate) fn unpack(
     fs::create_dir_all(to).map_err(unusable(to))?;
     let file = File::open(path).map_err(unusable(path))?;
     let total = file.metadata().map_err(unusable(path))?.len();
-    let mut archive = Archive::new(BufReader::with_capacity(READ_BYTES, file));
+    let (file, at_end) = (BufReader::with_capacity(READ_BYTES, file), &Cell::new(false));
+    let mut archive = Archive::new(Source { file, at_end });
     let entries = archive.entries().map_err(unusable(path))?;
-    let mut unpacking = Unpacking { path, entries, read: 0, total, progress };
+    let mut unpacking = Unpacking { path, entries, at_end, read: 0, total, progress };
     let manifest = unpacking.manifest()?;
     for file in &manifest.files {
         unpacking.file(file, to)?;
@@ -109,10 +116,33 @@ pub(crate) fn unpack(
     Ok(manifest)
 }
 
+/// A file that records when a read reaches its end, which the errors of `tar` do not tell.
+struct Source<'a, F> {
+    file: F,
+    at_end: &'a Cell<bool>,
+}
+
+impl<F: Read> Read for Source<'_, F> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.file.read(buffer)?;
+        if count == 0 && !buffer.is_empty() {
+            self.at_end.set(true);
+        }
+        Ok(count)
+    }
+}
+
+impl<F: Seek> Seek for Source<'_, F> {
+    fn seek(&mut self, position: SeekFrom) -> io::Result<u64> {
+        self.file.seek(position)
+    }
+}
+
 /// A backup that is being unpacked.
 struct Unpacking<'a, R: Read> {
     path: &'a Path,
     entries: Entries<'a, R>,
+    at_end: &'a Cell<bool>,
     read: u64,
     total: u64,
     progress: &'a dyn Fn(u64, u64),
@@ -126,13 +156,8 @@ impl<'a, R: Read> Unpacking<'a, R> {
         if first.path_bytes().as_ref() != MANIFEST.as_bytes() {
             return Err(other());
         }
-        let mut bytes = Vec::new();
-        let length = first.size();
-        let read = first.read_to_end(&mut bytes);
-        if read.is_err() || u64::try_from(bytes.len()).ok() != Some(length) {
-            return Err(self.cut_short(MANIFEST));
-        }
-        self.read = length;
+        let bytes = self.content(&mut first, MANIFEST)?;
+        self.read = length_of(&bytes);
         Manifest::from_bytes(&bytes).map_err(|wrong| match wrong {
             manifest::ManifestError::TooNew(text) => {
                 BackupError::TooNew { path: self.path.into(), text }
@@ -145,23 +170,18 @@ impl<'a, R: Read> Unpacking<'a, R> {
     fn skip_state(&mut self) -> Result<Option<Entry<'a, R>>, BackupError> {
         let mut last = None;
         for file in self.manifest()?.files {
-            let entry = self.entries.next().and_then(Result::ok);
-            last = Some(entry.ok_or_else(|| self.cut_short(&file.name))?);
+            last = Some(self.next_entry(&file.name)?.ok_or_else(|| self.damaged(&file.name))?);
         }
         Ok(last)
     }
 
     fn attachment_list(&mut self) -> Result<Vec<FileEntry>, BackupError> {
-        let Some(entry) = self.entries.next() else { return Ok(Vec::new()) };
-        let mut entry = entry.map_err(|_torn| self.cut_short(ATTACHMENTS))?;
+        let Some(mut entry) = self.next_entry(ATTACHMENTS)? else { return Ok(Vec::new()) };
         let length = entry.size();
         if entry.path_bytes().as_ref() != ATTACHMENTS.as_bytes() || length > ATTACHMENTS_BYTES_MAX {
             return Err(self.damaged(ATTACHMENTS));
         }
-        let mut bytes = Vec::new();
-        if entry.read_to_end(&mut bytes).is_err() || length_of(&bytes) != length {
-            return Err(self.cut_short(ATTACHMENTS));
-        }
+        let bytes = self.content(&mut entry, ATTACHMENTS)?;
         let list = unseal::<Vec<FileEntry>>(&bytes).ok();
         list.filter(|list| list.iter().all(|file| manifest::is_plain(&file.name)))
             .ok_or_else(|| self.damaged(ATTACHMENTS))
@@ -169,7 +189,7 @@ impl<'a, R: Read> Unpacking<'a, R> {
 
     fn file(&mut self, expected: &FileEntry, to: &Path) -> Result<(), BackupError> {
         let name = &expected.name;
-        let Some(Ok(mut entry)) = self.entries.next() else { return Err(self.cut_short(name)) };
+        let mut entry = self.next_entry(name)?.ok_or_else(|| self.damaged(name))?;
         if entry.path_bytes().as_ref() != name.as_bytes() || entry.size() != expected.bytes {
             return Err(self.damaged(name));
         }
@@ -180,7 +200,7 @@ impl<'a, R: Read> Unpacking<'a, R> {
         let mut buffer = vec![0; READ_BYTES];
         let mut length = 0_u64;
         loop {
-            let count = entry.read(&mut buffer).map_err(|_torn| self.cut_short(name))?;
+            let count = entry.read(&mut buffer).map_err(|error| self.unreadable(name, error))?;
             let Some(part) = buffer.get(..count).filter(|part| !part.is_empty()) else { break };
             hash.update(part);
             file.write_all(part).map_err(unusable)?;
@@ -189,7 +209,7 @@ impl<'a, R: Read> Unpacking<'a, R> {
         }
         self.read = self.read.saturating_add(length);
         if length != expected.bytes {
-            return Err(self.cut_short(name));
+            return Err(self.truncated(name));
         }
         if hash.finalize().as_slice() != expected.sha256 {
             return Err(self.damaged(name));
@@ -197,7 +217,35 @@ impl<'a, R: Read> Unpacking<'a, R> {
         Ok(())
     }
 
-    fn cut_short(&self, name: &str) -> BackupError {
+    /// Returns the next entry, or `None` at the zeros that end an archive. `name` is for errors.
+    fn next_entry(&mut self, name: &str) -> Result<Option<Entry<'a, R>>, BackupError> {
+        match self.entries.next() {
+            None if self.at_end.get() => Err(self.truncated(name)),
+            entry => entry.transpose().map_err(|error| self.unreadable(name, error)),
+        }
+    }
+
+    fn content(&self, entry: &mut Entry<'a, R>, name: &str) -> Result<Vec<u8>, BackupError> {
+        let mut bytes = Vec::new();
+        entry.read_to_end(&mut bytes).map_err(|error| self.unreadable(name, error))?;
+        if length_of(&bytes) != entry.size() {
+            return Err(self.truncated(name));
+        }
+        Ok(bytes)
+    }
+
+    /// Attributes an error of `tar` to the disk, to the end of the file, or to a damaged header.
+    fn unreadable(&self, name: &str, source: io::Error) -> BackupError {
+        if source.raw_os_error().is_some() {
+            BackupError::Io { path: self.path.into(), source }
+        } else if self.at_end.get() {
+            self.truncated(name)
+        } else {
+            self.damaged(name)
+        }
+    }
+
+    fn truncated(&self, name: &str) -> BackupError {
         BackupError::Truncated { path: self.path.into(), name: name.to_owned() }
     }
 
