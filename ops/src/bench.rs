@@ -12,6 +12,7 @@
 mod cluster;
 mod failover;
 mod file;
+mod folder;
 mod full_node;
 mod http;
 mod latency;
@@ -32,6 +33,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 pub use file::{FileOptions, FileReport, Phase, run_file};
+pub use folder::remove_data;
 pub use http::ToolCalls;
 
 pub use cluster::{BenchCluster, Placement, Round, Workload};
@@ -131,7 +133,7 @@ pub async fn run(options: Options) -> anyhow::Result<Report> {
 }
 
 async fn writes(options: &Options) -> anyhow::Result<Vec<WriteReport>> {
-    let root = options.folder.join(format!("nexus-bench-{}", std::process::id()));
+    let root = folder::data(&options.folder);
     std::fs::create_dir_all(&root).with_context(|| root.display().to_string())?;
     let mut cluster = BenchCluster::start(&options.node, &root).await?;
     let mut writes: Vec<WriteReport> = options.workloads().map(WriteReport::new).collect();

@@ -127,24 +127,34 @@ enum Benchmark {
 impl BenchArgs {
     /// Returns whether the answer is JSON.
     pub(crate) fn json(&self) -> bool {
-        match &self.benchmark {
-            Some(Benchmark::Scale(args)) => args.targets.json,
-            Some(Benchmark::File(args)) => args.targets.json,
-            Some(Benchmark::Wake(args)) => args.targets.json,
-            Some(Benchmark::Failover(args)) => args.targets.json,
-            None => self.json,
-        }
+        self.targets().map_or(self.json, |targets| targets.json)
+    }
+
+    fn folder(&self) -> Option<&PathBuf> {
+        self.targets().map_or(&self.folder, |targets| &targets.folder).as_ref()
+    }
+
+    fn targets(&self) -> Option<&TargetArgs> {
+        Some(match self.benchmark.as_ref()? {
+            Benchmark::Scale(args) => &args.targets,
+            Benchmark::File(args) => &args.targets,
+            Benchmark::Wake(args) => &args.targets,
+            Benchmark::Failover(args) => &args.targets,
+        })
     }
 }
 
 /// Measures and reports. Ctrl-C stops the nodes and removes their folders.
 pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let parent = folder(args.folder())?;
     tokio::select! {
-        ended = measure(args, out) => ended,
-        _ = tokio::signal::ctrl_c() => {
-            Err(anyhow::anyhow!("interrupted: the benchmark's nodes were removed").into())
-        }
+        // A terminal interrupts the nodes too, which must not count as their failure.
+        biased;
+        _ = tokio::signal::ctrl_c() => {}
+        ended = measure(args, out) => return ended,
     }
+    bench::remove_data(&parent).await?;
+    Err(anyhow::anyhow!("interrupted: the benchmark's nodes were removed").into())
 }
 
 async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {

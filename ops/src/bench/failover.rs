@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::folder;
 use super::full_node::{Caller, FullNode};
 use super::latency::Latency;
 use super::members::{self, Member};
@@ -125,7 +126,7 @@ impl FailoverReport {
 /// # Errors
 /// If a node does not start, or writes do not resume in time.
 pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverReport> {
-    let root = options.folder.join(format!("nexus-bench-lids-{}", std::process::id()));
+    let root = folder::data(&options.folder);
     let mut report = FailoverReport { load_before: load_average(), ..FailoverReport::default() };
     let mut nodes =
         Cluster { members: members::start(&options.up, &root, 3).await?, up: &options.up };

@@ -16,6 +16,7 @@ use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::MESSAGE_BYTES;
+use super::folder;
 use super::full_node::{Caller, Identity, body};
 use super::latency::Latency;
 use super::members::{self, Member};
@@ -107,7 +108,7 @@ impl FileReport {
 /// # Errors
 /// If a node does not start, refuses a call, or gives other bytes back.
 pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
-    let root = options.folder.join(format!("nexus-bench-file-{}", std::process::id()));
+    let root = folder::data(&options.folder);
     let mut report = FileReport {
         load_before: load_average(),
         nodes: options.nodes,

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
 
+use super::folder;
 use super::full_node::Caller;
 use super::members::{self, Member};
 use super::process::Program;
@@ -128,7 +129,7 @@ impl FilledNode {
 /// # Errors
 /// If a node does not start, refuses a call, or the folder cannot be written.
 pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
-    let root = options.folder.join(format!("nexus-bench-scale-{}", std::process::id()));
+    let root = folder::data(&options.folder);
     let load_before = load_average();
     let near_empty =
         FilledNode::new(options, &root.join("page"), options.near_empty, "near-empty").await?;

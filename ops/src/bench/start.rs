@@ -11,6 +11,7 @@ use anyhow::{Context as _, bail};
 use tokio::time::Instant;
 
 use super::Options;
+use super::folder;
 use super::full_node::FullNode;
 use super::process::Process;
 use super::protocol::{Load, Request, Response};
@@ -27,7 +28,7 @@ const FILL_CLIENTS: usize = 256;
 /// # Errors
 /// If a node does not start.
 pub(crate) async fn measure(options: &Options) -> anyhow::Result<StartReport> {
-    let data = options.folder.join(format!("nexus-bench-start-{}", std::process::id()));
+    let data = folder::data(&options.folder);
     fill(options, &data).await?;
     let mut report = StartReport {
         messages: options.messages,

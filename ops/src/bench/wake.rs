@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::folder;
 use super::full_node::{Caller, Identity, body};
 use super::latency::Latency;
 use super::members::{self, Member};
@@ -131,7 +132,7 @@ impl WakeReport {
 /// # Errors
 /// If a node does not start or refuses a call, or a program does not end as it should.
 pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
-    let root = options.folder.join(format!("nexus-bench-wake-{}", std::process::id()));
+    let root = folder::data(&options.folder);
     let mut report = WakeReport { load_before: load_average(), ..WakeReport::default() };
     let members = members::start(&options.up, &root, 3).await?;
     let [first, .., last] = members.as_slice() else { anyhow::bail!("three nodes are needed") };

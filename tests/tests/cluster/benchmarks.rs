@@ -6,6 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use nexus_tests::command::{Running, binary, scratch};
+use nexus_tests::wait;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// The timeout of one benchmark, for an unoptimised build on a busy machine.
@@ -48,6 +50,25 @@ async fn scale_compares_responses_of_equal_size() {
     assert!(bytes("peers offline ones too") > bytes("peers") * 3 / 2, "{report}");
     let memory = &report["memory"];
     assert!(memory["filled"].as_u64().unwrap() > 1_000_000, "{memory}");
+}
+
+#[tokio::test]
+async fn interrupted_benchmark_removes_its_data() {
+    let folder = tempfile::tempdir_in(scratch()).unwrap();
+    let mut command = Command::new(binary());
+    command.args(["bench", "scale", "--messages", "1000000", "--folder"]).arg(folder.path());
+    let running = Running::start(command);
+    wait::until("the first messages", TIMEOUT, async || {
+        let progress = running.stderr();
+        if progress.contains("near-empty: ") { Ok(()) } else { Err(progress) }
+    })
+    .await;
+    assert_eq!(left(folder.path()).len(), 1);
+    let pid = Pid::from_raw(running.pid().try_into().unwrap()).unwrap();
+    kill_process(pid, Signal::INT).unwrap();
+    let output = running.wait(TIMEOUT).await;
+    assert!(output.code() == 1 && output.stderr.contains("interrupted"), "{output}");
+    assert_eq!(left(folder.path()), Vec::<String>::new());
 }
 
 #[tokio::test]
